@@ -49,10 +49,10 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 4s, inject: {kill: {nodes: leader}}}
-  - {at: 17s, for: 4s, inject: {pause: {nodes: follower}}}
-  - {at: 26s, for: 5s, inject: {partition: {isolate: leader}}}
-  - {at: 38s, for: 5s, inject: {datacenter-loss: {zone: one, how: nodes}}}
+  - {at: 5s, for: 12s, inject: {kill: {nodes: leader}}}
+  - {at: 25s, for: 12s, inject: {pause: {nodes: follower}}}
+  - {at: 42s, for: 12s, inject: {partition: {isolate: leader}}}
+  - {at: 61s, for: 12s, inject: {datacenter-loss: {zone: one, how: nodes}}}
 
 recover: 15s
 

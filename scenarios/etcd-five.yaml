@@ -38,8 +38,8 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 10s, inject: {datacenter-loss: {zone: leader}}}
-  - {at: 27s, for: 8s, inject: {partition: {halves: [minority, majority]}}}
+  - {at: 5s, for: 12s, inject: {datacenter-loss: {zone: leader}}}
+  - {at: 29s, for: 12s, inject: {partition: {halves: [minority, majority]}}}
 
 checks:
   - linearizable

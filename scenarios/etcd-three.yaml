@@ -38,8 +38,8 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 8s, inject: {kill: {nodes: leader}}}
-  - {at: 23s, for: 8s, inject: {partition: {isolate: leader}}}
+  - {at: 5s, for: 12s, inject: {kill: {nodes: leader}}}
+  - {at: 27s, for: 12s, inject: {partition: {isolate: leader}}}
 
 checks:
   - linearizable

@@ -66,7 +66,7 @@ workload:
   rate: 100/s
 
 faults:
-  - {at: 5s, for: 5s, inject: {kill: {nodes: one}}}
+  - {at: 5s, for: 7s, inject: {kill: {nodes: one}}}
 
 checks:
   - recovery: {within: 5s}

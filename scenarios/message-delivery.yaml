@@ -23,8 +23,8 @@ workload:
   subscribers: 10       # for each channel
 
 faults:
-  - {at: 4s, for: 3s, inject: {kill: {nodes: follower}}}
-  - {at: 10s, for: 3s, inject: {kill: {nodes: leader}}}
+  - {at: 4s, for: 6s, inject: {kill: {nodes: follower}}}
+  - {at: 13s, for: 6s, inject: {kill: {nodes: leader}}}
 recover: 7s
 
 checks:

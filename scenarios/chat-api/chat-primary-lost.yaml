@@ -28,8 +28,8 @@ workload:
         insert: {post: "/rooms/{key}/messages", json: {text: "{value}"}, status: 201}
         elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 faults:
-  - {at: 10s, for: 20s, inject: {kill: {nodes: db/leader}}}
-  - {at: 50s, for: 10s, inject: {partition: {halves: [api/all, db/leader]}}}
+  - {at: 10s, for: 35s, inject: {kill: {nodes: db/leader}}}
+  - {at: 65s, for: 35s, inject: {partition: {halves: [api/all, db/leader]}}}
 checks:
   - lost-writes
   - recovery: {within: 30s}

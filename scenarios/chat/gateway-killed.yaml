@@ -38,7 +38,7 @@ workload:
       publish: {post: "/rooms/{key}/messages", json: {text: "{value}"}}
       receive: {value: "$.text", cursor: "$.id"}
 faults:
-  - {at: 10s, for: 10s, inject: {kill: {nodes: gateway/one}}}
+  - {at: 10s, for: 12s, inject: {kill: {nodes: gateway/one}}}
 checks:
   - delivery: {guarantee: at-least-once, order: publisher, within: 5s}
   - reconnect: {within: 10s}

@@ -22,7 +22,7 @@ workload:
   keys: 10
 
 faults:
-  - {at: 4s, for: 2s, inject: {pause: {nodes: one}}}
+  - {at: 4s, for: 6s, inject: {pause: {nodes: one}}}
 
 checks:
   - linearizable

@@ -24,7 +24,7 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 10s, inject: {partition: {halves: [minority, majority]}}}
+  - {at: 5s, for: 12s, inject: {partition: {halves: [minority, majority]}}}
 
 checks:
   - linearizable

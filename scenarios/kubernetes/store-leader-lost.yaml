@@ -27,8 +27,8 @@ workload:
 
 faults:
   - {at: 5s, for: 5s, inject: {kill: {nodes: leader}}}
-  - {at: 20s, for: 5s, inject: {datacenter-partition: {zone: leader}}}
-  - {at: 35s, for: 5s, inject: {pause: {nodes: leader}}}
+  - {at: 20s, for: 12s, inject: {datacenter-partition: {zone: leader}}}
+  - {at: 42s, for: 12s, inject: {pause: {nodes: leader}}}
 
 recover: 10s
 

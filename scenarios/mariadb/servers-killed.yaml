@@ -33,7 +33,7 @@ faults:
 checks:
   - lost-writes
   - convergence                   # each replica has the primary's rows
-  - recovery: {within: 30s}
+  - recovery: {within: 30s, from: heal}
   - redundancy: {within: 30s}     # both threads of each replica run, and it has caught up
 
 blast_radius: {nodes: 1}

@@ -33,7 +33,7 @@ workload:
   subscribers: 6        # for each subject
 
 faults:
-  - {at: 5s, for: 15s, inject: {kill: {nodes: leader}}}
+  - {at: 5s, for: 35s, inject: {kill: {nodes: leader}}}
 
 checks:
   - delivery: {guarantee: at-least-once, order: publisher, within: 10s}

@@ -24,7 +24,7 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 35s, inject: {kill: {nodes: leader}}}
+  - {at: 5s, for: 40s, inject: {kill: {nodes: leader}}}
 
 checks:
   - lost-writes: {max: 20}

@@ -23,7 +23,7 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 35s, inject: {kill: {nodes: leader}}}
+  - {at: 5s, for: 50s, inject: {kill: {nodes: leader}}}
 
 checks:
   - lost-writes: {max: 0}

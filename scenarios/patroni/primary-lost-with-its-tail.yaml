@@ -27,7 +27,7 @@ workload:
 
 faults:
   - {at: 5s, for: 6s, inject: {partition: {isolate: leader}}}
-  - {at: 10s, for: 35s, inject: {kill: {nodes: leader}}}
+  - {at: 10s, for: 40s, inject: {kill: {nodes: leader}}}
 
 checks:
   - lost-writes: {max: 0}

@@ -30,7 +30,7 @@ target:
     ready: {{timeout: 80s}}
 workload: {{client: {client}, model: {model}, rate: 100/s, workers: 20, keys: 25}}
 faults: [{{at: 4s, for: 3s, inject: {{kill: {{nodes: n1}}}}}}]
-checks: [{{recovery: {{within: 60s}}}}{checks}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}{checks}]
 recover: 4s
 "
     );
@@ -138,7 +138,7 @@ faults:
   - at: 4s
     for: 3s
     inject: {{command: {{inject: [touch, down], prove: [test, -e, down], heal: [rm, -f, down]}}}}
-checks: [{{recovery: {{within: 60s}}}}, {{availability: {{at_least: 10%}}}}, {{latency: {{p99: 60s}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}, {{availability: {{at_least: 10%}}}}, {{latency: {{p99: 60s, timeouts: ignore}}}}]
 recover: 6s
 "
         );
@@ -179,7 +179,7 @@ target:
     ready: {{timeout: 80s}}
 workload: {{client: redis, model: register, rate: 50/s, workers: 20}}
 faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: leader}}}}}}]
-checks: [{{recovery: {{within: 60s}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
 recover: 6s
 "
     );
@@ -214,7 +214,7 @@ faults:
     for: 1s
     inject: {command: {inject: [sh, service, stop], prove: [sh, service, down], heal: [sh, service, start]}}
 teardown: [{run: [sh, -c, 'sh service stop || true']}]
-checks: [{recovery: {within: 60s}}, set]
+checks: [{recovery: {within: 60s, from: heal}}, set]
 recover: 4s
 ";
     home.write("s.yaml", scenario);
@@ -284,7 +284,7 @@ faults: [{{at: 4s, for: 1s, inject: {{command: {{inject: [touch, down, fault], p
 
 #[test]
 fn load_continues_until_service_recovers_or_the_limit_has_passed() {
-    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m}}]", true);
+    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m, from: heal}}]", true);
     output.expect(0, &["PASS", "recovery"]);
     let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 6s}}]", false);
     output.expect(1, &["FAIL", "allowed 6s"]);
@@ -327,7 +327,7 @@ workload:
   keys: 1
   timeout: 2s
 faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: n1}}}}}}]
-checks: [{{recovery: {{within: 5m}}}}, {{queue: {{delivery: at-least-once}}}}]
+checks: [{{recovery: {{within: 5m, from: heal}}}}, {{queue: {{delivery: at-least-once}}}}]
 recover: 12s
 "
         );

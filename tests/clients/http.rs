@@ -324,7 +324,7 @@ fn drill_of_web_servers_checks_their_responses() {
     }
     let home = Home::new();
     let server = "busybox, httpd, -f, -p, '{listen.web}', -h";
-    web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s}}");
+    web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s, from: heal}}");
     let note = "firedrill acts as the load balancer";
     home.run("plan s.yaml").expect(0, &[note]);
     home.run_with_retries("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);

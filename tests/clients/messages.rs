@@ -44,7 +44,7 @@ fn drill(home: &Home, scenario: &str) -> (RunOutput, Value) {
 fn subscribers_resume_after_a_restart() {
     map_parallel(3, &[WEBSOCKET, EVENTS, POLL], |client| {
         let checks = "{delivery: {guarantee: exactly-once, announced_gaps: 0, within: 3s}}, \
-                      {reconnect: {within: 30s}}";
+                      {reconnect: {within: 30s, from: heal}}";
         let home = Home::new();
         let (output, delivery) = drill(&home, &scenario("correct", client, checks));
         output.expect(0, &["delivered to 6 subscribers exactly once"]);

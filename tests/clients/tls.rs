@@ -56,7 +56,7 @@ target:
 workload: {{client: {{http: {{tls: {{{tls}}}}}}}, model: requests, rate: 50/s, workers: 10}}
 steady_state: {{window: 900ms}}
 faults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
-checks: [{{recovery: {{within: 60s}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
 recover: 2s
 ",
             home.path("server.py").display()
@@ -160,7 +160,7 @@ workload:
   workers: 10
 steady_state: {{window: 900ms}}
 faults: [{{at: 2s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
-checks: [linearizable, {{recovery: {{within: 60s}}}}]
+checks: [linearizable, {{recovery: {{within: 60s, from: heal}}}}]
 recover: 6s
 "
             ),
@@ -211,7 +211,7 @@ workload:
   workers: 10
 steady_state: {{window: 900ms}}
 faults: [{{at: 2s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
-checks: [{{recovery: {{within: 60s}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
 recover: 6s
 "
         ),

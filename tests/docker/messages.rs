@@ -19,7 +19,7 @@ faults:
   - {{at: 6s, for: 3s, inject: {{pause: {{nodes: n2}}}}}}
   - {{at: 11s, for: 1s, inject: {{kill: {{nodes: n3}}}}}}
 recover: 2s
-checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s}}}}]
+checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s, from: heal}}}}]
 ",
         nodes.target()
     );

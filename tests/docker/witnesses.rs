@@ -69,7 +69,7 @@ target: {{docker: {{project: {name}, ports: {{client: {{web: 8000, balancer: 808
 workload: {{client: {{http: {{url: 'http://{address}/'}}}}, model: requests, rate: 40/s, workers: 40}}
 blast_radius: {{nodes: 1, zones: 1}}
 faults: [{{at: 4s, for: 2s, inject: {{kill: {{nodes: web}}}}}}]
-checks: [{{recovery: {{within: 60s}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
 recover: 4s
 "
         ),

@@ -10,9 +10,9 @@ use firedrill_scenario::{CheckSpec, Scenario};
 /// The time that a check allows for a recovery, and from when it counts.
 pub(crate) fn limit(check: &CheckSpec) -> Option<(Duration, Since)> {
     match check {
-        CheckSpec::Record(Spec::Recovery(check), _) => Some((check.within.0, check.from)),
+        CheckSpec::Record(Spec::Recovery(check), ..) => Some((check.within.0, check.from)),
         CheckSpec::Messages(MessageCheck::Reconnect(check)) => Some((check.within.0, check.from)),
-        CheckSpec::Record(Spec::Probe(check), _) => {
+        CheckSpec::Record(Spec::Probe(check), ..) => {
             Some((check.within?.0, check.from.unwrap_or(Since::Injection)))
         }
         _ => None,
@@ -47,7 +47,7 @@ pub(crate) fn after_outage(check: &CheckSpec) -> Option<(&'static str, &'static 
 pub(crate) fn own_faults(check: &CheckSpec) -> Option<&'static str> {
     match check {
         CheckSpec::Regression(_) => Some("it"),
-        CheckSpec::Record(Spec::Recovery(check), _) => {
+        CheckSpec::Record(Spec::Recovery(check), ..) => {
             check.fault.as_ref()?.to_string().parse::<u64>().is_ok().then_some("`fault`")
         }
         _ => None,

@@ -1,7 +1,7 @@
 //! The entries of `checks`.
 //!
 //! [`Spec`] is released and exhaustive, so it can get no new variant or field. A new kind of check becomes a variant of
-//! [`CheckSpec`] instead. The fields `group` and `of` are taken out of the tree before it is decoded.
+//! [`CheckSpec`] instead. The fields `group`, `of` and `timeouts` are taken out of the tree before it is decoded.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -13,17 +13,20 @@ use serde::de::{DeserializeSeed, EnumAccess, Error, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value as Json, json};
 
-use crate::fault::At;
+use crate::fault::{At, Place};
 use crate::tree::{Entry, Node, Value};
 use firedrill_check::check::delivery::MessageCheck;
 use firedrill_check::check::protection::ProtectionCheck;
 use firedrill_check::check::regression::RegressionCheck;
 use firedrill_check::check::scaling::ScalingCheck;
-use firedrill_check::check::{Scope, Spec};
+use firedrill_check::check::{Scope, Spec, Timeouts, spec};
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
 const OF: &str =
     "Check only one kind of operation: a call such as \"insert\", or the name of a request.";
+
+const TIMEOUTS: &str =
+    "Whether operations that timed out or found no worker count with the time that they waited.";
 
 /// The checks that can be limited, each with the field and its description.
 const SCOPED: [(&str, &str, &str); 5] = [
@@ -39,7 +42,7 @@ const SCOPED: [(&str, &str, &str); 5] = [
 #[non_exhaustive]
 pub enum CheckSpec {
     /// A check of the drill's record, or of a part of it.
-    Record(Spec, At<Scope>),
+    Record(Spec, At<Scope>, Timeouts),
     /// A check of the model `messages`.
     Messages(MessageCheck),
     /// A comparison with earlier runs.
@@ -64,7 +67,7 @@ impl CheckSpec {
     /// The name of the check in scenarios and in the catalogue.
     pub fn name(&self) -> &'static str {
         match self {
-            CheckSpec::Record(spec, _) => spec.name(),
+            CheckSpec::Record(spec, ..) => spec.name(),
             CheckSpec::Messages(check) => check.name(),
             CheckSpec::Regression(_) => "regression",
             CheckSpec::Scaling(_) => "scaling",
@@ -75,7 +78,7 @@ impl CheckSpec {
     /// The check of the record. `None`: it is another kind of check.
     pub fn as_record(&self) -> Option<&Spec> {
         match self {
-            CheckSpec::Record(spec, _) => Some(spec),
+            CheckSpec::Record(spec, ..) => Some(spec),
             _ => None,
         }
     }
@@ -83,7 +86,7 @@ impl CheckSpec {
     /// Like [`CheckSpec::as_record`], to change the check.
     pub fn as_record_mut(&mut self) -> Option<&mut Spec> {
         match self {
-            CheckSpec::Record(spec, _) => Some(spec),
+            CheckSpec::Record(spec, ..) => Some(spec),
             _ => None,
         }
     }
@@ -92,39 +95,60 @@ impl CheckSpec {
     pub fn scope(&self) -> &At<Scope> {
         static ALL: LazyLock<At<Scope>> = LazyLock::new(At::default);
         match self {
-            CheckSpec::Record(_, scope) => scope,
+            CheckSpec::Record(_, scope, _) => scope,
             _ => &ALL,
         }
     }
 
-    pub(super) fn set_scope(&mut self, new: At<Scope>) {
-        if let CheckSpec::Record(_, scope) = self {
-            *scope = new;
+    pub(super) fn set_options(&mut self, new: (At<Scope>, Timeouts)) {
+        if let CheckSpec::Record(_, scope, timeouts) = self {
+            (*scope, *timeouts) = new;
         }
     }
 }
 
-/// Removes `group` and `of` from the checks in a scenario's tree, and returns the scope of each check.
-pub(super) fn take_scopes(root: &mut Node) -> Vec<At<Scope>> {
-    let is_named = |entry: &Entry, name: &str| entry.key.eq_ignore_ascii_case(name);
-    let take = |check: &mut Node| {
-        let Value::Map(entries) = &mut check.value else { return None };
-        let entry = entries.first_mut()?;
-        let (_, field, _) = SCOPED.iter().find(|(name, ..)| is_named(entry, name))?;
-        let Value::Map(fields) = &mut entry.value.value else { return None };
-        let node = fields.remove(fields.iter().position(|entry| is_named(entry, field))?).value;
-        // Any other value is an empty name, which validation refuses.
-        let name = if let Value::Scalar { text, .. } = node.value { text } else { String::new() };
-        let value = if *field == "of" { Scope::Operation(name) } else { Scope::Group(name) };
-        Some(At { value, place: node.place })
+/// Removes `group`, `of` and `timeouts` from the checks in a scenario's tree, and returns them for each check. Adds the
+/// places of invalid `timeouts` to `invalid`.
+pub(super) fn take_options(
+    root: &mut Node,
+    invalid: &mut Vec<Place>,
+) -> Vec<(At<Scope>, Timeouts)> {
+    let options = |check: &mut Node| {
+        let scope = SCOPED.iter().find_map(|(name, field, _)| {
+            // Any other value is an empty name, which validation refuses.
+            let At { value: text, place } = take_field(check, name, field)?;
+            let value = if *field == "of" { Scope::Operation(text) } else { Scope::Group(text) };
+            Some(At { value, place })
+        });
+        let timeouts = match take_field(check, "latency", "timeouts") {
+            Some(text) if text.value.eq_ignore_ascii_case("ignore") => Timeouts::Ignore,
+            text => {
+                let other = text.filter(|text| !text.value.eq_ignore_ascii_case("count"));
+                invalid.extend(other.map(|text| text.place));
+                Timeouts::Count
+            }
+        };
+        (scope.unwrap_or_default(), timeouts)
     };
     let Value::Map(fields) = &mut root.value else { return vec![] };
     match fields.iter_mut().find(|entry| is_named(entry, "checks")).map(|e| &mut e.value.value) {
-        Some(Value::List(checks)) => {
-            checks.iter_mut().map(|check| take(check).unwrap_or_default()).collect()
-        }
+        Some(Value::List(checks)) => checks.iter_mut().map(options).collect(),
         _ => vec![],
     }
+}
+
+fn is_named(entry: &Entry, name: &str) -> bool {
+    entry.key.eq_ignore_ascii_case(name)
+}
+
+/// Removes a field from a check with this name, and returns its text. That of a list or a map is empty.
+fn take_field(check: &mut Node, name: &str, field: &str) -> Option<At<String>> {
+    let Value::Map(entries) = &mut check.value else { return None };
+    let entry = entries.first_mut().filter(|entry| is_named(entry, name))?;
+    let Value::Map(fields) = &mut entry.value.value else { return None };
+    let node = fields.remove(fields.iter().position(|entry| is_named(entry, field))?).value;
+    let value = if let Value::Scalar { text, .. } = node.value { text } else { String::new() };
+    Some(At { value, place: node.place })
 }
 
 // Not `#[serde(untagged)]`, which would lose the position of an error and the suggestion of a similar name.
@@ -185,7 +209,8 @@ impl<'de> Visitor<'de> for ByName {
                 SingleCheck::Regression(check) => CheckSpec::Regression(check),
                 SingleCheck::Scaling(check) => CheckSpec::Scaling(check),
             }),
-            _ => Spec::deserialize(check).map(|spec| CheckSpec::Record(spec, At::default())),
+            _ => Spec::deserialize(check)
+                .map(|spec| CheckSpec::Record(spec, At::default(), Timeouts::Count)),
         }
     }
 }
@@ -245,6 +270,12 @@ impl JsonSchema for CheckSpec {
                         "properties": {name: fields}});
                 }
             }
+        }
+        let latency = generator.subschema_for::<spec::Latency>();
+        let name = latency.get("$ref").and_then(|path| path.as_str()?.rsplit('/').next());
+        if let Some(latency) = name.and_then(|name| generator.definitions_mut().get_mut(name)) {
+            latency["properties"]["timeouts"] =
+                json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
         }
         for mut others in [
             MessageCheck::json_schema(generator),

@@ -321,13 +321,16 @@ impl Scenario {
                 input_errors.push(diagnostic);
             }
         }
-        let scopes = check::take_scopes(&mut root);
+        let mut invalid = vec![];
+        let options = check::take_options(&mut root, &mut invalid);
+        let message = "`timeouts` must be `count` or `ignore`";
+        input_errors.extend(invalid.into_iter().map(|at| sources.diagnose(at, message, None)));
         let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
                 (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
-                let checks = scenario.checks.iter_mut().zip(scopes);
-                checks.for_each(|(check, scope)| check.value.set_scope(scope));
+                let checks = scenario.checks.iter_mut().zip(options);
+                checks.for_each(|(check, options)| check.value.set_options(options));
                 config::rebase(&mut scenario);
                 Ok(scenario)
             }

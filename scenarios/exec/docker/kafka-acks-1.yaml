@@ -25,7 +25,7 @@ workload:
   timeout: 2s
 
 faults:
-  - {at: 10s, for: 25s, inject: {partition: {isolate: leader}}}
+  - {at: 10s, for: 50s, inject: {partition: {isolate: leader}}}
 
 checks:
   - lost-writes                 # fails

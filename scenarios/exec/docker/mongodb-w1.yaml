@@ -28,7 +28,7 @@ workload:
   timeout: 2s
 
 faults:
-  - {at: 5s, for: 15s, inject: {partition: {isolate: leader}}}
+  - {at: 5s, for: 35s, inject: {partition: {isolate: leader}}}
 
 checks:
   - lost-writes                 # fails

@@ -17,6 +17,7 @@ const SHORT: &[&str] = &[
     "faults.0.at=3s",
     "faults.0.for=1s",
     "recover=6s",
+    "checks.1.reconnect.from=heal",
 ];
 
 /// A folder in which the shipped scenarios run.

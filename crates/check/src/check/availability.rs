@@ -6,6 +6,7 @@
 
 mod text;
 
+use super::claim::Claim;
 use super::load::Load;
 use super::spec::{self, When};
 use super::timeline::{self, Timeline};
@@ -41,11 +42,12 @@ impl Availability {
             return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
         }
         let ratio = ok as f64 / total as f64;
-        let code = match ratio >= self.0.at_least.fraction() {
-            true => Code::Ok,
-            false => Code::AvailabilityTooLow,
-        };
-        let finding = Finding::new(code, text::summary(&self.0, total, ok));
+        let unmet = timeline::unmet_fault(&load, self.0.when);
+        // A claim has an upper limit, so both shares are negative.
+        let code = Claim::exact(-ratio, -self.0.at_least.fraction())
+            .without_witnesses(unmet.map(|_| Code::NoWitness))
+            .judge(Code::AvailabilityTooLow);
+        let finding = Finding::new(code, text::summary(&self.0, total, ok)).without_witness(unmet);
         let finding = finding.with_evidence(text::evidence(&counts, dropped(&load)));
         figures(finding, &load, &counts)
             .with_figure("availability_percent", ratio * 100.0)

@@ -28,7 +28,7 @@ impl Spec {
             Spec::Recovery(spec) => Box::new(recovery::Recovery(spec)),
             Spec::Redundancy(spec) => Box::new(redundancy::Redundancy(spec)),
             Spec::Availability(spec) => Box::new(availability::Availability(spec)),
-            Spec::Latency(spec) => Box::new(latency::Latency(spec)),
+            Spec::Latency(spec) => Box::new(latency::Latency(spec, latency::Timeouts::Count)),
             Spec::Probe(spec) => Box::new(probe::Probe(spec)),
             Spec::Alert(spec) => Box::new(alert::Alert(spec)),
             Spec::Exec(spec) => Box::new(exec::Exec(spec)),

@@ -215,6 +215,8 @@ codes! {
         CheckRefused "check-refused",
         /// The system may keep its data outside of what a disaster destroyed.
         DataNotDestroyed "data-not-destroyed",
+        /// An outage lasted until firedrill healed a fault, so the system may never recover by itself.
+        EndedByHeal "ended-by-heal",
         /// A person healed a fault before its planned duration was over.
         FaultCutShort "fault-cut-short",
         /// A fault was not healed.
@@ -253,6 +255,8 @@ codes! {
         NoRecord "no-record",
         /// No operation succeeded, or no write did.
         NoSuccess "no-success",
+        /// No operation met a fault, so nothing would have shown its effect.
+        NoWitness "no-witness",
         /// A node died of another cause than firedrill.
         NodeDied "node-died",
         /// The record ends while missing messages might still arrive.

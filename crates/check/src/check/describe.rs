@@ -286,6 +286,20 @@ fn tail<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
     }
 }
 
+/// Follows a time within its limit, if service returned only after the heal of this fault.
+pub fn ended_by_heal(healed: &FaultSpan, within: crate::quantity::Span) -> String {
+    format!(
+        "; but nothing shows service before firedrill healed fault {}, so the system may never \
+         recover by itself: let that fault last longer than {within}, or use `from: heal`",
+        healed.number()
+    )
+}
+
+/// Says that no operation met a fault.
+pub fn no_witness(fault: &FaultSpan) -> String {
+    format!("no operation met fault {}: raise `rate`, or let the fault last longer", fault.number())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

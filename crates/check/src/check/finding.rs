@@ -78,6 +78,13 @@ impl Finding {
         self.fault = fault.map(|fault| fault.id);
         self
     }
+    /// Names the fault that no operation has met, if that decides.
+    #[must_use]
+    pub(super) fn without_witness(mut self, fault: Option<&FaultSpan>) -> Finding {
+        let Some(fault) = fault.filter(|_| self.code == Code::NoWitness) else { return self };
+        self.summary += &format!("; but {}", describe::no_witness(fault));
+        self.during(Some(fault))
+    }
     /// Appends operations, and their descriptions to the evidence.
     #[must_use]
     pub(super) fn with_operations<'a>(

@@ -178,7 +178,7 @@ fn check_record(
         Ok(part) => part,
         Err(group) => return Finding::inconclusive(text::unknown_group(group)),
     };
-    let (part, check) = (part.as_ref().unwrap_or(record), scope.build(spec, record, budget));
+    let (part, check) = (part.as_ref().unwrap_or(record), check.build(record, budget));
     match spec.judges(&part.header.workload) {
         Err(reason) => Finding::new(Code::ModelUnsupported, reason),
         Ok(()) if spec.judges_service() => {

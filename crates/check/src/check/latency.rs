@@ -1,26 +1,46 @@
-//! Latency of successful operations, in an HDR histogram with three significant digits. It is measured from the
-//! intended start of each operation (Tene, "How NOT to measure latency": no coordinated omission).
+//! Latency, in an HDR histogram with three significant digits. It is measured from the intended start of each operation
+//! (Tene, "How NOT to measure latency": no coordinated omission).
 //!
-//! Operations that did not succeed have no latency. The finding reports their number; the `availability` check judges
-//! them.
+//! An operation that timed out took at least that long. One that found no worker would have waited at least until the
+//! next answer. Operations that failed sooner have no latency: the finding reports their number, and the check
+//! `availability` judges them.
 
+#[cfg(test)]
+mod tests;
 mod text;
+
+use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-use super::load::Load;
+use super::claim::Claim;
+use super::load::{Load, Point};
 use super::spec;
-use super::timeline::Timeline;
+use super::timeline::{self, Timeline};
 use super::{Check, Code, Finding};
-use crate::history::{Record, Stage};
+use crate::history::{Record, Time};
 use crate::quantity::Span;
 
 /// Compares latency percentiles with their limits.
 #[derive(Debug)]
-pub struct Latency(pub spec::Latency);
+pub struct Latency(pub spec::Latency, pub Timeouts);
 
-/// The highest recorded latency: 24 hours, in microseconds.
+/// What the check `latency` does with operations that timed out or found no worker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Timeouts {
+    /// They took at least as long as they waited.
+    #[default]
+    Count,
+    /// Only successful operations have a latency.
+    Ignore,
+}
+
+/// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
 const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
+
+/// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
+const TIMEOUT_SHARE: f64 = 0.9;
 
 impl Check for Latency {
     fn name(&self) -> &'static str {
@@ -32,6 +52,27 @@ impl Check for Latency {
     }
 }
 
+/// The latencies of a phase.
+struct Latencies {
+    /// The shortest that the record allows.
+    best: Histogram<u64>,
+    /// The longest.
+    worst: Histogram<u64>,
+    /// The operations that timed out or found no worker.
+    unanswered: u64,
+    left_out: usize,
+}
+
+/// A percentile with its limit.
+struct Percentile {
+    name: &'static str,
+    ms: f64,
+    /// Whether operations without an answer may make it longer.
+    is_lower_bound: bool,
+    limit: Span,
+    code: Code,
+}
+
 impl Latency {
     /// Judges a record. If it is a part of a larger record, `phases` has the phases of the whole.
     pub fn check_in(&self, record: &Record, phases: Option<&Timeline>) -> Finding {
@@ -41,52 +82,49 @@ impl Latency {
         if self.bounds().all(|b| b.2.is_none()) {
             return Finding::new(Code::NoLimit, text::NO_LIMIT);
         }
-        let own_phases;
-        let timeline = match phases {
-            Some(phases) => phases,
-            None => {
-                own_phases = Timeline::from_load(&load);
-                &own_phases
+        let latencies = match phases {
+            Some(phases) => self.measure(&load, phases),
+            None => self.measure(&load, &Timeline::from_load(&load)),
+        };
+        match latencies {
+            None => Finding::inconclusive(text::NO_HISTOGRAM),
+            Some(all) if all.best.is_empty() => {
+                Finding::new(Code::NoSuccess, text::no_success(self.0.when))
             }
-        };
-        let Ok(mut histogram) = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3) else {
-            return Finding::inconclusive(text::NO_HISTOGRAM);
-        };
-        let mut left_out = 0;
-        let end_of_plan = record.end_of_plan();
-        let of_phase = record
-            .operations
-            .iter()
-            .filter(|o| o.stage == Stage::Load && o.invoked >= load.started_at)
-            .filter(|o| end_of_plan.is_none_or(|end| o.intended <= end))
-            .filter(|o| timeline.is_in_phase(o.invoked, self.0.when));
-        for o in of_phase {
-            match (o.outcome.is_ok(), o.returned) {
-                (true, Some(at)) => {
-                    let micros = at.since(o.intended).as_nanos().div_ceil(1000);
-                    histogram.saturating_record(u64::try_from(micros).unwrap_or(HIGHEST_US));
+            Some(all) => self.judge(&load, &all),
+        }
+    }
+
+    fn measure(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {
+        let best = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3).ok()?;
+        let mut all = Latencies { worst: best.clone(), best, unanswered: 0, left_out: 0 };
+        let micros = |time: Duration| u64::try_from(time.as_nanos().div_ceil(1000)).ok();
+        let timeout = load.record.header.workload.timeout.0;
+        // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
+        let mut next_started = None;
+        for point in load.points.iter().rev() {
+            let range = match point {
+                Point::Started(_) => {
+                    next_started = Some(point);
+                    range_of_started(point, timeout)
                 }
-                _ => left_out += 1,
+                Point::Dropped(due) => Some(range_of_dropped(load, *due, next_started, timeout)),
+            };
+            if !phases.is_in_phase(point.at(), self.0.when) {
+                continue;
+            }
+            match range.filter(|_| point.is_ok() || self.1 == Timeouts::Count) {
+                Some((best, worst)) => {
+                    all.best.saturating_record(micros(best).unwrap_or(HIGHEST_US));
+                    all.worst.saturating_record(worst.and_then(micros).unwrap_or(HIGHEST_US));
+                    all.unanswered += u64::from(!point.is_ok());
+                }
+                None => all.left_out += usize::from(!point.is_dropped()),
             }
         }
-        self.judge(&histogram, left_out)
+        Some(all)
     }
-}
 
-/// A percentile with its limit.
-struct Percentile {
-    name: &'static str,
-    ms: f64,
-    limit: Span,
-}
-
-impl Percentile {
-    fn is_within_limit(&self) -> bool {
-        self.ms <= self.limit.0.as_secs_f64() * 1e3
-    }
-}
-
-impl Latency {
     fn bounds(&self) -> impl Iterator<Item = (&'static str, f64, Option<Span>)> {
         let s = &self.0;
         [("p50", 0.5, s.p50), ("p90", 0.9, s.p90), ("p99", 0.99, s.p99)]
@@ -94,26 +132,60 @@ impl Latency {
             .chain([("p999", 0.999, s.p999), ("max", 1.0, s.max)])
     }
 
-    fn judge(&self, histogram: &Histogram<u64>, left_out: usize) -> Finding {
-        if histogram.is_empty() {
-            return Finding::new(Code::NoSuccess, text::no_success(self.0.when));
-        }
-        let millis_at = |q: f64| histogram.value_at_quantile(q) as f64 / 1e3;
-        let bounds = self.bounds().filter_map(|(name, quantile, limit)| {
-            Some(Percentile { name, ms: millis_at(quantile), limit: limit? })
+    fn judge(&self, load: &Load, all: &Latencies) -> Finding {
+        let millis = |micros: u64| micros as f64 / 1e3;
+        let unmet = timeline::unmet_fault(load, self.0.when);
+        let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
+            let [best, worst] = [&all.best, &all.worst].map(|h| h.value_at_quantile(quantile));
+            let (ms, limit) = (millis(best), limit?);
+            let bound = (worst < HIGHEST_US).then(|| millis(worst));
+            let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
+                .without_witnesses(unmet.map(|_| Code::NoWitness))
+                .judge(Code::LatencyTooHigh);
+            Some(Percentile { name, ms, is_lower_bound: worst > best, limit, code })
         });
-        let (met, exceeded): (Vec<_>, Vec<_>) = bounds.partition(Percentile::is_within_limit);
-        let (code, reported) = match exceeded.is_empty() {
-            true => (Code::Ok, met),
-            false => (Code::LatencyTooHigh, exceeded),
-        };
-        let mut finding = Finding::new(code, text::summary(&reported, self.0.when));
+        let mut reported: Vec<_> = percentiles.collect();
+        let codes = reported.iter().map(|percentile| percentile.code);
+        let code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
+        reported.retain(|percentile| percentile.code == code);
+        let mut summary = text::summary(&reported, self.0.when);
+        if code == Code::TooUncertain {
+            summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
+        }
+        let mut finding = Finding::new(code, summary).without_witness(unmet);
         for (name, quantile, _) in self.bounds() {
-            finding = finding.with_figure(format!("latency_{name}_ms"), millis_at(quantile));
+            let ms = millis(all.best.value_at_quantile(quantile));
+            finding = finding.with_figure(format!("latency_{name}_ms"), ms);
         }
         finding
-            .with_evidence([text::counted(histogram.len(), left_out)])
-            .with_figure("latency_operations", histogram.len() as f64)
-            .with_figure("latency_left_out", left_out as f64)
+            .with_evidence([text::counted(all)])
+            .with_figure("latency_operations", all.best.len() as f64)
+            .with_figure("latency_left_out", all.left_out as f64)
     }
+}
+
+/// The shortest and the longest latency of an operation. `None`: it failed before its timeout.
+fn range_of_started(point: &Point, timeout: Duration) -> Option<(Duration, Option<Duration>)> {
+    let Point::Started(operation) = point else { return None };
+    let returned = operation.returned.unwrap_or(operation.invoked + timeout);
+    let latency = returned.since(operation.intended);
+    let has_timed_out =
+        !timeout.is_zero() && returned.since(operation.invoked) >= timeout.mul_f64(TIMEOUT_SHARE);
+    match point.is_ok() {
+        true => Some((latency, Some(latency))),
+        false => has_timed_out.then_some((latency, None)),
+    }
+}
+
+/// The same for an operation that found no worker: at least until the next answer, and at most until that of the next
+/// operation that found one.
+fn range_of_dropped(
+    load: &Load,
+    due: Time,
+    next_started: Option<&Point>,
+    timeout: Duration,
+) -> (Duration, Option<Duration>) {
+    let silence = load.next_answer(due).map_or(timeout, |at| at.since(due).min(timeout));
+    let served = next_started.filter(|point| point.is_ok());
+    (silence, served.map(|point| point.returned().since(due)))
 }

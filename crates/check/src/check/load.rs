@@ -13,6 +13,7 @@
 //! [`LoadSpan`]: crate::history::LoadSpan
 
 use super::operations::NEVER;
+use super::window::next_injection;
 use crate::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
@@ -150,6 +151,12 @@ impl<'a> Load<'a> {
         self.answers.iter().map(|&i| &self.points[i as usize])
     }
 
+    /// Returns the first answer at this time or later.
+    pub fn next_answer(&self, from: Time) -> Option<Time> {
+        let returned = |index: &u32| self.points[*index as usize].returned();
+        self.answers.get(self.answers.partition_point(|index| returned(index) < from)).map(returned)
+    }
+
     /// Returns the points in `[from, to)`.
     pub fn between(&self, from: Time, to: Time) -> &[Point<'a>] {
         let low = self.points.partition_point(|p| p.at() < from);
@@ -159,8 +166,7 @@ impl<'a> Load<'a> {
 
     /// Returns when the next injection after this time starts, or the end of the load.
     pub fn next_fault(&self, after: Time) -> Time {
-        let all = self.record.faults.iter().filter_map(issued);
-        all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
+        next_injection(self.record, after).unwrap_or(self.ended_at).min(self.ended_at)
     }
 }
 

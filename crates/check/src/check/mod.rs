@@ -11,6 +11,7 @@
 //!
 //! - `judge` runs the checks of a record. `validity`, `injection` and `guards` judge the drill itself, and `evidence`
 //!   keeps a check of data from passing without a write and a later read.
+//! - `claim` has the rule by which a measured range becomes a verdict, and `window` the time of a fault.
 //! - Data: `linearizable`, `fifo`, [`objects`], [`sessions`], [`isolation`], [`messages`] and `list_append` decide
 //!   consistency models. [`streaming`] does so during a drill, and [`explanation`] draws the results.
 //! - Counters, sets, queues and logs of a drill have two checks. `counter`, `set`, `queue` and `log` look for lost,
@@ -100,6 +101,7 @@ mod availability;
 mod bank;
 mod budget;
 mod build;
+mod claim;
 mod client_delay;
 mod clients;
 mod code;
@@ -163,6 +165,7 @@ mod timeline;
 mod used;
 mod validity;
 mod verdict;
+mod window;
 #[cfg(test)]
 mod wording;
 
@@ -172,6 +175,7 @@ pub use code::Code;
 pub use fifo::Fifo;
 pub use finding::{Case, CaseKind, Finding, Judgement};
 pub use judge::{judge, judge_all, judge_allowed, judge_run, judge_within};
+pub use latency::Timeouts;
 pub use linearizable::Linearizable;
 pub use names::Names;
 pub use run_check::RunCheck;

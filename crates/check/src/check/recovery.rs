@@ -10,6 +10,9 @@
 //! there is no verdict. If the next fault strikes before service is back, the recovery time is an upper bound that
 //! includes that fault: the check can then pass but not fail.
 //!
+//! Service that returns only after a heal has no upper bound, see [`Window::helped_by`]. If another fault keeps service
+//! down after a heal, the time from the heal counts from that of the other fault.
+//!
 //! Service is back only when each kind of operation is, see `kinds`. Outages always count from the injection.
 
 mod kinds;
@@ -20,9 +23,11 @@ mod times;
 
 use std::time::Duration;
 
-use super::load::Load;
+use super::claim::Claim;
+use super::load::{Load, Point};
 use super::service::{self, Outage, Rule, ServiceReturn};
 use super::spec::{self, Since};
+use super::window::Window;
 use super::{Check, Code, Finding, Verdict};
 use crate::history::{Change, FaultSpan, Record, Time};
 use kinds::{Kinds, Status};
@@ -39,6 +44,10 @@ struct FaultResult<'a> {
     outcome: RecoveryOutcome<'a>,
     /// The kind of operation that was the last to come back, if it came later than the load as a whole.
     lagging: Option<String>,
+    /// The time from which the outcome counts.
+    origin: Time,
+    /// The fault whose heal came before any sign that service was back.
+    helped_by: Option<&'a FaultSpan>,
     after_heal: Option<AfterHeal>,
     /// The time from which `after_heal` counts.
     disturbed_at: Option<Time>,
@@ -102,6 +111,18 @@ impl Service<'_> {
         self.kinds.refine(found, bound, origin + self.within)
     }
 
+    /// Whether each kind of operation was served between `back` and `until`.
+    fn was_served(&self, origin: Time, back: Time, until: Time) -> bool {
+        let points = self.load.between(origin, until).iter();
+        let mut answers = points.filter(|point| point.is_ok()).map(Point::returned);
+        answers.any(|at| (back..until).contains(&at)) && self.kinds.were_served(origin, until)
+    }
+
+    /// Whether an operation of this interval failed, or had no answer at its end.
+    fn was_disturbed(&self, from: Time, to: Time) -> bool {
+        self.load.between(from, to).iter().any(|point| !point.is_ok() || point.returned() > to)
+    }
+
     fn name(&self, kind: u32) -> String {
         text::kind(&self.load.record.header.workload.model, kind)
     }
@@ -154,15 +175,22 @@ impl Recovery {
             (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
         let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
         let faults = record.faults.iter().filter(is_selected);
-        Some(faults.map(|fault| self.check_fault(&service, fault)).collect())
+        Some(faults.map(|fault| self.check_fault(&service, record, fault)).collect())
     }
 
-    fn check_fault<'a>(&self, service: &Service, fault: &'a FaultSpan) -> FaultResult<'a> {
+    fn check_fault<'a>(
+        &self,
+        service: &Service,
+        record: &'a Record,
+        fault: &'a FaultSpan,
+    ) -> FaultResult<'a> {
         let without_figures = |code, outcome| FaultResult {
             fault,
             code,
             outcome,
             lagging: None,
+            origin: Time::ZERO,
+            helped_by: None,
             after_heal: None,
             disturbed_at: None,
             outage: None,
@@ -177,9 +205,19 @@ impl Recovery {
         if let Some(reason) = &change.unproven {
             return without_figures(Code::FaultNotProven, RecoveryOutcome::Unproven(what, reason));
         }
+        let Some(window) = Window::of(record, fault) else {
+            return without_figures(Code::FaultNotInjected, RecoveryOutcome::Missing("injection"));
+        };
         let next = service.load.next_fault(self.origin(change).0);
-        let outage = fault.injected.as_ref().map(|injected| outage(service, injected, next));
-        FaultResult { outage, ..self.measure(service, fault, change) }
+        let outage = Some(outage(service, window.injected, next));
+        let result = self.measure(service, window, change);
+        let later = window.last_overlapping_heal().filter(|later| {
+            let back = result.recovery().map(|(elapsed, _)| result.origin + elapsed);
+            self.0.from == Since::Heal
+                && later.unproven.is_none()
+                && back.is_none_or(|back| back >= later.issued)
+        });
+        FaultResult { outage, ..later.map_or(result, |heal| self.measure(service, window, heal)) }
     }
 
     /// Returns the time from which recovery counts, and its uncertainty.
@@ -193,10 +231,10 @@ impl Recovery {
     fn measure<'a>(
         &self,
         service: &Service,
-        fault: &'a FaultSpan,
+        window: Window<'a>,
         change: &Change,
     ) -> FaultResult<'a> {
-        let (origin, injection_time) = self.origin(change);
+        let (fault, (origin, injection_time)) = (window.fault, self.origin(change));
         let next = service.load.next_fault(origin);
         let heal = fault.healed.as_ref().filter(|h| h.issued > origin && h.issued < next);
         let disturbed = |heal: &Change| {
@@ -209,11 +247,32 @@ impl Recovery {
             .filter(|(_, candidate)| matches!(candidate.found, ServiceReturn::Back { .. }));
         let status =
             before_heal.map_or_else(|| service.back(origin, next), |(_, candidate)| candidate);
-        let (code, outcome) = self.judge(service, origin, next, status, injection_time);
-        let lagging = status.lagging.map(|kind| service.name(kind));
-        let (disturbed_at, after_heal) = (before_heal.map(|(at, _)| at), None);
-        let mut result =
-            FaultResult { fault, code, outcome, lagging, after_heal, disturbed_at, outage: None };
+        let (claim, violation, outcome) = self.claim(service, origin, next, status, injection_time);
+        let mut result = FaultResult {
+            fault,
+            code: Code::Undecided,
+            outcome,
+            lagging: status.lagging.map(|kind| service.name(kind)),
+            origin,
+            helped_by: None,
+            after_heal: None,
+            disturbed_at: before_heal.map(|(at, _)| at),
+            outage: None,
+        };
+        let back = result.recovery().filter(|_| self.0.from == Since::Injection);
+        result.helped_by = back.and_then(|(elapsed, _)| {
+            let back = origin + elapsed;
+            window.helped_by(
+                |heal| service.was_served(origin, back, heal),
+                |heal| heal <= back && service.was_disturbed(origin, heal),
+            )
+        });
+        let has_witness = window.has_witness(service.load);
+        let doubt = if has_witness { Code::EndedByHeal } else { Code::NoWitness };
+        result.code = claim
+            .unbounded(result.helped_by.map(|_| doubt))
+            .without_witnesses((!has_witness).then_some(Code::NoWitness))
+            .judge(violation);
         let after = before_heal.and_then(|(healed, _)| self.after_heal(service, healed, next));
         if let Some((code, after_heal)) = after {
             result.after_heal = Some(after_heal);
@@ -245,84 +304,79 @@ impl Recovery {
                 }
             }
             ServiceReturn::NotBack { .. } => {
-                Some((self.not_back(status, healed, next), AfterHeal::NotBack(next.since(healed))))
+                let code = self.not_back(status, healed, next).judge(Code::NotRecovered);
+                Some((code, AfterHeal::NotBack(next.since(healed))))
             }
             ServiceReturn::TooShort | ServiceReturn::NoOperations => None,
         }
     }
 
-    fn not_back(&self, status: Status, origin: Time, next: Time) -> Code {
-        let deadline = origin + self.0.within.0;
-        match (status.found, status.lagging) {
-            _ if next <= deadline => Code::TooShort,
-            (ServiceReturn::NotBack { last_bad }, Some(_)) if last_bad <= deadline => {
-                Code::TooUncertain
-            }
-            _ => Code::NotRecovered,
-        }
+    /// Service was down until `next`. A single kind is known to be down only until its last failure.
+    fn not_back(&self, status: Status, origin: Time, next: Time) -> Claim<Duration> {
+        let within = self.0.within.0;
+        let until = match (status.found, status.lagging) {
+            (ServiceReturn::NotBack { last_bad }, Some(_)) => last_bad,
+            _ => next,
+        };
+        let is_short = next <= origin + within;
+        Claim::new(until.since(origin), None, within).unbounded(is_short.then_some(Code::TooShort))
     }
 
-    fn judge(
+    /// Returns the range of the recovery time, the code if it is too long, and how service developed.
+    fn claim(
         &self,
         service: &Service,
         origin: Time,
         next: Time,
         status: Status,
         injection_time: Duration,
-    ) -> (Code, RecoveryOutcome<'static>) {
-        let within = self.0.within.0;
+    ) -> (Claim<Duration>, Code, RecoveryOutcome<'static>) {
+        let (within, slow) = (self.0.within.0, Code::RecoveryTooSlow);
+        let unknown = |doubt| Claim::new(Duration::ZERO, None, within).unbounded(Some(doubt));
         let at_most = |least| {
             let upper = self.upper_bound(service, origin, next).filter(|upper| *upper <= within)?;
             let resolution = upper.saturating_sub(least);
-            Some((Code::Ok, RecoveryOutcome::AtMost { elapsed: upper, resolution }))
+            let outcome = RecoveryOutcome::AtMost { elapsed: upper, resolution };
+            Some((Claim::new(Duration::ZERO, Some(upper), within), slow, outcome))
         };
         match status.found {
             ServiceReturn::Back { at, resolution } => {
                 let elapsed = at.since(origin);
+                let best = elapsed.saturating_sub(resolution + injection_time);
                 // Missing evidence cannot excuse a recovery that failures show to be too slow.
-                if elapsed.saturating_sub(resolution + injection_time) > within {
-                    let outcome = RecoveryOutcome::Back {
-                        elapsed,
-                        resolution: resolution + injection_time,
-                        uncertainty: None,
-                    };
-                    return (Code::RecoveryTooSlow, outcome);
-                }
-                let evidence_gap =
-                    status.evidence_gap.filter(|gap| !gap.has_succeeded || gap.length > resolution);
-                let resolution = evidence_gap.map_or(resolution, |gap| gap.length.max(resolution));
-                let uncertainty =
-                    match (evidence_gap, evidence_gap.map(|gap| gap.kind).or(status.lagging)) {
-                        (Some(gap), _) if !gap.has_succeeded => {
-                            Some(Uncertainty::NoSuccess(service.name(gap.kind)))
-                        }
-                        _ if elapsed + resolution + injection_time <= within => None,
-                        _ if injection_time > resolution => {
-                            Some(Uncertainty::Injection(injection_time))
-                        }
-                        (_, Some(kind)) => Some(Uncertainty::Rare(service.name(kind))),
-                        (_, None) => Some(Uncertainty::Rate),
-                    };
-                let code = if uncertainty.is_some() { Code::TooUncertain } else { Code::Ok };
-                (
-                    code,
-                    RecoveryOutcome::Back {
-                        elapsed,
-                        resolution: resolution + injection_time,
-                        uncertainty,
-                    },
-                )
+                let gap = status.evidence_gap.filter(|_| best <= within);
+                let gap = gap.filter(|gap| !gap.has_succeeded || gap.length > resolution);
+                let resolution = gap.map_or(resolution, |gap| gap.length.max(resolution));
+                let worst = elapsed + resolution + injection_time;
+                let worst = gap.is_none_or(|gap| gap.has_succeeded).then_some(worst);
+                let claim = Claim::new(best, worst, within);
+                let uncertainty = match (gap, gap.map(|gap| gap.kind).or(status.lagging)) {
+                    _ if claim.judge(slow) != Code::TooUncertain => None,
+                    (Some(gap), _) if !gap.has_succeeded => {
+                        Some(Uncertainty::NoSuccess(service.name(gap.kind)))
+                    }
+                    _ if injection_time > resolution => {
+                        Some(Uncertainty::Injection(injection_time))
+                    }
+                    (_, Some(kind)) => Some(Uncertainty::Rare(service.name(kind))),
+                    (_, None) => Some(Uncertainty::Rate),
+                };
+                let resolution = resolution + injection_time;
+                (claim, slow, RecoveryOutcome::Back { elapsed, resolution, uncertainty })
             }
-            ServiceReturn::NoOperations => (Code::NoOperations, RecoveryOutcome::Idle),
+            ServiceReturn::NoOperations => {
+                (unknown(Code::NoOperations), slow, RecoveryOutcome::Idle)
+            }
             ServiceReturn::NotBack { last_bad } => {
                 at_most(last_bad.since(origin)).unwrap_or_else(|| {
                     let (waited, before_fault) = (next.since(origin), next < service.load.ended_at);
-                    let code = self.not_back(status, origin, next);
-                    (code, RecoveryOutcome::NotBack { waited, before_fault, last_bad })
+                    let outcome = RecoveryOutcome::NotBack { waited, before_fault, last_bad };
+                    (self.not_back(status, origin, next), Code::NotRecovered, outcome)
                 })
             }
-            ServiceReturn::TooShort => at_most(Duration::ZERO)
-                .unwrap_or_else(|| (Code::TooShort, RecoveryOutcome::TooShort(next.since(origin)))),
+            ServiceReturn::TooShort => at_most(Duration::ZERO).unwrap_or_else(|| {
+                (unknown(Code::TooShort), slow, RecoveryOutcome::TooShort(next.since(origin)))
+            }),
         }
     }
 

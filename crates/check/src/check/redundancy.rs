@@ -14,7 +14,9 @@ mod text;
 
 use std::time::Duration;
 
+use super::claim::Claim;
 use super::member_status::{MemberOutcome, MemberStatuses};
+use super::window::{first_injection, next_injection};
 use super::{Check, Code, Finding, Verdict, spec};
 use crate::history::{Change, FaultSpan, MemberStatus, NodeEventKind, Record, Time};
 use crate::inventory::NodeId;
@@ -161,7 +163,9 @@ impl<'a> Evaluator<'a> {
             }
             ClusterState::Back { at, resolution, last } if !too_short => {
                 let elapsed = at.since(quiet.from);
-                let code = if elapsed > self.within { Code::RedundancyTooSlow } else { Code::Ok };
+                let code =
+                    Claim::new(elapsed.saturating_sub(resolution), Some(elapsed), self.within)
+                        .judge(Code::RedundancyTooSlow);
                 result(code, RedundancyOutcome::Back { elapsed, resolution, last })
             }
             found => match (self.at_most(quiet), found) {
@@ -195,8 +199,7 @@ impl<'a> Evaluator<'a> {
                 None => break,
             }
         }
-        let injected = self.record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued));
-        let next = injected.filter(|at| *at > from).min();
+        let next = next_injection(self.record, from);
         let until = self.statuses.until;
         Some(QuietInterval { from, to: next.map_or(until, |next| next.min(until)) })
     }
@@ -238,8 +241,7 @@ impl<'a> Evaluator<'a> {
 
     /// Returns the code for members that are not back: whether the system is responsible.
     fn failure_code(&self, healed: &Change, members: &[MissingMember]) -> Code {
-        let first = self.record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued));
-        let first = first.min().unwrap_or_default();
+        let first = first_injection(self.record).unwrap_or_default();
         let mut lost = members.iter().filter(|l| self.statuses.was_full(l.member, first));
         let started = |member: &NodeId| {
             let after = self.record.nodes.iter().filter(|e| e.at >= healed.issued);

@@ -42,7 +42,7 @@ impl RunCheck {
 
     pub(super) fn name_and_line(&self) -> (String, Option<u32>) {
         match self {
-            RunCheck::Record(ScopedCheck { spec, scope, line }) => match spec {
+            RunCheck::Record(ScopedCheck { spec, scope, line, .. }) => match spec {
                 Spec::Exec(spec::Exec { name: Some(name), .. }) => (format!("exec {name}"), *line),
                 _ => (scope.qualify(spec.name()), *line),
             },

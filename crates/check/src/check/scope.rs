@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::availability::Availability;
-use super::latency::Latency;
+use super::latency::{Latency, Timeouts};
 use super::load::Load;
 use super::timeline::Timeline;
 use super::{Budget, Check, Finding, Spec, api_reads};
@@ -39,12 +39,27 @@ pub struct ScopedCheck {
     pub scope: Scope,
     /// Its line in the scenario, from 1.
     pub line: Option<u32>,
+    /// Which operations `latency` judges.
+    pub timeouts: Timeouts,
 }
 
 impl ScopedCheck {
     /// Creates a check.
     pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
-        ScopedCheck { spec, scope, line }
+        ScopedCheck { spec, scope, line, timeouts: Timeouts::Count }
+    }
+
+    /// Creates the check for its part of a record.
+    pub(super) fn build(&self, record: &Record, budget: Budget) -> Box<dyn Check> {
+        let is_part = matches!(self.scope, Scope::Operation(_));
+        let load = is_part.then(|| Load::from_record(record)).flatten();
+        match (&self.spec, load) {
+            (_, Some(load)) => {
+                Box::new(InPhases { check: self.clone(), phases: Timeline::from_load(&load) })
+            }
+            (Spec::Latency(spec), None) => Box::new(Latency(spec.clone(), self.timeouts)),
+            (spec, None) => spec.build_within(budget),
+        }
     }
 }
 
@@ -74,32 +89,22 @@ impl Scope {
 /// A check of one kind of operation in the phases of the whole load. In its own phases, a rare kind would count as
 /// faulted until its first operations after the heal, and pass with them.
 struct InPhases {
-    spec: Spec,
+    check: ScopedCheck,
     phases: Timeline,
 }
 
 impl Check for InPhases {
     fn name(&self) -> &'static str {
-        self.spec.name()
+        self.check.spec.name()
     }
 
     fn check(&self, part: &Record) -> Finding {
-        match self.spec.clone() {
+        match self.check.spec.clone() {
             Spec::Availability(spec) => Availability(spec).check_in(part, Some(&self.phases)),
-            Spec::Latency(spec) => Latency(spec).check_in(part, Some(&self.phases)),
-            other => other.build().check(part),
-        }
-    }
-}
-
-impl Scope {
-    /// Creates the check for this part of a record.
-    pub(super) fn build(&self, spec: &Spec, record: &Record, budget: Budget) -> Box<dyn Check> {
-        match matches!(self, Scope::Operation(_)).then(|| Load::from_record(record)).flatten() {
-            Some(load) => {
-                Box::new(InPhases { spec: spec.clone(), phases: Timeline::from_load(&load) })
+            Spec::Latency(spec) => {
+                Latency(spec, self.check.timeouts).check_in(part, Some(&self.phases))
             }
-            None => spec.build_within(budget),
+            other => other.build().check(part),
         }
     }
 }

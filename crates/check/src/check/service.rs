@@ -313,6 +313,9 @@ fn find_return(
     let first = last_bad.map_or(origin, |t| t + Duration::from_nanos(1));
     for (at, answered, last_failure) in scan.candidates(origin, first) {
         if at + rule.window > bound {
+            if last_bad.is_none() && scan.is_undisturbed(origin) {
+                return ServiceReturn::TooShort;
+            }
             break;
         }
         let enough = must_stay || scan.served(at, at + rule.window) as f64 >= scan.needed(at);
@@ -385,6 +388,11 @@ impl<'a> WindowScan<'a> {
         let first = self.outages.partition_point(|o| o.to <= from);
         let inside = self.outages[first..].iter().take_while(|o| o.from < to);
         inside.map(|o| o.within(from, to)).sum()
+    }
+
+    /// Whether there is neither a failure nor an outage from this time to the bound.
+    fn is_undisturbed(&self, from: Time) -> bool {
+        self.failed.last() == Some(&0) && self.stalled(from, self.bound).is_zero()
     }
 
     /// Returns the start of the last window that violates the rule, among those that start at an operation.

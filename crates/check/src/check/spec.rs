@@ -46,7 +46,7 @@ pub enum Spec {
     /// Enough operations succeed. An operation that could not start because all workers were busy counts as
     /// unsuccessful.
     Availability(Availability),
-    /// Successful operations are fast enough, measured from their intended start.
+    /// Operations are fast enough, measured from their intended start. One that timed out took at least that long.
     Latency(Latency),
     /// A probe of the scenario stays within its limits, or returns to them in time.
     Probe(Probe),

@@ -10,6 +10,7 @@
 use super::load::Load;
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
+use super::window::Window;
 use crate::history::{FaultSpan, Record, Time};
 
 /// The phases of a load.
@@ -97,6 +98,11 @@ impl Timeline {
     pub fn is_in_phase(&self, at: Time, when: When) -> bool {
         when == When::All || self.phase(at) == when
     }
+}
+
+/// Returns a fault that a check of this phase judges, and that no operation has met.
+pub fn unmet_fault<'a>(load: &Load<'a>, when: When) -> Option<&'a FaultSpan> {
+    Window::first_without_witness(load).filter(|_| matches!(when, When::All | When::Faulted))
 }
 
 /// Returns the name of a phase.

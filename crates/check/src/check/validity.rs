@@ -9,11 +9,17 @@ use std::time::Duration;
 use super::client_delay::ClientDelays;
 use super::load::{Load, Point, issued};
 use super::saturation::Saturation;
+use super::spec::When;
+use super::timeline::Timeline;
+use super::window::Window;
 use super::{Code, Finding, describe};
-use crate::history::{FaultSpan, NodeEvent, NodeEventKind, RateCurve, Record, Time};
+use crate::history::{FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 
 /// The minimum number of operations in a phase, or half of those that the configured rate offers, if that is fewer.
 const MIN_OPERATIONS: usize = 10;
+
+/// The share of the highest rate that counts as the peak, and the share of its operations that must be sent.
+const PEAK_SHARE: f64 = 0.9;
 
 /// Whether the steady state held before the first fault.
 pub fn steady(record: &Record) -> Finding {
@@ -155,8 +161,6 @@ pub struct PhaseCounts<'a> {
     ok: usize,
     /// The number that the configured rate offers.
     offered: usize,
-    /// The number that it needs at any rate.
-    required: usize,
 }
 
 impl PhaseCounts<'_> {
@@ -166,7 +170,7 @@ impl PhaseCounts<'_> {
     }
 
     fn is_enough(&self) -> bool {
-        self.relevant_count() >= MIN_OPERATIONS.min(self.offered / 2).max(self.required)
+        self.relevant_count() >= MIN_OPERATIONS.min(self.offered / 2)
     }
 }
 
@@ -181,16 +185,13 @@ pub fn work(record: &Record) -> Finding {
         return Finding::new(Code::NoSuccess, text::no_success(load.points.len()));
     }
     let (mut phases, delays) = (vec![], ClientDelays::from_record(record));
-    let has_curve = record.samples.iter().any(|sample| sample.probe == RateCurve::CORNER);
     let mut count = |phase, from: Time, to: Time| {
         let points = load.between(from, to);
         let ok = points.iter().filter(|p| p.is_ok()).count();
         let offered = (to.since(from).as_secs_f64() * load.rate_between(from, to)) as usize;
         // The system may never have seen the operations that the client program lost.
         let invoked = points.iter().filter(|point| !delays.is_lost(**point)).count();
-        // A fault in a trough may meet no operation at all.
-        let required = usize::from(has_curve && matches!(phase, Phase::During(_)));
-        phases.push(PhaseCounts { phase, invoked, ok, offered, required });
+        phases.push(PhaseCounts { phase, invoked, ok, offered });
     };
     count(Phase::BeforeFaults, load.started_at, load.first_fault);
     for fault in &record.faults {
@@ -214,9 +215,27 @@ pub fn work(record: &Record) -> Finding {
                 Phase::During(fault) | Phase::After(fault) => finding.during(Some(fault)),
             }
         }
-        (None, None) => Finding::pass(text::succeeded(ok, load.points.len())),
+        (None, None) => match (Window::first_without_witness(&load), unsent_peak(&load)) {
+            (Some(fault), _) => {
+                Finding::new(Code::NoWitness, describe::no_witness(fault)).during(Some(fault))
+            }
+            (None, Some(counts)) => Finding::new(Code::NotEnoughWork, text::unsent_peak(counts)),
+            (None, None) => Finding::pass(text::succeeded(ok, load.points.len())),
+        },
     };
     finding
         .with_evidence(phases.iter().map(text::work))
         .with_figure("operations", load.points.len() as f64)
+}
+
+/// Returns the numbers of sent and of planned operations at the peak of a changing rate, if the system never got that
+/// load. Operations during faults do not count, because a fault may keep the workers busy.
+fn unsent_peak(load: &Load) -> Option<[usize; 2]> {
+    let (curve, phases) = (load.curve.as_ref()?, Timeline::from_load(load));
+    let peak = load.points.iter().map(|point| curve.at(point.due())).fold(0.0, f64::max);
+    let at_peak = load.points.iter().filter(|point| {
+        curve.at(point.due()) >= PEAK_SHARE * peak && phases.phase(point.at()) != When::Faulted
+    });
+    let (planned, sent) = (at_peak.clone().count(), at_peak.filter(|p| !p.is_dropped()).count());
+    ((sent as f64) < PEAK_SHARE * planned as f64).then_some([sent, planned])
 }

@@ -21,6 +21,7 @@ use crate::drill::guard::Guard;
 use crate::drill::live_checker::LiveChecker;
 use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
+use firedrill_check::check::protection::ProtectionCheck;
 use firedrill_check::check::streaming::Streaming;
 use firedrill_check::check::{RunCheck, Scope, ScopedCheck, Spec, spec};
 use firedrill_check::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
@@ -371,7 +372,11 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
             return Some(RunCheck::Messages(spec.clone(), line(check.place)));
         }
         if let CheckSpec::Protection(spec) = &check.value {
-            return Some(RunCheck::Protection(spec.clone(), line(check.place)));
+            let mut spec = spec.clone();
+            if let ProtectionCheck::DataLoss(loss) = &mut spec {
+                loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);
+            }
+            return Some(RunCheck::Protection(spec, line(check.place)));
         }
         if let CheckSpec::Scaling(spec) = &check.value {
             return Some(RunCheck::Scaling(spec.clone(), line(check.place)));
@@ -379,7 +384,7 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
         if let CheckSpec::Regression(spec) = &check.value {
             return Some(RunCheck::Regression(spec.clone(), line(check.place)));
         }
-        let (spec, scope) = (check.as_record()?.clone(), check.scope().value.clone());
+        let CheckSpec::Record(spec, scope, timeouts) = check.value.clone() else { return None };
         let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
         let scope = match (&spec, api) {
             (
@@ -391,9 +396,11 @@ pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
                 | Spec::Linearizable,
                 Some(workload),
             ) => Scope::VisibleWithin(workload.visible_within().0),
-            _ => scope,
+            _ => scope.value,
         };
-        Some(RunCheck::Record(ScopedCheck::new(spec, scope, line(check.place))))
+        let mut scoped = ScopedCheck::new(spec, scope, line(check.place));
+        scoped.timeouts = timeouts;
+        Some(RunCheck::Record(scoped))
     });
     checks.collect()
 }

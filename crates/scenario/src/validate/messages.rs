@@ -28,7 +28,7 @@ impl Rules<'_> {
                 {
                     MessageError::TotalOrderOfOne
                 }
-                (CheckSpec::Record(spec @ Spec::Redundancy(_), scope), Some(workload))
+                (CheckSpec::Record(spec @ Spec::Redundancy(_), scope, _), Some(workload))
                     if scope.value == Scope::All && workload.client.is_only_for_messages() =>
                 {
                     MessageError::NoMembers { client: workload.client.name(), check: spec.name() }

@@ -25,10 +25,6 @@ pub(super) fn cut_short(fault: &FaultSpan, action: &Action, length: Duration) ->
     format!("{}: healed {}, after {length:.1} s of the planned {planned}", fault.what, by(action))
 }
 
-pub(super) fn healed_outage(fault: &FaultSpan, heal: &Action) -> String {
-    format!("but the service was back only after fault {} was healed {}", fault.number(), by(heal))
-}
-
 pub(super) fn diluted(added: Duration) -> String {
     format!(
         "but not without the {:.0} s by which actions and waits changed the plan",

@@ -6,6 +6,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use crate::check::claim::Claim;
+use crate::check::window::next_injection;
 use crate::check::{Code, Verdict};
 use crate::history::{Change, Detail, FaultSpan, Record, Sample, SampleValue, Time};
 
@@ -114,8 +116,7 @@ impl<'a> Window<'a> {
         let change = change.as_ref().filter(|change| change.unproven.is_none())?;
         let last = record.samples.iter().map(|sample| sample.returned).max().unwrap_or_default();
         let ended = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        let others = record.faults.iter().filter_map(|f| f.injected.as_ref().map(|c| c.issued));
-        let end = others.filter(|at| *at > change.effective).min().unwrap_or(ended).min(ended);
+        let end = next_injection(record, change.effective).unwrap_or(ended).min(ended);
         Some(Window { fault, change, limit, end })
     }
 
@@ -190,8 +191,8 @@ impl<'a> Window<'a> {
     }
 
     fn missing(&self, waited: Duration) -> (Code, Outcome) {
-        let code = if waited > self.limit { Code::AlertMissing } else { Code::TooShort };
-        (code, Outcome::TimedOut(waited))
+        let claim = Claim::new(waited, None, self.limit).unbounded(Some(Code::TooShort));
+        (claim.judge(Code::AlertMissing), Outcome::TimedOut(waited))
     }
 
     /// Compares the time of the first sample with the new state with the limit.
@@ -203,11 +204,7 @@ impl<'a> Window<'a> {
             }
             false => elapsed,
         };
-        let code = match (lower_bound <= self.limit, elapsed <= self.limit) {
-            (_, true) => Code::Ok,
-            (true, false) => Code::TooUncertain,
-            (false, false) => Code::AlertTooSlow,
-        };
+        let code = Claim::new(lower_bound, Some(elapsed), self.limit).judge(Code::AlertTooSlow);
         (code, Outcome::After(elapsed, elapsed.saturating_sub(lower_bound)))
     }
 

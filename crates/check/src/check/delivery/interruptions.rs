@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::connections::Connections;
 use super::{Facts, ReconnectCheck};
 use crate::check::spec::Since;
+use crate::check::window::{Window, next_injection};
 use crate::history::deliveries::Subscriber;
 use crate::history::{FaultSpan, Time};
 
@@ -39,6 +40,8 @@ pub struct Recovery<'a> {
     /// The injection or the heal.
     pub origin: Time,
     pub disconnected: usize,
+    /// The fault whose heal came before some subscriber received again.
+    pub helped_by: Option<&'a FaultSpan>,
     /// The longest interruption of each subscriber.
     pub interruptions: Vec<Interruption>,
 }
@@ -123,18 +126,17 @@ impl Measurement<'_> {
         )
     }
 
-    /// `None`: the fault was not injected, or not healed.
-    pub fn recovery<'f>(&self, fault: &'f FaultSpan, all: &[Connections]) -> Option<Recovery<'f>> {
-        let injected = fault.injected.as_ref()?;
+    /// `None`: the fault was not healed.
+    pub fn recovery<'f>(&self, window: Window<'f>, all: &[Connections]) -> Option<Recovery<'f>> {
+        let Window { fault, injected, .. } = window;
         let origin = match self.spec.from {
             Since::Injection => injected.effective,
             Since::Heal => fault.healed.as_ref()?.issued,
         };
-        let starts =
-            self.facts.record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued));
-        let next = starts.filter(|at| *at > origin).min().unwrap_or(self.load_end);
+        let next = next_injection(self.facts.record, origin).unwrap_or(self.load_end);
         let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
-        let mut recovery = Recovery { fault, origin, disconnected: 0, interruptions: vec![] };
+        let mut recovery =
+            Recovery { fault, origin, disconnected: 0, helped_by: None, interruptions: vec![] };
         let subscribers = self.facts.subscriptions.subscribers.iter().zip(all).enumerate();
         for (number, (subscriber, connections)) in subscribers {
             let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
@@ -144,6 +146,11 @@ impl Measurement<'_> {
             let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= back);
             recovery.disconnected += usize::from(during.len() + later.len() > 0);
             let first = measure(origin, during.last().copied());
+            if self.spec.from == Since::Injection && recovery.helped_by.is_none() {
+                let was_interrupted = !during.is_empty() || first.least > UNINTERRUPTED;
+                let has_received = |heal| first.to.is_some_and(|to| to < heal);
+                recovery.helped_by = window.helped_by(has_received, |_| was_interrupted);
+            }
             // After a disconnection just before the end of the load, there may be no message to wait for.
             let silent_since =
                 |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(back, at);

@@ -5,8 +5,10 @@ use std::time::Duration;
 use super::connections::Connections;
 use super::interruptions::{Measurement, UNINTERRUPTED};
 use super::{Facts, ReconnectCheck, text};
+use crate::check::claim::Claim;
 use crate::check::spec::Since;
-use crate::check::{Code, Finding};
+use crate::check::window::{Window, first_injection};
+use crate::check::{Code, Finding, describe};
 use crate::history::Time;
 use crate::history::deliveries::{Subscriber, SubscriberEvent};
 use crate::quantity::Span;
@@ -32,10 +34,10 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
     let measurement = Measurement { facts, spec, load_end };
     let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
     let recoveries: Vec<_> =
-        record.faults.iter().filter_map(|f| measurement.recovery(f, &all)).collect();
+        Window::all(record).filter_map(|window| measurement.recovery(window, &all)).collect();
     let interruptions =
         || recoveries.iter().flat_map(|r| r.interruptions.iter().map(move |i| (r, i)));
-    let first_fault = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+    let first_fault = first_injection(record);
     let worst = interruptions().max_by_key(|(_, i)| (i.to.is_none(), i.length));
     let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
         return Finding::new(Code::NoFault, text::NO_FAULT);
@@ -49,7 +51,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
         let measurement = Measurement { facts, spec, load_end };
         let mut effects =
-            record.faults.iter().filter_map(|fault| measurement.recovery(fault, &all));
+            Window::all(record).filter_map(|window| measurement.recovery(window, &all));
         effects
             .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
     };
@@ -71,19 +73,29 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         None if facts.subscriptions.drained.is_none() => {
             Finding::new(Code::NotDrained, text::NOT_DRAINED)
         }
-        None if longest.to.is_none() => {
-            Finding::new(Code::TooShort, text::unfinished(recovery, longest))
-        }
-        None if longest.length > within => {
-            Finding::new(Code::TooUncertain, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
-        }
-        None if !is_felt() => Finding::new(Code::NotInterrupted, text::NOT_INTERRUPTED),
         None => {
-            let remarks =
-                text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
-            Finding::pass(
-                summary(recovery, longest) + text::own_delay(facts, &all, longest) + &remarks,
-            )
+            let helped = recoveries.iter().find_map(|r| Some((r.fault, r.helped_by?)));
+            let has_interrupted = is_felt();
+            let code = Claim::new(Duration::ZERO, Some(longest.length), within)
+                .unbounded(helped.filter(|_| has_interrupted).map(|_| Code::EndedByHeal))
+                .unbounded(longest.to.is_none().then_some(Code::TooShort))
+                .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))
+                .judge(Code::ReconnectTooSlow);
+            let summary = summary(recovery, longest);
+            match (code, helped) {
+                (Code::TooShort, _) => Finding::new(code, text::unfinished(recovery, longest)),
+                (Code::TooUncertain, _) => Finding::new(code, summary + text::TOO_FEW_MESSAGES),
+                (Code::NotInterrupted, _) => Finding::new(code, text::NOT_INTERRUPTED),
+                (Code::EndedByHeal, Some((fault, healed))) => {
+                    Finding::new(code, summary + &describe::ended_by_heal(healed, spec.within))
+                        .during(Some(fault))
+                }
+                _ => {
+                    let remarks = text::without_disconnections(&recoveries)
+                        + &text::unstable(&all, &recoveries);
+                    Finding::new(code, summary + text::own_delay(facts, &all, longest) + &remarks)
+                }
+            }
         }
     };
     let finding = finding

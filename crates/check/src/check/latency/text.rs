@@ -1,9 +1,10 @@
 //! The sentences about latency.
 
-use super::Percentile;
-use crate::check::describe::millis;
+use super::{Latencies, Percentile};
+use crate::check::describe::{count, millis};
 use crate::check::spec::When;
 use crate::check::timeline;
+use crate::quantity::Span;
 
 pub const NO_OPERATION: &str = "the clients invoked no operation";
 
@@ -18,14 +19,32 @@ pub fn no_success(when: When) -> String {
 
 /// Compares percentiles with their limits.
 pub fn summary(all: &[Percentile], when: When) -> String {
-    let one = |b: &Percentile| format!("{} {}, allowed {}", b.name, millis(b.ms), b.limit);
+    let one = |b: &Percentile| {
+        let bound = if b.is_lower_bound { "at least " } else { "" };
+        format!("{} {bound}{}, allowed {}", b.name, millis(b.ms), b.limit)
+    };
     let all: Vec<String> = all.iter().map(one).collect();
     format!("latency {}{}", all.join("; "), timeline::within(when))
 }
 
-/// Says which operations the percentiles are about.
-pub fn counted(successful: u64, others: usize) -> String {
+/// Follows a lower bound that is within its limit.
+pub fn unanswered(operations: u64, timeout: Span) -> String {
     format!(
-        "of {successful} successful operations, from their intended start, without {others} others"
+        "; {} timed out after {timeout} or found no worker, and may have taken longer: raise the \
+         workload's `timeout` above the limit, or its `workers`",
+        count(operations as usize, "operation")
+    )
+}
+
+/// Says which operations the percentiles are about.
+pub fn counted(all: &Latencies) -> String {
+    let unanswered = match all.unanswered {
+        0 => String::new(),
+        number => format!(" and {number} that timed out or found no worker"),
+    };
+    let (successful, others) = (all.best.len() - all.unanswered, all.left_out);
+    format!(
+        "of {successful} successful operations{unanswered}, from their intended start, without \
+         {others} others"
     )
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
 use crate::check::spec::{self, Since};
+use crate::check::window::{first_injection, next_injection};
 use crate::check::{Code, Finding, Verdict};
 use crate::history::{FaultSpan, Record, SampleValue, Time, Timing};
 use crate::quantity::Level;
@@ -66,7 +67,7 @@ pub fn measure<'a>(
     within: Duration,
 ) -> Recoveries<'a> {
     let (from, all) = (spec.from.unwrap_or_default(), readings.all());
-    let first = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+    let first = first_injection(record);
     let steady = all.iter().filter(|r| Some(r.returned) < first && r.is_good == Some(true));
     let baseline = steady.filter_map(|reading| worst_figure(spec, reading)).reduce(f64::max);
     let after = |fault: &'a FaultSpan| {
@@ -79,8 +80,7 @@ pub fn measure<'a>(
             return (Code::FaultNotProven, Outcome::Unproven(what, reason));
         }
         let origin = if from == Since::Injection { change.effective } else { change.issued };
-        let others = record.faults.iter().filter_map(|f| f.injected.as_ref().map(|c| c.issued));
-        let next = others.filter(|at| *at > origin).min().unwrap_or(readings.ended_at);
+        let next = next_injection(record, origin).unwrap_or(readings.ended_at);
         let heal = fault.healed.as_ref().filter(|_| from == Since::Injection);
         let end = heal.map_or(next, |heal| heal.issued.min(next));
         let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));

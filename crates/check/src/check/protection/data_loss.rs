@@ -9,16 +9,16 @@ use std::time::Duration;
 use super::facts::{self, Loss};
 use super::restores;
 use super::writes::{self, Missing, Write, Writes};
-use super::{Injected, injected, text};
+use super::{DataLoss, Injected, injected, text};
+use crate::check::claim::Claim;
 use crate::check::{Code, Finding, Verdict};
 use crate::history::run::Run;
 use crate::history::{Key, Outcome, Stage, Time};
-use crate::quantity::Span;
 
 /// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
-pub(super) fn check(run: &Run, limit: Span) -> Finding {
+pub(super) fn check(run: &Run, spec: &DataLoss) -> Finding {
     let faults = injected(&run.record);
     let of_system = writes::follow(run, &faults, None);
     if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
@@ -26,8 +26,8 @@ pub(super) fn check(run: &Run, limit: Span) -> Finding {
         return finding.with_operations(&run.record, [write.operation]);
     }
     let judge = |fault: &Injected| match fault.is_copy() {
-        true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, limit),
-        false => judge(run, &of_system, *fault, limit),
+        true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec),
+        false => judge(run, &of_system, *fault, spec),
     };
     let findings: Vec<Finding> = faults.iter().map(judge).collect();
     let figure = |finding: &Finding, name| finding.figures.get(name).copied();
@@ -77,7 +77,8 @@ fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a
     }
 }
 
-fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
+fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Finding {
+    let limit = spec.at_most;
     if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
         return Finding::new(Code::FaultNotProven, text::not_restored(fault))
             .during(Some(fault.span));
@@ -116,7 +117,15 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
                 Finding::new(Code::TooUncertain, text::newer_copy(fault, age))
             }
             age => {
-                Finding::pass(summary).with_evidence(age.map(|age| text::newer_copy(fault, age)))
+                let finding = match unlucky_loss(run, &loss, spec) {
+                    None => Finding::pass(summary),
+                    Some((best, worst)) => {
+                        let code =
+                            Claim::new(best, Some(worst), limit.0).judge(Code::DataLossTooHigh);
+                        Finding::new(code, summary + &text::unlucky(best, worst))
+                    }
+                };
+                finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
             }
         },
     };
@@ -130,6 +139,21 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, limit: Span) -> Finding {
         .with_figure("data_loss_ms", ms(loss.time))
         .with_figure("data_loss_resolution_ms", ms(loss.resolution))
         .with_figure("lost_writes", loss.missing.len() as f64)
+}
+
+/// The range of the loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the
+/// restore had data from after the latest backup.
+fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Duration)> {
+    let interval =
+        spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?;
+    let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
+    let latest = backups().last()?;
+    if loss.newest_kept.is_some_and(|kept| kept.operation.invoked > latest.to) {
+        return None;
+    }
+    // A backup counts only when it is complete, and its data may be as old as its start.
+    let longest = backups().map(|backup| backup.to.since(backup.from)).max()?;
+    Some((interval.0, interval.0.max(longest) + longest))
 }
 
 /// A restored system that answers none of the final reads has failed.

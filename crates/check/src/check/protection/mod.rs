@@ -49,6 +49,9 @@ pub enum ProtectionCheck {
 pub struct DataLoss {
     /// The longest time from the oldest missing write to the fault.
     pub at_most: Span,
+    /// The scenario's `backup.every`.
+    #[serde(skip)]
+    pub backup_interval: Option<Span>,
 }
 
 /// The parameters of `erasure` and `revocation`.
@@ -110,7 +113,7 @@ impl ProtectionCheck {
             _ if !self.models().contains(&model) => {
                 Finding::new(Code::ModelUnsupported, text::other_model(self, model))
             }
-            ProtectionCheck::DataLoss(check) => data_loss::check(run, check.at_most),
+            ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
             ProtectionCheck::Erasure(check) => erasure::check(run, check.within),
             ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
             ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),

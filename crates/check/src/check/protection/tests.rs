@@ -65,7 +65,8 @@ fn removal(element: i64, second: f64, outcome: Outcome) -> Observation {
 }
 
 const DISASTER: [(&str, f64); 1] = [("disaster", 70.5)];
-const LOSS: ProtectionCheck = ProtectionCheck::DataLoss(DataLoss { at_most: Span::secs(30) });
+const LOSS: ProtectionCheck =
+    ProtectionCheck::DataLoss(DataLoss { at_most: Span::secs(30), backup_interval: None });
 const WITHIN: Deadline = Deadline { within: Span::secs(5) };
 
 fn losses() -> Vec<(Code, Finding)> {
@@ -128,6 +129,19 @@ fn losses() -> Vec<(Code, Finding)> {
         (Code::Ok, with(set(&DISASTER, lost(3..=3)), [removal(3, 9.0, unknown())])),
     ];
     cases.map(|(code, run)| (code, LOSS.check(&run))).into()
+}
+
+#[test]
+fn worst_moment_of_the_backup_interval_counts() {
+    let code = |last_kept: i64, interval| {
+        let run = set(&DISASTER, |element| element <= last_kept || element > 70);
+        let spec =
+            DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(interval)) };
+        ProtectionCheck::DataLoss(spec).check(&with(run, [backup(60.5, None)])).code
+    };
+    let codes = [20, 30, 60].map(|interval| code(60, interval));
+    assert_eq!(codes, [Code::Ok, Code::TooUncertain, Code::DataLossTooHigh]);
+    assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
 
 #[test]

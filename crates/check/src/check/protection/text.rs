@@ -459,3 +459,11 @@ pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
         count(writes, "write")
     )
 }
+
+/// Follows the measured loss, if backups run at intervals.
+pub fn unlucky(best: Duration, worst: Duration) -> String {
+    let [best, worst] = [best, worst].map(|time| time.as_secs_f64());
+    format!(
+        "; with `backup.every`, a fault just before the next backup loses {best:.1} to {worst:.1} s"
+    )
+}

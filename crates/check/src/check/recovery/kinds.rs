@@ -129,6 +129,14 @@ impl<'a> Kinds<'a> {
         }
     }
 
+    /// Whether each kind has an operation that was invoked and served in this interval.
+    pub fn were_served(&self, from: Time, to: Time) -> bool {
+        self.all.iter().all(|kind| {
+            let mut inside = kind.since(from).iter().take_while(|o| o.invoked < to);
+            inside.any(|o| o.outcome.is_ok() && o.returned.is_some_and(|at| at < to))
+        })
+    }
+
     /// Returns the operations of a kind from `from` to `bound`, without those that the next fault may have caused to
     /// fail.
     fn between(&self, kind: &Kind<'a>, from: Time, bound: Time) -> Vec<&'a Operation> {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::check::fixtures::{add, done, kill, ms, record, whole};
 use crate::check::spec::{Recovery, Since};
 use crate::check::{Code, Finding, Spec};
-use crate::history::{Call, Outcome, Record};
+use crate::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
 use crate::quantity::{Rate, Span};
 
 /// Returns a load of 30 s at 200/s, with a fault from 6 s to 16 s. One operation in `every` is `rare`. Those fail
@@ -37,7 +37,8 @@ fn judge(record: &Record, seconds: u64) -> Finding {
 fn service_is_back_when_its_rare_request_is() {
     let record = mix(200, 6000.0..16_000.0);
     insta::assert_snapshot!(judge(&record, 5).summary, @"fault 1: kill n1: recovery 10.005 s ± 1.002 s for request 2 of the mix, allowed 5s");
-    let codes = [5, 10, 12].map(|limit| judge(&record, limit).code);
+    let record = mix(200, 6000.0..14_000.0);
+    let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);
     assert_eq!(codes, [Code::RecoveryTooSlow, Code::TooUncertain, Code::Ok]);
 }
 
@@ -123,4 +124,66 @@ fn outage_during_a_slow_heal_counts() {
     assert_eq!(judge(&record, 2).code, Code::RecoveryTooSlow);
     let summary = judge(&record, 8).summary;
     assert!(summary.contains("after a heal 5."), "{summary}");
+}
+
+#[test]
+fn outage_that_only_the_heal_ends_has_no_upper_bound() {
+    let all_kinds = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(6000.0..16_000.0)));
+    for mut record in [all_kinds, mix(2, 6000.0..16_000.0), mix(200, 6000.0..16_000.0)] {
+        let codes = [5, 15].map(|limit| judge(&record, limit).code);
+        assert_eq!(codes, [Code::RecoveryTooSlow, Code::EndedByHeal]);
+        record.faults[0].fault = "restart".into();
+        assert_eq!(judge(&record, 15).code, Code::Ok);
+    }
+}
+
+#[test]
+fn service_that_returns_just_before_the_heal_passes() {
+    assert_eq!(judge(&mix(2, 6000.0..15_900.0), 15).code, Code::Ok);
+}
+
+#[test]
+fn crash_is_exempt_only_if_the_platform_restarts_the_node() {
+    let mut record = mix(2, 6000.0..16_500.0);
+    record.faults[0].fault = "crash".into();
+    assert_eq!(judge(&record, 15).code, Code::EndedByHeal);
+    let node = record.faults[0].nodes[0].clone();
+    record.nodes.push(NodeEvent { at: ms(15_000.0), node, kind: NodeEventKind::Started });
+    assert_eq!(judge(&record, 15).code, Code::Ok);
+}
+
+#[test]
+fn heal_of_an_overlapping_fault_may_end_the_outage() {
+    let mut record = mix(2, 14_000.0..16_000.0);
+    record.faults.push(kill(1, ms(14_000.0), ms(25_000.0)));
+    let finding = judge(&record, 5);
+    assert_eq!((finding.code, finding.fault), (Code::EndedByHeal, Some(1)), "{finding:?}");
+}
+
+#[test]
+fn outage_of_a_later_fault_is_not_charged_to_an_earlier_heal() {
+    let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(2)) };
+    let codes = [21_000.0, 24_000.0].map(|end| {
+        let mut record = mix(2, 14_000.0..end);
+        record.faults.push(kill(1, ms(14_000.0), ms(20_000.0)));
+        Spec::Recovery(spec.clone()).build().check(&record).code
+    });
+    assert_eq!(codes, [Code::Ok, Code::RecoveryTooSlow]);
+}
+
+#[test]
+fn next_fault_one_window_after_a_harmless_heal_is_no_outage() {
+    let mut record = mix(2, 0.0..0.0);
+    record.faults = vec![kill(0, ms(6000.0), ms(16_001.0)), kill(1, ms(17_002.0), ms(25_000.0))];
+    assert_eq!(judge(&record, 2).code, Code::Ok);
+}
+
+#[test]
+fn fault_between_two_operations_has_no_witness() {
+    let mut record = mix(2, 0.0..0.0);
+    record.faults = vec![kill(0, ms(6001.0), ms(6004.0))];
+    for check in ["recovery: {within: 5s}", "availability: {at_least: 99%}", "latency: {max: 1s}"] {
+        let spec: Spec = serde_yaml::from_str(check).unwrap();
+        assert_eq!(spec.build().check(&record).code, Code::NoWitness, "{check}");
+    }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{AfterHeal, FaultResult, RecoveryOutcome, Uncertainty, millis};
-use crate::check::describe;
+use crate::check::{Code, describe};
 use crate::quantity::Span;
 
 /// Shorter times are often only the wait for the next operation.
@@ -39,7 +39,7 @@ pub fn summary(
     within: Span,
 ) -> String {
     match (deciding, worst.map(|result| &result.outcome)) {
-        (Some(result), _) => format!("{}, allowed {within}", line(result)),
+        (Some(result), _) => format!("{}, allowed {within}{}", line(result), doubt(result, within)),
         (None, Some(RecoveryOutcome::AtMost { elapsed, .. })) => {
             format!("recovery at most {}, allowed {within}", ms(*elapsed))
         }
@@ -51,6 +51,15 @@ pub fn summary(
             format!("recovery {elapsed} \u{b1} {resolution}{after}, allowed {within}")
         }
         (None, _) => format!("recovery within {within}"),
+    }
+}
+
+/// Says why a time within the limit is no pass, and what to change.
+fn doubt(result: &FaultResult, within: Span) -> String {
+    match (result.code, result.helped_by) {
+        (Code::EndedByHeal, Some(healed)) => describe::ended_by_heal(healed, within),
+        (Code::NoWitness, _) => format!("; {}", describe::no_witness(result.fault)),
+        _ => String::new(),
     }
 }
 
@@ -78,6 +87,7 @@ fn line(result: &FaultResult) -> String {
         RecoveryOutcome::Back { elapsed, resolution, uncertainty } => {
             let uncertain = ", too uncertain for a verdict";
             let uncertainty = match uncertainty {
+                _ if result.code == Code::EndedByHeal => String::new(),
                 Some(Uncertainty::Rate) => {
                     format!("{uncertain}; a higher `rate` gives a finer resolution")
                 }

@@ -40,12 +40,7 @@ impl Recovery {
                 result.recovery().map(|(time, margin)| Figure::new(millis(time), millis(margin)))?
             }
         };
-        let change = match self.0.from {
-            Since::Injection => &result.fault.injected,
-            Since::Heal => &result.fault.healed,
-        };
-        let (from, _) = self.origin(change.as_ref()?);
-        Some(recovery_time(result, self.0.from, from, figure))
+        Some(recovery_time(result, self.0.from, result.origin, figure))
     }
 }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::claim::Claim;
 use super::load::Load;
 use super::{Code, Finding, Verdict, validity};
 use crate::history::run::Run;
@@ -183,14 +184,12 @@ impl Course<'_> {
                 && sample.at > origin
                 && sample.previous_at < deadline
         });
-        match change {
-            Some(change) if change.at <= deadline => Code::Ok,
-            Some(change) if change.previous_at <= deadline => Code::TooUncertain,
-            _ if has_gap => Code::TooUncertain,
-            Some(_) => Code::ScalingTooSlow,
-            None if self.end() <= deadline => Code::TooShort,
-            None => never,
-        }
+        let (unchanged_at, violation) =
+            change.map_or((self.end(), never), |change| (change.previous_at, Code::ScalingTooSlow));
+        let best = if has_gap { origin } else { unchanged_at };
+        Claim::new(best, change.map(|change| change.at), deadline)
+            .unbounded((change.is_none() && !has_gap).then_some(Code::TooShort))
+            .judge(violation)
     }
 
     fn end(&self) -> Time {

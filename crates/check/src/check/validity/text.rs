@@ -106,6 +106,14 @@ pub fn not_enough(work: &PhaseCounts) -> String {
     format!("not enough work: {phase}: {n} operations {done}, about {offered} were offered")
 }
 
+/// Says that the system never got the highest planned rate.
+pub fn unsent_peak([sent, planned]: [usize; 2]) -> String {
+    format!(
+        "the peak of the rate was never sent: {sent} of its {planned} operations found a free \
+         worker; raise `workers`"
+    )
+}
+
 /// Describes the operations of a phase.
 pub fn work(work: &PhaseCounts) -> String {
     format!("{}: {} of {} succeeded", phase(&work.phase), work.ok, work.invoked)
