@@ -88,13 +88,13 @@ fn fault(dice: &mut Dice, system: &System, at: Millis, length: Millis) -> Fault 
 
 /// Draws a scenario whose limits the system would meet without its defect.
 fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
-    let within = system.failover.min(2_000.0) + dice.between(1_200.0, 2_000.0);
+    let within = system.failover.min(2_000.0) + dice.between(2_400.0, 3_000.0);
     let after_heal = within + system.startup;
     let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
     for _ in 0..dice.pick(&[1, 1, 2]) {
         let length = within + dice.between(500.0, 2_000.0);
         faults.push(fault(dice, system, at, length));
-        at += length + after_heal + system.catch_up + 2_000.0;
+        at += length + after_heal + system.catch_up + 500.0;
     }
     let is_survivable = faults.iter().all(|fault| fault.nodes != "all");
     let mut checks = vec![
@@ -112,10 +112,10 @@ fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
     Scenario {
         seed,
         nodes: system.nodes,
-        rate: dice.between(15.0, 50.0),
+        rate: dice.between(40.0, 60.0),
         timeout: dice.between(500.0, 2_000.0),
         workers: None,
-        recover: after_heal + 2_000.0,
+        recover: after_heal + 500.0,
         faults,
         checks,
     }

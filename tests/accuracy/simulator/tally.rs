@@ -25,8 +25,8 @@ pub struct Tally {
 
 /// The violations of one law by one check, for one defect.
 struct Group {
-    seeds: BTreeSet<u64>,
-    first_message: String,
+    /// The first violation of each seed.
+    messages: BTreeMap<u64, String>,
     first_drill: String,
 }
 
@@ -43,15 +43,14 @@ impl Tally {
         for violation in review.violations {
             let group = self.groups.entry((violation.law, violation.check, system.defect));
             let group = group.or_insert_with(|| Group {
-                seeds: BTreeSet::new(),
-                first_message: violation.message,
+                messages: BTreeMap::new(),
                 first_drill: format!(
                     "{}{system:?}\ninterference: {interference:?}\n{}",
                     scenario.yaml(),
                     review.facts
                 ),
             });
-            group.seeds.insert(scenario.seed);
+            group.messages.entry(scenario.seed).or_insert(violation.message);
         }
     }
 
@@ -70,11 +69,13 @@ impl Tally {
         let (mut summary, mut details) = (String::new(), String::new());
         for ((law, check, defect), group) in &self.groups {
             let defect = defect.map_or("no defect".into(), |defect| format!("{defect:?}"));
-            let (count, seeds) = (group.seeds.len(), group.seeds.iter().take(LISTED_SEEDS));
-            let seeds: Vec<_> = seeds.collect();
+            let (count, listed) = (group.messages.len(), group.messages.iter().take(LISTED_SEEDS));
+            let seeds: Vec<_> = listed.clone().map(|(seed, _)| seed).collect();
             let title = format!("{law:?}, {check}, {defect}: {count} drills, seeds {seeds:?}");
             summary += &format!("{title}\n");
-            details += &format!("--- {title}\n{}\n{}\n\n", group.first_message, group.first_drill);
+            details += &format!("--- {title}\n");
+            details.extend(listed.map(|(seed, message)| format!("{seed}: {message}\n")));
+            details += &format!("{}\n\n", group.first_drill);
         }
         assert!(
             self.groups.is_empty(),

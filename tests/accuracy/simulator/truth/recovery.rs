@@ -9,6 +9,8 @@ use super::{Facts, Fault, Figure, Truth};
 const JITTER: Millis = 5.0;
 /// The first window of a recovery needs only 90 % of the rate, so it may begin with this much of a stall.
 const TOLERATED_STALL: Millis = 100.0;
+/// The share of reads among the operations of the model `set`.
+const READ_SHARE: f64 = 0.1;
 
 impl Facts<'_> {
     pub(super) fn recovery(&self, limit: Millis, from_heal: bool) -> Truth {
@@ -16,8 +18,11 @@ impl Facts<'_> {
         // Requests without an answer keep their workers busy after the outage, until they time out.
         let blocked = if self.dropped.is_empty() { 0.0 } else { self.setup.scenario.timeout };
         let late = self.slowest_answer() + JITTER + blocked;
-        let margin = 500.0 + 8_000.0 / self.setup.scenario.rate;
-        let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear: true, figures: vec![] };
+        // Each kind of operation has to show that it is back. Reads are the rarer kind, and come at random times.
+        let read_interval = 1_000.0 / (READ_SHARE * self.setup.scenario.rate);
+        let margin = 300.0 + 8.0 * read_interval;
+        let is_clear = read_interval < 400.0;
+        let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear, figures: vec![] };
         for fault in &self.faults {
             let (best, worst) = match from_heal {
                 true => self.time_from_heal(fault),
@@ -26,7 +31,7 @@ impl Facts<'_> {
             truth.best = truth.best.max(best - early);
             truth.worst = truth.worst.max(worst + late);
             let length = fault.heal.start - fault.injection.end;
-            let outlasts_outage = length > limit && length > worst + 1_000.0 + margin;
+            let outlasts_outage = length > limit && length > worst + margin.max(1_500.0);
             truth.is_clear &= worst + margin <= limit;
             truth.is_clear &= from_heal || fault.is_restart || outlasts_outage;
             truth.figures.extend(self.recovery_figure(fault, from_heal, early.max(late)));
