@@ -71,7 +71,7 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns the percentage of the load's time in which requests would have failed, during faults that no request met.
+    /// Returns the percentage of the load's time in which the store was down during faults that no request met.
     fn unnoticed_outages(&self) -> f64 {
         let system = &self.setup.system;
         if system.gateway == Gateway::Queues || system.has(Defect::Stalls) {
