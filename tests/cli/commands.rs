@@ -208,7 +208,9 @@ fn check_reproduces_the_verdict_of_a_run() {
     home.run(&format!("check {folder} --json again.json")).expect(0, &["PASS  short", repeat]);
     assert_eq!(figures(&home.read("run.json")), figures(&home.read("again.json")));
     let quiet = home.run(&format!("check {folder} -q")).expect(0, &["PASS  short"]);
-    assert_eq!((quiet.out.lines().count(), quiet.err.as_str()), (1, ""), "{}", quiet.out);
+    let unindented = quiet.out.lines().filter(|line| !line.starts_with(' '));
+    assert_eq!((unindented.count(), quiet.err.as_str()), (2, ""), "{}", quiet.out);
+    assert!(quiet.out.starts_with("not tested  a loss of power"), "{}", quiet.out);
 
     // Checks the history file alone, with a scenario whose limits are stricter.
     let history = run.join("history.jsonl.zst");

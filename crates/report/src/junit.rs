@@ -48,7 +48,9 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
     for (case, name) in run.cases.iter().zip(unique(&names, |name, n| format!("{name} ({n})"))) {
         suite.add_test_case(test_case(run, case, class, &name));
     }
-    suite.set_system_out(plain(&text::timeline(run)));
+    // Jenkins and GitLab do not show the properties.
+    let not_tested = run.not_tested.iter().map(|e| format!("not tested: {}\n", e.describe()));
+    suite.set_system_out(plain(&(not_tested.collect::<String>() + &text::timeline(run))));
     suite
 }
 
@@ -115,6 +117,9 @@ fn properties(run: &RunReport) -> Vec<(String, String)> {
     add("model", run.workload.as_ref().map(|w| w.model.clone()));
     for note in &run.notes {
         add("note", Some(note.clone()));
+    }
+    for entry in &run.not_tested {
+        add(&format!("not_tested.{}", label(&entry.code)), Some(entry.summary.clone()));
     }
     add("nodes", Some(run.nodes.len()).filter(|n| *n > 0).map(|n| n.to_string()));
     add("aborted", run.aborted.clone());

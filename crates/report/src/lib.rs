@@ -7,7 +7,7 @@
 //! | modules | purpose |
 //! |---|---|
 //! | `run`, `status`, `context` | the [`RunReport`] |
-//! | `from_record`, `headlines`, `detection_times` | how a judged record becomes one |
+//! | `from_record`, `headlines`, `detection_times`, `not_tested` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
@@ -31,6 +31,7 @@ pub mod junit;
 mod layout;
 pub mod markdown;
 pub mod metrics;
+mod not_tested;
 pub mod notify;
 mod operations;
 mod plain;
@@ -50,8 +51,8 @@ pub use error::ReportError;
 pub use layout::{plural, table, wrap};
 pub use plain::plain;
 pub use run::{
-    Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, Operations, RunReport,
-    Status, WorkloadReport,
+    Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, NotTestedReport,
+    Operations, RunReport, Status, WorkloadReport,
 };
 
 /// Names for several runs in one report: the scenario's name, followed by `#2`, `#3` and so on for repetitions.

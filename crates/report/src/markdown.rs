@@ -56,6 +56,10 @@ fn details(run: &RunReport, name: &str) -> String {
             code_block(&text::timeline(run))
         );
     }
+    for entry in &run.not_tested {
+        let (name, text) = (escape_cell(name), escape_cell(&entry.describe()));
+        out += &format!("\n:information_source: **{name}**, not tested: {text}\n");
+    }
     for note in &run.notes {
         out +=
             &format!("\n:information_source: **{}**, {}\n", escape_cell(name), escape_cell(note));

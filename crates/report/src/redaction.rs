@@ -20,6 +20,7 @@ impl RunReport {
         self.published.iter_mut().for_each(|link| clean(&mut link.url));
         self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
         self.events.iter_mut().for_each(|event| clean(&mut event.what));
+        self.not_tested.iter_mut().for_each(|entry| clean(&mut entry.summary));
         for fault in &mut self.faults {
             clean(&mut fault.what);
             fault.noticed.iter_mut().for_each(clean);

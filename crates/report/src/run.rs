@@ -79,6 +79,9 @@ pub struct RunReport {
     pub events: Vec<EventReport>,
     /// The results: first of the drill, then of the faults, then of the checks.
     pub cases: Vec<CaseReport>,
+    /// What the drill could not have seen, if its checks passed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_tested: Vec<NotTestedReport>,
     /// The measured values of all cases, as `case.figure` with the unit last (`recovery.recovery_ms`).
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub figures: BTreeMap<String, f64>,
@@ -112,6 +115,19 @@ pub struct RunReport {
     /// The issues and pages to which the result was sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub published: Vec<Link>,
+}
+
+/// Something that a run has not tested.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NotTestedReport {
+    /// Its kind. A text, because a later version may have written the report.
+    pub code: String,
+    /// One sentence with the facts of this run.
+    pub summary: String,
+    /// Whether the scenario lists the code under `accept`.
+    #[serde(default)]
+    pub accepted: bool,
 }
 
 /// A node.
@@ -381,6 +397,7 @@ impl RunReport {
             faults: vec![],
             events: vec![],
             cases: vec![case],
+            not_tested: vec![],
             figures: BTreeMap::new(),
             aborted: None,
             left_behind: vec![],

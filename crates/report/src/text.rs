@@ -242,7 +242,8 @@ fn figures(run: &RunReport) -> Vec<String> {
 }
 
 fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
-    let mut lines = vec![];
+    let not_tested = run.not_tested.iter().map(|entry| one_line(&entry.describe()));
+    let mut lines: Vec<String> = not_tested.flat_map(|text| wrap("not tested  ", &text)).collect();
     if !run.left_behind.is_empty() {
         let again = run.folder.as_deref().map(|folder| shell_quote(&one_line(folder)));
         let again = again.map(|folder| format!("to try again, run `firedrill heal {folder}`; "));

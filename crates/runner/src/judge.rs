@@ -6,7 +6,7 @@ use crate::error::{Error, InvalidScenario};
 use crate::folder::{self, SCENARIO_FILE};
 use crate::{assemble, baseline, config, consent};
 use firedrill_check::check::explanation::html::html;
-use firedrill_check::check::{self, Budget, Code, RunCheck, Spec};
+use firedrill_check::check::{self, Budget, Code, RunCheck, Spec, not_tested};
 use firedrill_check::history::run::{Run, find_history};
 use firedrill_check::history::{End, encoding};
 use firedrill_core::secret::{files, scrub};
@@ -33,7 +33,11 @@ pub(crate) fn after_drill(
             let checks = assemble::checks(&prepared.scenario);
             let judgement = check::judge_all(run, &checks, Budget::default(), &|_| None);
             let report = RunReport::from_run(run, &judgement, Some(display_path(&paths.folder)))
-                .with_key_figures(&run.record, &checks, &judgement);
+                .with_key_figures(&run.record, &checks, &judgement)
+                .with_not_tested(
+                    not_tested::list(run, &checks, &judgement),
+                    &prepared.scenario.accept,
+                );
             // If the disk was full, the record does not say how the drill ended.
             match (&run.record.end, &end.aborted) {
                 (None, Some(reason)) => {
@@ -141,7 +145,11 @@ pub(crate) fn judge(
         origin: folder::origin(folder),
         ..RunReport::from_run(run, &judgement, Some(display_path(folder)))
     };
-    report.with_key_figures(&run.record, &checks, &judgement).with_set(&folder::overrides(folder))
+    let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
+    report
+        .with_not_tested(not_tested::list(run, &checks, &judgement), accepted)
+        .with_key_figures(&run.record, &checks, &judgement)
+        .with_set(&folder::overrides(folder))
 }
 
 /// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.

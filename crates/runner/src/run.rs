@@ -46,6 +46,8 @@ pub struct RunOptions<'a> {
     pub takes_any_fault: bool,
     /// The processes that run the clients. `None`: this one does.
     pub generators: Option<Arc<Generators>>,
+    /// Whether a drill is inconclusive if it has not tested something that its scenario does not accept.
+    pub is_strict: bool,
 }
 
 impl RunOptions<'_> {
@@ -60,6 +62,7 @@ impl RunOptions<'_> {
             wait: Duration::ZERO,
             takes_any_fault: false,
             generators: None,
+            is_strict: false,
         }
     }
 
@@ -100,7 +103,7 @@ impl Runner {
             subscribe(|kind| matches!(kind, EventKind::Injecting { .. } | EventKind::Healed(_)));
         options.subscribers.push(subscriber);
         let (out, note, stop) = (options.out.clone(), options.note(), commands.stop.clone());
-        let end = CancellationToken::new();
+        let (is_strict, end) = (options.is_strict, CancellationToken::new());
         let drill = async {
             let _ends = end.drop_guard_ref();
             self.drill(prepared, &paths, &permit.registration, options, commands, &mut notifier)
@@ -117,6 +120,9 @@ impl Runner {
             Ok(end) => judge::after_drill(prepared, &paths, &end),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
+        if is_strict {
+            report_of_run = report_of_run.judged_strictly();
+        }
         let note = note.filter(|note| !report_of_run.notes.contains(note));
         report_of_run.notes.extend(note);
         let report;

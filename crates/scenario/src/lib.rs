@@ -119,6 +119,7 @@ pub use workload::{
 use crate::fault::At;
 use firedrill_check::catalogue::{Entry, entries};
 use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::not_tested::NotTestedCode;
 use firedrill_check::check::{Scope, Spec};
 use firedrill_check::inventory::Groups;
 use firedrill_check::quantity::Span;
@@ -195,6 +196,9 @@ pub struct Scenario {
     /// The requirements to check after the drill.
     #[serde(default)]
     pub checks: Vec<At<CheckSpec>>,
+    /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
+    #[serde(default)]
+    pub accept: Vec<NotTestedCode>,
     /// Conditions that abort the drill.
     #[serde(default)]
     pub guards: Vec<GuardSpec>,

@@ -312,6 +312,9 @@ pub struct RunArgs {
     /// Write the results as metrics to FILE, for the textfile collector of Prometheus' node_exporter
     #[arg(long, value_name = "FILE")]
     pub metrics: Option<PathBuf>,
+    /// Make a drill inconclusive if it has not tested something that its scenario does not list under `accept`
+    #[arg(long)]
+    pub strict: bool,
     /// Serve a page to watch and steer the drill, on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     #[arg(default_missing_value = steering::LOOPBACK)]

@@ -267,6 +267,8 @@ codes! {
         NotReadAtEnd "not-read-at-end",
         /// Something could not be restored.
         NotRestored "not-restored",
+        /// With `--strict`: the drill has not tested something that its scenario does not accept.
+        NotTested "not-tested",
         /// All acknowledged writes were overwritten before a read.
         OverwrittenUnread "overwritten-unread",
         /// A probe has no samples, or too few of them contain a figure.

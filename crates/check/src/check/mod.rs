@@ -17,6 +17,7 @@
 //!   duplicated or reordered elements, and a system with lagging replicas can pass them. `linearizable` is stricter.
 //!   `bank`, `convergence` and `lost_writes` check data, too.
 //! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
+//! - [`not_tested`] lists what a pass could not have seen.
 //! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
 //! - The sentences of each check are in its `text.rs`, with snapshots in `wording`.
 //!
@@ -139,6 +140,7 @@ pub mod messages;
 mod mutation_tests;
 mod names;
 mod node_deaths;
+pub mod not_tested;
 pub mod objects;
 mod operations;
 mod probe;

@@ -124,6 +124,7 @@ pub fn run(args: &RunArgs, logs: &Logs) -> Result<Exit, CliError> {
                 is_open_ended: false,
                 takes_any_fault: true,
                 generators: None,
+                is_strict: false,
                 show: terminal::Show::Nothing,
                 logs,
             };

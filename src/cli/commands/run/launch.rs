@@ -35,6 +35,8 @@ pub struct Launch<'a> {
     pub takes_any_fault: bool,
     /// The processes that run the clients. `None`: this one does.
     pub generators: Option<std::sync::Arc<firedrill_workload::remote::Generators>>,
+    /// Whether the drill must test everything that its scenario does not accept.
+    pub is_strict: bool,
     pub show: Show,
     pub logs: &'a Logs,
 }
@@ -87,6 +89,7 @@ impl Launch<'_> {
             wait: self.permit.wait.unwrap_or_default(),
             takes_any_fault: self.takes_any_fault,
             generators: self.generators,
+            is_strict: self.is_strict,
             ..RunOptions::new(self.out)
         };
         let drill = self.runner.run(self.drill, options, commands);

@@ -113,6 +113,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                 is_open_ended,
                 takes_any_fault: false,
                 generators: generators.clone(),
+                is_strict: args.strict,
                 show,
                 logs,
             };

@@ -115,6 +115,7 @@ impl Drill<'_> {
             is_open_ended: until.is_some(),
             takes_any_fault: listen.is_some(),
             generators: None,
+            is_strict: false,
             show,
             logs,
         };

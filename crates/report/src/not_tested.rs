@@ -1,0 +1,82 @@
+//! What a run that passed has not tested, and the verdict of `run --strict`.
+
+use super::run::{CaseReport, NotTestedReport, RunReport, Status};
+use firedrill_check::check::Code;
+use firedrill_check::check::not_tested::{NotTested, NotTestedCode};
+
+impl NotTestedReport {
+    /// The sentence, followed by the code.
+    pub(crate) fn describe(&self) -> String {
+        let accepted = if self.accepted { ", accepted" } else { "" };
+        format!("{} ({}{accepted})", self.summary, self.code)
+    }
+}
+
+impl RunReport {
+    /// Sets what the run has not tested. `accepted`: the codes that its scenario accepts.
+    #[must_use]
+    pub fn with_not_tested(mut self, all: Vec<NotTested>, accepted: &[NotTestedCode]) -> RunReport {
+        let all = all.into_iter().map(|entry| NotTestedReport {
+            code: entry.code.name().into(),
+            accepted: accepted.contains(&entry.code),
+            summary: entry.summary,
+        });
+        self.not_tested = all.collect();
+        self
+    }
+
+    /// Adds an inconclusive case if the run has not tested something that its scenario does not accept.
+    #[must_use]
+    pub fn judged_strictly(self) -> RunReport {
+        let open = self.not_tested.iter().filter(|entry| !entry.accepted);
+        let codes = open.map(|entry| entry.code.as_str()).collect::<Vec<_>>().join(", ");
+        if codes.is_empty() {
+            return self;
+        }
+        let summary = format!(
+            "the drill has not tested everything; extend it, or add to `accept` in the scenario: \
+             {codes}"
+        );
+        let case = CaseReport::new("strict", Status::Inconclusive, summary);
+        self.with_case(case.with_code(Code::NotTested))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::html::{self, Page};
+    use crate::text::{self, Colour, Detail};
+    use crate::{fixtures, json, junit, markdown};
+
+    fn passed(accepted: bool) -> RunReport {
+        let (code, summary) = ("unsynced-writes".into(), "a loss of power".into());
+        let not_tested = vec![NotTestedReport { code, summary, accepted }];
+        RunReport { not_tested, ..fixtures::passed() }
+    }
+
+    #[test]
+    fn each_format_shows_the_entries() {
+        let runs = [passed(false)];
+        let page = Page { report: &runs[0], run: None, thresholds: &[], logs: &[], warnings: &[] };
+        for output in [
+            text::render(&runs, Detail::Problems, Colour::No),
+            text::render(&runs, Detail::Summary, Colour::No),
+            markdown::render(&runs),
+            junit::render(&runs).unwrap(),
+            json::render(&runs, 0).unwrap(),
+            html::page(page).unwrap(),
+        ] {
+            let is_shown = output.contains("a loss of power") && output.contains("unsynced-writes");
+            assert!(is_shown, "{output}");
+        }
+    }
+
+    #[test]
+    fn strict_run_passes_only_with_accepted_entries() {
+        assert_eq!(passed(true).judged_strictly(), passed(true));
+        let report = passed(false).judged_strictly();
+        assert_eq!(report.verdict, Status::Inconclusive);
+        assert_eq!(report.deciding_case().unwrap().code, Code::NotTested);
+    }
+}
