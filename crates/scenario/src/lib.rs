@@ -16,6 +16,7 @@
 //! | `rewrite` | writes a scenario with its overrides as one file |
 //! | [`fault`] | the catalogue of faults: turns a fault into conditions of nodes |
 //! | [`plan`] | random choices, schedule and blast radius |
+//! | [`forecast`] | warns of checks that cannot fail or cannot pass with a plan |
 //!
 //! The doc comments of the sections and faults are the descriptions in the JSON Schema and in `firedrill list`. After a
 //! change, run `make schema`.
@@ -31,6 +32,7 @@ pub mod draft;
 mod error;
 mod explore;
 pub mod fault;
+pub mod forecast;
 mod group;
 mod http;
 mod initialize;

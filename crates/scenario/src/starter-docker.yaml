@@ -31,7 +31,7 @@ faults:
 # The requirements. See `firedrill list checks`.
 checks:
   - availability: {at_least: 95%}
-  - recovery: {within: 10s}     # from the proven injection until the success rate is back to normal
+  - recovery: {within: 8s}      # from the proven injection until the success rate is back to normal
 
 # Stop the drill and heal all faults if the system is down for too long.
 guards:

@@ -38,7 +38,7 @@ faults:
   # - every: 3s..8s             # pause before each fault
   #   from: 15s
   #   until: 45s
-  #   for: 1s..4s
+  #   for: 6s..8s
   #   choose:
   #     - partition: {halves: [minority, majority]}
   #     - latency: {nodes: one, latency: 100ms, jitter: 20ms}
@@ -47,7 +47,7 @@ faults:
 checks:
   - linearizable                # clients see the data as if there were a single copy
   - lost-writes: {max: 0}       # all acknowledged writes exist at the end
-  - recovery: {within: 10s}     # from the proven injection until the success rate is back to normal
+  - recovery: {within: 5s}      # from the proven injection until the success rate is back to normal
   - availability: {at_least: 60%}
 
 # Stop the drill and heal all faults if the system is down for too long.

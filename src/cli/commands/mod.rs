@@ -29,4 +29,5 @@ pub mod schema;
 mod scopes;
 pub mod store;
 pub mod unplanned;
+mod warnings;
 pub mod watchdog;

@@ -27,6 +27,7 @@ pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
         }
     };
     terminal::data(&text)?;
+    super::warnings::warn(&[&prepared]);
     Ok(Exit::Pass)
 }
 

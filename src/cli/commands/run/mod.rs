@@ -58,6 +58,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         return Ok(Exit::Invalid);
     }
     let possible: Vec<&Prepared> = drills.iter().filter(|d| missing_program(d).is_none()).collect();
+    super::warnings::warn(&possible);
     let write_declined = || {
         let reports = done.iter().cloned().chain(drills.iter().map(confirm::declined));
         outputs.write(&reports.collect::<Vec<RunReport>>(), Exit::Invalid)

@@ -1,0 +1,161 @@
+//! Finds the checks that cannot fail or cannot pass with the timing, the rate and the time-out of a plan, before a
+//! drill spends minutes on them.
+
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::time::Duration;
+
+use crate::fault::{self, Place};
+use crate::plan::{Plan, PlannedFault};
+use crate::{Before, CheckSpec, Scenario, Workload};
+use firedrill_check::check::Spec;
+use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::spec::{Latency, Recovery, Since};
+use firedrill_check::history::{RateCurve, Time};
+use firedrill_check::quantity::Span;
+
+/// The faults whose end is a part of the event, so that a service may need it to return.
+const ENDS_WITH_EVENT: [&str; 8] = [
+    "restart",
+    "rolling-restart",
+    "rollout-restart",
+    "crash",
+    "evict",
+    "drain",
+    "disaster",
+    "restore-copy",
+];
+/// The faults whose own work takes an unknown time in addition to their `for`.
+const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];
+/// With fewer planned operations, a fault may meet none.
+const OPERATIONS_MIN: f64 = 2.0;
+
+/// Why a drill cannot decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A fault is healed before the limit of `recovery` or `reconnect` has passed.
+    HealBeforeLimit,
+    /// Operations time out before they exceed a limit of `latency`.
+    TimeoutBeforeLimit,
+    /// The workload sends hardly any operation during a fault.
+    TooFewOperations,
+    /// The next fault or the end of the load leaves no time for the `window` of `recovery`.
+    NoTimeForWindow,
+}
+
+/// A reason why a check cannot fail or cannot pass.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Warning {
+    /// Its kind.
+    pub cause: Cause,
+    /// The index of the check in the scenario. `None`: it affects the whole drill.
+    pub check: Option<usize>,
+    /// One line with the file and line, the reason, and the value that would do.
+    pub message: String,
+}
+
+/// Returns the warnings for a plan of a scenario: at most one for each check and cause, about the worst fault.
+pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
+    let Some(workload) = scenario.workload.as_ref() else { return vec![] };
+    let mut all = vec![];
+    let mut add = |cause, check, place: Place, text: Option<String>| {
+        let message = text.map(|text| format!("{}: {text}", scenario.sources.label(place)));
+        all.extend(message.map(|message| Warning { cause, check, message }));
+    };
+    for (index, check) in scenario.checks.iter().enumerate() {
+        let name = check.scope().qualify(check.name());
+        let mut add = |cause, text| add(cause, Some(index), check.place, text);
+        match &check.value {
+            CheckSpec::Record(Spec::Recovery(rule), _) => {
+                add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, plan));
+                add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
+            }
+            CheckSpec::Messages(MessageCheck::Reconnect(check)) => {
+                let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
+                add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, plan));
+            }
+            CheckSpec::Record(Spec::Latency(limits), _) => {
+                add(Cause::TimeoutBeforeLimit, timeout_before_limit(&name, limits, workload));
+            }
+            _ => {}
+        }
+    }
+    if !scenario.checks.is_empty() {
+        let text = too_few_operations(workload, plan);
+        add(Cause::TooFewOperations, None, workload.client.place, text);
+    }
+    all
+}
+
+/// The faults that a check judges.
+fn judged<'a>(rule: &'a Recovery, plan: &'a Plan) -> impl Iterator<Item = &'a PlannedFault> {
+    plan.faults.iter().filter(|fault| {
+        rule.fault.as_ref().is_none_or(|name| {
+            name.eq_ignore_ascii_case(&fault.fault) || *name == (fault.id + 1).to_string()
+        })
+    })
+}
+
+fn heal_before_limit(name: &str, rule: &Recovery, plan: &Plan) -> Option<String> {
+    let short = judged(rule, plan).filter(|fault| {
+        rule.from == Since::Injection
+            && fault.length <= rule.within.0
+            && !ENDS_WITH_EVENT.contains(&fault.fault.as_str())
+    });
+    let short: Vec<&PlannedFault> = short.collect();
+    let shortest = short.iter().min_by_key(|fault| fault.length)?;
+    Some(text::heal_before_limit(name, rule, shortest, short.len() - 1))
+}
+
+fn timeout_before_limit(name: &str, limits: &Latency, workload: &Workload) -> Option<String> {
+    let Latency { p50, p90, p99, p999, max, .. } = *limits;
+    let all = [("p50", p50), ("p90", p90), ("p99", p99), ("p999", p999), ("max", max)];
+    let all = all.into_iter().filter_map(|(field, limit)| Some((field, limit?)));
+    let (field, limit): (_, Span) = all.max_by_key(|(_, limit)| limit.0)?;
+    (limit.0 >= workload.timeout.0)
+        .then(|| text::timeout_before_limit(name, field, limit, workload.timeout))
+}
+
+fn too_few_operations(workload: &Workload, plan: &Plan) -> Option<String> {
+    let corners = workload.rate.corners().map(|(at, rate)| (Time::after_start(at), rate));
+    let curve = RateCurve::new(corners)?;
+    let timed = plan.faults.iter().filter(|fault| !OUTLASTS_PLAN.contains(&fault.fault.as_str()));
+    let counts = timed.map(|fault| {
+        let factor = match fault.by_runner.as_deref() {
+            Some(fault::Spec::Surge(surge)) => surge.factor,
+            _ => 1.0,
+        };
+        (fault, factor * curve.planned(Time::after_start(fault.at), Time::after_start(fault.end())))
+    });
+    let (fault, count) = counts.min_by(|a, b| a.1.total_cmp(&b.1))?;
+    let rate = OPERATIONS_MIN / fault.length.as_secs_f64().max(1e-3);
+    // The difference of two counts has a rounding error.
+    (count < OPERATIONS_MIN - 1e-6).then(|| text::too_few_operations(fault, count, rate))
+}
+
+fn no_time_for_window(
+    name: &str,
+    rule: &Recovery,
+    scenario: &Scenario,
+    plan: &Plan,
+) -> Option<String> {
+    let gaps = judged(rule, plan).filter_map(|fault| {
+        // Faults that overlap are one event.
+        let next = plan.faults.iter().find(|next| next.id > fault.id && next.at >= fault.end());
+        let waits = |next: &PlannedFault| {
+            next.gate.is_some() || scenario.steady_state.before == Before::Each
+        };
+        if next.is_some_and(waits) || OUTLASTS_PLAN.contains(&fault.fault.as_str()) {
+            return None;
+        }
+        let origin = if rule.from == Since::Heal { fault.end() } else { fault.at };
+        let gap: Duration = next.map_or(plan.load, |next| next.at).saturating_sub(origin);
+        Some((fault, next, gap))
+    });
+    let (fault, next, gap) = gaps.min_by_key(|(.., gap)| *gap)?;
+    (gap < rule.window.0).then(|| text::no_time_for_window(name, rule, fault, next, gap))
+}

@@ -1,0 +1,90 @@
+//! Tests of when each warning applies, and that the value it gives removes it.
+
+use super::*;
+use crate::{Target, TargetKind, plan, starter};
+
+const KILL: &str = "{at: 5s, for: 5s, inject: {kill: {nodes: one}}}";
+
+fn messages_of(text: &str) -> Vec<String> {
+    let mut scenario = Scenario::parse("s.yaml", text, &[]).unwrap();
+    scenario.retarget(TargetKind::Local).unwrap();
+    let Target::Local(local) = &scenario.target.value else { panic!("not local") };
+    let plan = plan::build(&scenario, &local.inventory(), 1, &|_, _| None).unwrap();
+    warnings(&scenario, &plan).into_iter().map(|warning| warning.message).collect()
+}
+
+/// `rest`: further fields of the scenario.
+fn messages(rate: &str, faults: &str, check: &str, rest: &str) -> String {
+    let text = format!(
+        "name: s\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n\
+         workload: {{client: store, model: register, rate: {rate}}}\n\
+         faults: [{faults}]\nchecks: [{{{check}}}]\n{rest}"
+    );
+    messages_of(&text).join("\n")
+}
+
+#[test]
+fn fault_must_outlast_the_limit_of_recovery() {
+    let of = |faults: &str, check| messages("50/s", faults, check, "");
+    assert_eq!(
+        of(KILL, "recovery: {within: 5s}"),
+        "s.yaml:5: recovery cannot fail for a missing failover: `kill` at 5s ends after 5s, and the limit is 5s; set `for: 6s` or more, lower `within`, or count `from: heal`"
+    );
+    assert_eq!(of(&KILL.replace("for: 5s", "for: 6s"), "recovery: {within: 5s}"), "");
+    assert_eq!(of(KILL, "recovery: {within: 5s, from: heal}"), "");
+    assert_eq!(of(&KILL.replace("kill", "restart"), "recovery: {within: 5s}"), "");
+    let two = format!("{KILL}, {{at: 20s, for: 9s, inject: {{pause: {{nodes: one}}}}}}");
+    assert_eq!(of(&two, "recovery: {within: 5s, fault: pause}"), "");
+    assert!(of(&two, "recovery: {within: 9s}").contains("`kill` at 5s (and 1 more)"));
+}
+
+#[test]
+fn latency_limit_must_be_below_the_timeout() {
+    let message = messages("50/s", KILL, "latency: {p50: 10ms, max: 1s}", "");
+    assert!(message.contains("`max: 1s`") && message.contains("such as 2s"), "{message}");
+    assert_eq!(messages("50/s", KILL, "latency: {max: 999ms}", ""), "");
+}
+
+#[test]
+fn fault_must_meet_operations() {
+    let (fault, check) = (KILL.replace("for: 5s", "for: 500ms"), "availability: {at_least: 50%}");
+    let message = messages("2/s", &fault, check, "");
+    assert!(message.contains("1.0 operations") && message.contains("`rate: 4/s`"), "{message}");
+    assert_eq!(messages("4/s", &fault, check, ""), "");
+    let stages = "[{hold: 100/s, for: 4s}, {hold: 1/s, for: 9s}]";
+    assert!(messages(stages, &fault, check, "").contains("0.5 operations"));
+}
+
+#[test]
+fn recovery_needs_time_for_its_window() {
+    let check = "recovery: {within: 3s, from: heal}";
+    let two = |at: &str| format!("{KILL}, {}", KILL.replace("at: 5s", at));
+    let message = messages("50/s", &two("at: 10500ms"), check, "");
+    assert!(message.ends_with("start that fault 3s 500ms later"), "{message}");
+    assert_eq!(messages("50/s", &two("at: 14s"), check, ""), "");
+    assert_eq!(messages("50/s", &two("at: 10500ms"), check, "steady_state: {before: each}"), "");
+    let message = messages("50/s", KILL, check, "duration: 10500ms");
+    assert!(message.contains("until the end of the load"), "{message}");
+}
+
+#[test]
+fn starters_have_no_warning() {
+    for target in [TargetKind::Local, TargetKind::Docker, TargetKind::Kubernetes] {
+        // Only local nodes are known without a system.
+        let text = starter(target).scenario("system.yaml");
+        let (_, drill) = text.split_once("\nworkload:").unwrap();
+        let drill = drill.replace("client: http", "client: store");
+        let drill = drill.replace("model: requests", "model: register");
+        let text = format!("name: s\ntarget: {{local: {{}}}}\nworkload:{drill}");
+        assert_eq!(messages_of(&text), [""; 0]);
+    }
+}
+
+#[test]
+fn first_drill_of_the_documentation_has_no_warning() {
+    let page = include_str!("../../../../docs/first-drill.md").replace("\r\n", "\n");
+    let (_, rest) = page.split_once("```yaml\nfaults:").unwrap();
+    let drill = rest.split_once("```").unwrap().0.replace("pg/", "");
+    let head = "name: s\ntarget: {local: {}}\nworkload: {client: store, model: set, rate: 20/s}";
+    assert_eq!(messages_of(&format!("{head}\nfaults:{drill}")), [""; 0]);
+}

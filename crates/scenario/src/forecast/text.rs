@@ -1,0 +1,71 @@
+//! The sentences of the warnings. Each ends with the value that would do.
+
+use std::time::Duration;
+
+use crate::plan::PlannedFault;
+use firedrill_check::check::spec::Recovery;
+use firedrill_check::quantity::Span;
+
+/// `kill at 5s`.
+fn describe(fault: &PlannedFault) -> String {
+    format!("`{}` at {}", fault.fault, Span(fault.at))
+}
+
+/// `others`: the number of further faults that are too short.
+pub fn heal_before_limit(
+    check: &str,
+    rule: &Recovery,
+    fault: &PlannedFault,
+    others: usize,
+) -> String {
+    let others = if others == 0 { String::new() } else { format!(" (and {others} more)") };
+    format!(
+        "{check} cannot fail for a missing failover: {}{others} ends after {}, and the limit is \
+         {}; set `for: {}` or more, lower `within`, or count `from: heal`",
+        describe(fault),
+        Span(fault.length),
+        rule.within,
+        Span(rule.within.0.saturating_add(rule.window.0)),
+    )
+}
+
+pub fn timeout_before_limit(check: &str, field: &str, limit: Span, timeout: Span) -> String {
+    format!(
+        "{check} cannot fail for `{field}: {limit}`, because operations time out after {timeout}; \
+         set the workload's `timeout` above the limit, such as {}, or lower the limit",
+        Span(limit.0.saturating_mul(2))
+    )
+}
+
+/// `rate`: the operations per second that would be enough.
+pub fn too_few_operations(fault: &PlannedFault, count: f64, rate: f64) -> String {
+    format!(
+        "the drill may have no verdict: the workload sends {:.1} operations on average during {}; \
+         set `rate: {}/s` or more, or raise `for`",
+        (count * 10.0 + 1e-6).floor() / 10.0,
+        describe(fault),
+        rate.ceil()
+    )
+}
+
+/// `next`: the fault that starts after `gap`. `None`: the load ends then.
+pub fn no_time_for_window(
+    check: &str,
+    rule: &Recovery,
+    fault: &PlannedFault,
+    next: Option<&PlannedFault>,
+    gap: Duration,
+) -> String {
+    // The service may use all of its limit before the window starts.
+    let missing = Span(rule.within.0.saturating_add(rule.window.0).saturating_sub(gap));
+    let (end, advice) = match next {
+        Some(next) => (describe(next), format!("start that fault {missing} later")),
+        None => ("the end of the load".into(), format!("add {missing} to `duration` or `recover`")),
+    };
+    format!(
+        "{check} cannot pass: it has {} for {} until {end}, and its `window` is {}; {advice}",
+        Span(gap),
+        describe(fault),
+        rule.window
+    )
+}
