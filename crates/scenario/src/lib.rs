@@ -16,6 +16,7 @@
 //! | `rewrite` | writes a scenario with its overrides as one file |
 //! | [`fault`] | the catalogue of faults: turns a fault into conditions of nodes |
 //! | [`plan`] | random choices, schedule and blast radius |
+//! | [`forecast`] | warns of checks that cannot fail or cannot pass with a plan |
 //!
 //! The doc comments of the sections and faults are the descriptions in the JSON Schema and in `firedrill list`. After a
 //! change, run `make schema`.
@@ -31,6 +32,7 @@ pub mod draft;
 mod error;
 mod explore;
 pub mod fault;
+pub mod forecast;
 mod group;
 mod http;
 mod initialize;
@@ -119,6 +121,7 @@ pub use workload::{
 use crate::fault::At;
 use firedrill_check::catalogue::{Entry, entries};
 use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::check::not_tested::NotTestedCode;
 use firedrill_check::check::{Scope, Spec};
 use firedrill_check::inventory::Groups;
 use firedrill_check::quantity::Span;
@@ -195,6 +198,9 @@ pub struct Scenario {
     /// The requirements to check after the drill.
     #[serde(default)]
     pub checks: Vec<At<CheckSpec>>,
+    /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
+    #[serde(default)]
+    pub accept: Vec<NotTestedCode>,
     /// Conditions that abort the drill.
     #[serde(default)]
     pub guards: Vec<GuardSpec>,
