@@ -125,6 +125,20 @@ fn compare_takes_runs_folders_and_baselines() {
 }
 
 #[test]
+fn compare_sees_failed_checks_with_equal_figures() {
+    let home = Home::new();
+    for day in 1..=5 {
+        write_run(&home, "before", day, 500.0);
+        let result = format!("{}/report.json", write_run(&home, "after", 10 + day, 500.0));
+        home.write(&result, &home.read(&result).replace("\"pass\"", "\"fail\""));
+    }
+    home.run("compare before after").expect(1, &["B is worse in its verdicts"]);
+    home.run("compare after before --json").expect(0, &["\"result\": \"better\""]);
+    home.run("baseline before -o b.json").expect(0, &[]);
+    home.run("compare b.json after").expect(3, &["A has no verdicts"]);
+}
+
+#[test]
 fn regression_is_judged_with_the_copy_of_its_baseline() {
     let home = Home::new();
     let gated =

@@ -37,6 +37,9 @@ pub fn describe(action: &Action) -> String {
         ActionKind::WaitEnded { fault, why, .. } => {
             format!("the wait of fault {} has timed out: {why}", number(fault))
         }
+        ActionKind::Expired { fault } => {
+            format!("fault {} had ended at its time limit before the tests did", number(fault))
+        }
         _ => format!("{by} acts"),
     };
     crate::plain::one_line(&text)

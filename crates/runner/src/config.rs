@@ -86,6 +86,13 @@ pub(crate) fn is_config(path: &Path) -> bool {
     has_name && read(path).is_ok_and(|config| !config.is_scenario())
 }
 
+/// Whether a file is meant to be a scenario. An invalid or unreadable one counts, so that its error is reported.
+pub(crate) fn resembles_scenario(path: &Path) -> bool {
+    let keys = ["target:", "workload:", "faults:", "checks:"];
+    let has_key = |line: &str| keys.iter().any(|key| line.starts_with(key));
+    read(path).ok().is_none_or(|file| file.is_scenario() || file.text.lines().any(has_key))
+}
+
 fn read(path: &Path) -> Result<ConfigFile, ConfigError> {
     let name = path.display().to_string();
     match encoding::read(path) {

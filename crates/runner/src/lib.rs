@@ -59,6 +59,7 @@ pub mod reports;
 mod restore_nodes;
 mod run;
 pub mod runs;
+mod scenario_folders;
 pub mod secrets;
 pub mod shared;
 pub mod takeover;
@@ -70,9 +71,10 @@ pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};
 pub use firedrill_target::provider::Prepared;
-pub use prepare::{Overrides, check_unread_rules, read_for_cleanup, read_scenario, scenario_files};
+pub use prepare::{Overrides, check_unread_rules, read_for_cleanup, read_scenario};
 pub use providers::Providers;
 pub use run::{RunOptions, missing_program, not_run};
+pub use scenario_folders::{find_scenarios, scenario_files, skipped_subfolders};
 
 /// Prepares and runs drills.
 #[derive(Debug, Clone)]

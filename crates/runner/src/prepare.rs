@@ -1,10 +1,9 @@
 //! Reads and plans a scenario, and checks that its target permits the drill.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::consent::Programs;
-use crate::error::{Error, InvalidScenario};
+use crate::error::InvalidScenario;
 use crate::{Runner, assemble, baseline, config, secrets};
 use firedrill_agent::command::quote;
 use firedrill_check::check::{Scope, Spec};
@@ -30,37 +29,6 @@ pub struct Overrides {
     pub config: Option<PathBuf>,
     /// The scenario's text, if it is not in a file.
     pub source: Option<String>,
-}
-
-/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
-/// file, sorted by name, without subfolders. Files are returned unchanged.
-pub fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
-    let mut files = vec![];
-    for path in paths {
-        if !path.is_dir() {
-            files.push(path.clone());
-            continue;
-        }
-        let entries = fs::read_dir(path);
-        let entries = entries.map_err(|source| Error::ReadFolder { path: path.clone(), source })?;
-        let mut found: Vec<PathBuf> = entries.filter_map(|e| Some(e.ok()?.path())).collect();
-        found.retain(|p| p.is_file() && p.extension().is_some_and(|e| e == "yaml" || e == "yml"));
-        found.retain(|p| !is_compose_file(p) && !config::is_config(p));
-        if found.is_empty() {
-            return Err(Error::NoScenarios(path.clone()));
-        }
-        found.sort();
-        files.append(&mut found);
-    }
-    Ok(files)
-}
-
-/// Recognises a Compose file by its name, as Compose does: `compose.yaml`, `docker-compose.yml`,
-/// `compose-synchronous.yaml`. Such files are often in the same folder as the scenarios that use them.
-fn is_compose_file(path: &Path) -> bool {
-    let stem = path.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
-    let stem = stem.strip_prefix("docker-").unwrap_or(&stem);
-    stem.strip_prefix("compose").is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
 }
 
 impl Runner {
@@ -374,7 +342,7 @@ mod tests {
             ("docker: {containers: [a, b]}", "Docker"),
             ("kubernetes: {selector: a=x}", "Kubernetes"),
         ] {
-            fs::write(&file, format!("name: x\ntarget: {{{target}}}\nworkload: {workload}\n"))
+            std::fs::write(&file, format!("name: x\ntarget: {{{target}}}\nworkload: {workload}\n"))
                 .unwrap();
             let planned = runner.plan(&file, &Overrides::default(), &Programs::allowed(false));
             let error = planned.unwrap_err().to_string();

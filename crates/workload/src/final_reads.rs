@@ -1,8 +1,11 @@
 //! Final reads: after all faults have healed and the system is quiet, all data that was ever written is read back.
-//! The first reads use the system's normal read path, the second ones use each node's own replica.
+//! The first reads use the system's normal read path, the second ones use each node's own replica. In between,
+//! reads that lack acknowledged writes are repeated while they gain values, because a queue may still be draining.
 //!
 //! Each attempt is recorded as a separate operation. The drill waits until the system is quiet, and a check compares
 //! the replicas. This module does neither.
+
+mod acknowledged;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,9 +17,12 @@ use tokio::task::JoinSet;
 use super::client::Driver;
 use super::session::{Session, Sessions};
 use super::{Clock, Sink};
+use firedrill_check::check::backlog;
 use firedrill_check::history::file::Invocation;
 use firedrill_check::history::{Call, Outcome, Process, Reply, Stage, Time};
 use firedrill_check::inventory::NodeId;
+
+pub use acknowledged::Acknowledged;
 
 /// The maximum number of reads in flight.
 const CONCURRENCY: usize = 16;
@@ -27,6 +33,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// How long to repeat replica reads that differ from the system's answer. A replica may not have the latest changes
 /// yet.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long to repeat reads that gain values.
+const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The delay before each such repetition.
+const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 
 /// The reads to carry out, and their limits.
 #[derive(Debug, Clone, PartialEq)]
@@ -69,6 +81,17 @@ pub async fn run(
     sink: Arc<dyn Sink>,
     clock: Clock,
 ) -> Summary {
+    run_expecting(options, &Acknowledged::default(), driver, sink, clock).await
+}
+
+/// Like [`run`], but repeats the reads that lack any of these writes while they gain values, for at most 30 s.
+pub async fn run_expecting(
+    options: Options,
+    acknowledged: &Acknowledged,
+    driver: Arc<dyn Driver>,
+    sink: Arc<dyn Sink>,
+    clock: Clock,
+) -> Summary {
     let Options { nodes, calls, process, timeout, deadline } = options;
     let started_at = clock.now();
     let flaw = driver.prepare_final_reads().await.err().map(|error| error.to_string());
@@ -84,6 +107,7 @@ pub async fn run(
     });
     // Read the replicas only after the final reads, because a final read may still cause changes.
     Arc::clone(&reader).run_jobs(Session::open).await;
+    reader.wait_for_backlog(acknowledged).await;
     let results = std::mem::take(&mut *reader.results.lock());
     let catch_up_deadline = deadline.min(clock.now() + CATCH_UP_TIMEOUT);
     // Reading from a queue changes it, so the replicas of queues are not read.
@@ -101,6 +125,8 @@ pub async fn run(
 
 enum Job {
     Final(Call),
+    /// One more attempt of the call at this position of the results.
+    Repeat(usize, Call),
     /// `expected`: the system's answer, if there was one.
     Replica {
         node: NodeId,
@@ -141,6 +167,14 @@ impl Reader {
                 while let Some(job) = reader.next_job() {
                     match job {
                         Job::Final(call) => reader.read(&mut session, call).await,
+                        Job::Repeat(..) if !reader.has_time_left() => {}
+                        Job::Repeat(position, call) => {
+                            let outcome = reader.attempt(&mut session, &call).await;
+                            session.renew(&outcome);
+                            if outcome.is_ok() {
+                                reader.results.lock()[position].1 = Some(outcome);
+                            }
+                        }
                         Job::Replica { node, expected, catch_up_deadline } => {
                             let process = session.process();
                             reader.read_replica(process, node, &expected, catch_up_deadline).await;
@@ -152,6 +186,42 @@ impl Reader {
         while let Some(result) = tasks.join_next().await {
             if let Err(e) = result {
                 tracing::error!("a final reader ended unexpectedly: {e}");
+            }
+        }
+    }
+
+    /// Repeats the incomplete reads until none has gained a value for [`backlog::QUIET_TIME`].
+    async fn wait_for_backlog(self: &Arc<Self>, acknowledged: &Acknowledged) {
+        let mut incomplete = vec![];
+        for (position, (call, outcome)) in self.results.lock().iter().enumerate() {
+            if let Some(Outcome::Ok(reply)) = outcome
+                && acknowledged.is_missing_from(call, reply)
+            {
+                incomplete.push((position, call.clone(), backlog::size(call, reply)));
+            }
+        }
+        if incomplete.is_empty() || self.summary.lock().flaw.is_some() {
+            return;
+        }
+        // The replicas need their time, too.
+        let deadline = (self.clock.now() + BACKLOG_TIMEOUT).min(self.deadline - CATCH_UP_TIMEOUT);
+        let mut last_gain = self.clock.now();
+        while self.clock.now() < deadline {
+            tokio::time::sleep(BACKLOG_PAUSE).await;
+            let started_at = self.clock.now();
+            let jobs =
+                incomplete.iter().map(|(position, call, _)| Job::Repeat(*position, call.clone()));
+            *self.jobs.lock() = jobs.collect();
+            Arc::clone(self).run_jobs(Session::open).await;
+            for (position, call, largest) in &mut incomplete {
+                if let Some(Outcome::Ok(reply)) = &self.results.lock()[*position].1
+                    && backlog::size(call, reply) > *largest
+                {
+                    (*largest, last_gain) = (backlog::size(call, reply), self.clock.now());
+                }
+            }
+            if started_at >= last_gain + backlog::QUIET_TIME {
+                break;
             }
         }
     }

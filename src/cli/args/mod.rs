@@ -293,6 +293,9 @@ pub struct RunArgs {
     /// Run these scenario files, or all in these folders
     #[arg(required = true, value_name = "SCENARIO")]
     pub scenarios: Vec<PathBuf>,
+    /// Also run the scenarios in subfolders
+    #[arg(long)]
+    pub recursive: bool,
     /// Overrides of the scenarios.
     #[command(flatten)]
     pub variation: Variation,

@@ -227,6 +227,9 @@ pub struct ScheduleArgs {
     /// Run these scenario files, or all in these folders
     #[arg(required = true, value_name = "SCENARIO")]
     pub scenarios: Vec<PathBuf>,
+    /// Also run the scenarios in subfolders
+    #[arg(long)]
+    pub recursive: bool,
     /// The times.
     #[command(flatten)]
     pub times: Times,

@@ -13,6 +13,7 @@ use firedrill_check::check::regression::{Baseline, BaselineRun, is_diluted};
 use firedrill_check::history::encoding;
 use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::comparison::{self, Difference};
+use firedrill_report::runs::verdicts::Verdicts;
 use firedrill_report::{RunReport, Status, json, plain, plural};
 use firedrill_runner::{baseline, runs};
 
@@ -21,7 +22,7 @@ const BASELINE_RUNS: usize = 5;
 
 /// Runs under the same conditions, each once.
 struct Set {
-    runs: Vec<(String, KeyFigures)>,
+    runs: Vec<(String, KeyFigures, Status)>,
     /// Remarks on the runs that failed or were left out.
     notes: Vec<String>,
     /// Whether any run was left out.
@@ -44,7 +45,7 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
         differences.iter().map(|[name, a, b]| format!("A has {name} `{a}`, but B has `{b}`")),
     );
     // A folder of runs may still contain those of the baseline, and the test needs independent sets.
-    let is_shared = |run: &(String, KeyFigures), other: &Set| {
+    let is_shared = |run: &(String, KeyFigures, Status), other: &Set| {
         let is_close = |metric: &Metric, other: &KeyFigures| {
             let [a, b] = [&run.1, other].map(|run| run.get(*metric).map_or(-1.0, |f| f.value));
             (a - b).abs() < 1e-6
@@ -69,15 +70,25 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     }
     let slower_faults = comparison::slower_faults(&of_a, &of_b);
     notes.extend(slower_faults.clone());
+    let [verdicts_a, verdicts_b] =
+        [&a, &b].map(|set| Vec::from_iter(set.runs.iter().map(|run| run.2)));
+    let verdicts = Verdicts::compare(&verdicts_a, &verdicts_b);
+    notes.extend(verdicts.describe());
     let names = [&args.a, &args.b].map(|path| path.display().to_string());
     terminal::data(&match args.json {
-        true => format!("{:#}\n", serde_json::json!({"format": 1, "figures": all, "notes": notes})),
+        true => {
+            let document = serde_json::json!({"format": 1, "figures": all, "verdicts": verdicts, "notes": notes});
+            format!("{document:#}\n")
+        }
         false => comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes),
     })?;
+    let results = all.iter().map(|comparison| comparison.result).chain([verdicts.result]);
     // The runs that B lacks may be its worst.
-    Ok(Exit::merge(all.iter().map(|comparison| match comparison.result {
+    Ok(Exit::merge(results.map(|result| match result {
         Difference::Worse => Exit::Fail,
-        _ if b.is_partial || are_unlike || !slower_faults.is_empty() => Exit::Inconclusive,
+        _ if all.is_empty() || b.is_partial || are_unlike || !slower_faults.is_empty() => {
+            Exit::Inconclusive
+        }
         Difference::TooFewRuns => Exit::Inconclusive,
         Difference::Better | Difference::NoDifferenceSeen => Exit::Pass,
     })))
@@ -86,6 +97,7 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
 pub fn baseline(args: BaselineArgs) -> Result<Exit, CliError> {
     let Set { runs, mut notes, .. } =
         read_set(&args.sources, &args.runs.out, args.scenario.as_deref())?;
+    let runs = Vec::from_iter(runs.into_iter().map(|(run, figures, _)| (run, figures)));
     let is_down = |figures: &KeyFigures| figures.get(Metric::Recovery).is_some_and(|f| f.at_least);
     if let Some((run, _)) = runs.iter().find(|(_, figures)| is_down(figures)) {
         return Err(UsageError::BaselineNotRecovered(run.clone()).into());
@@ -123,7 +135,8 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
         let mut is_new = |name: &String| name.is_empty() || seen.insert(name.clone());
         is_new(&run.run) && is_new(&run.began)
     });
-    let figures = |run: &RunSummary| Some((run.run.clone(), run.comparable()?.clone()));
+    let figures =
+        |run: &RunSummary| Some((run.run.clone(), run.comparable()?.clone(), run.verdict));
     let mut runs: Vec<_> = all.iter().filter_map(figures).collect();
     let varies = KeyFigures::forget_varying_faults(runs.iter_mut().map(|r| &mut r.1).collect());
     let place = sources
@@ -132,10 +145,10 @@ fn read_set(sources: &[PathBuf], out: &Path, scenario: Option<&str>) -> Result<S
         .take(3)
         .collect::<Vec<_>>()
         .join(", ");
-    let Some((first, conditions)) = runs.first() else {
+    let Some((first, conditions, _)) = runs.first() else {
         return Err(UsageError::NoComparableRun(place).into());
     };
-    for (other, figures) in &runs {
+    for (other, figures, _) in &runs {
         if let Some(difference) = conditions.differences(figures).first() {
             let (runs, difference) = ([first.clone(), other.clone()], difference.map(String::from));
             return Err(UsageError::MixedRuns { runs, difference: Box::new(difference) }.into());

@@ -15,7 +15,7 @@ use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
 use firedrill_report::shell_quote;
-use firedrill_runner::{check_unread_rules, read_scenario, scenario_files};
+use firedrill_runner::{check_unread_rules, read_scenario};
 use firedrill_scenario::{After, Scenario, Target, When};
 
 /// The name and the text of a file.
@@ -41,8 +41,10 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
     if args.scheduler != Scheduler::Kubernetes && (args.image.is_some() || args.claim.is_some()) {
         return Err(UsageError::Expected("--image and --claim only with --as kubernetes").into());
     }
-    let (files, mut scenarios) =
-        (scenario_files(&args.scenarios).map_err(CliError::invalid)?, vec![]);
+    let (files, mut scenarios) = (
+        super::run::scenario_files(&args.scenarios, args.recursive).map_err(CliError::invalid)?,
+        vec![],
+    );
     for file in &files {
         let read = check_unread_rules(file, args.config.as_deref())
             .and_then(|()| read_scenario(file, args.config.as_deref(), &[]))
@@ -120,6 +122,7 @@ impl Job<'_> {
         for path in &args.scenarios {
             run.push(path_argument(path)?);
         }
+        run.extend(args.recursive.then(|| "--recursive".into()));
         run.push("--yes".into());
         // A job that names its rules fails without them, instead of drilling at any time.
         let found = scenarios.iter().filter_map(|scenario| scenario.sources.config());

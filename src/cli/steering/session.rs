@@ -18,6 +18,9 @@ use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
 
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;
+/// The faults whose end belongs to the event, so that a caller expects them to end by themselves.
+const SELF_ENDING: [&str; 5] =
+    ["restart", "rolling-restart", "rollout-restart", "disaster", "restore-copy"];
 
 /// Why a request is not carried out.
 #[derive(Debug, thiserror::Error)]
@@ -202,9 +205,8 @@ impl Session {
         let mut last = last
             .ok_or_else(|| RequestError::Unknown("no fault with this name was requested".into()))?;
         // A test that goes on after the limit would pass without its fault.
-        if let Some((from, to)) = last.span.injected.as_ref().zip(last.span.healed.as_ref())
-            && to.issued.since(from.issued) >= self.scenario.max_hold.0
-        {
+        if self.has_reached_max_hold(&last) {
+            self.record_expiry(&last, by).await;
             let state = "had already ended, at the limit `max_hold`";
             return Err(Rejection::Fault { id: last.span.id, state }.into());
         }
@@ -220,6 +222,9 @@ impl Session {
             }
             last = self.wait_until(span.id, FaultState::Healed).await?;
         }
+        if !SELF_ENDING.contains(&last.span.fault.as_str()) {
+            self.record_expiry(&last, by).await;
+        }
         match last.span.healed.as_ref().and_then(|change| change.unproven.as_ref()) {
             Some(why) => Err(RequestError::Unproven {
                 why: format!("the heal is not proven: {why}"),
@@ -227,6 +232,24 @@ impl Session {
             }),
             None => Ok(last.json()),
         }
+    }
+
+    /// Records each fault that `max_hold` has ended. Call it when the tests have ended.
+    pub async fn record_expired_faults(&self) {
+        let faults = Vec::from_iter(self.state.borrow().faults.values().cloned());
+        for fault in faults.iter().filter(|fault| self.has_reached_max_hold(fault)) {
+            self.record_expiry(fault, "firedrill").await;
+        }
+    }
+
+    fn has_reached_max_hold(&self, Fault { span, .. }: &Fault) -> bool {
+        let changes = span.injected.as_ref().zip(span.healed.as_ref());
+        changes.is_some_and(|(from, to)| to.issued.since(from.issued) >= self.scenario.max_hold.0)
+    }
+
+    async fn record_expiry(&self, fault: &Fault, by: &str) {
+        // The drill rejects this for a fault that an action has healed.
+        let _ = self.act(ActionKind::Expired { fault: fault.span.id }, by).await;
     }
 
     async fn wait_until(&self, id: u32, least: FaultState) -> Result<Fault, Rejection> {

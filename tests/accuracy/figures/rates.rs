@@ -48,17 +48,38 @@ fn outage_that_lasts_into_a_trough_fails() {
     );
 }
 
+fn surge(plan: &mut Plan) {
+    let fault = &mut plan.faults[0];
+    fault.by_runner = serde_json::from_str(r#"{"surge": {"factor": 3}}"#).unwrap();
+    fault.effect = Binding::Known(Effect {
+        what: "surge".into(),
+        victims: vec![],
+        conditions: BTreeMap::new(),
+    });
+}
+
+#[test]
+fn surge_lasts_as_long_as_planned() {
+    let short: fn(&mut Plan) = |plan| {
+        surge(plan);
+        plan.faults[0].length = Duration::from_millis(300);
+    };
+    // At the lowest rate, 20 operations would take longer than the surge.
+    for (rate, change) in [(100.0, short), (100.0, surge), (2.0, surge)] {
+        let record = with_rates(&[(0, rate)], OUTAGE, Retries::default(), change);
+        let fault = &record.faults[0];
+        let [from, to] = [&fault.injected, &fault.healed].map(|c| c.as_ref().unwrap());
+        assert_eq!(from.unproven, None);
+        let length = to.effective.since(from.effective);
+        assert!(
+            length.abs_diff(fault.planned_for) < Duration::from_millis(5),
+            "{rate}: {length:?}"
+        );
+    }
+}
+
 #[test]
 fn surge_multiplies_the_starts_while_it_lasts() {
-    let surge = |plan: &mut Plan| {
-        let fault = &mut plan.faults[0];
-        fault.by_runner = serde_json::from_str(r#"{"surge": {"factor": 3}}"#).unwrap();
-        fault.effect = Binding::Known(Effect {
-            what: "surge".into(),
-            victims: vec![],
-            conditions: BTreeMap::new(),
-        });
-    };
     let record = with_rates(&[(0, 100.0)], OUTAGE, Retries::default(), surge);
     let [from, to] = [&record.faults[0].injected, &record.faults[0].healed]
         .map(|c| c.as_ref().unwrap().effective);

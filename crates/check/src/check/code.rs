@@ -217,6 +217,8 @@ codes! {
         DataNotDestroyed "data-not-destroyed",
         /// A person healed a fault before its planned duration was over.
         FaultCutShort "fault-cut-short",
+        /// A requested fault ended at its time limit before the tests deleted it.
+        FaultExpired "fault-expired",
         /// A fault was not healed.
         FaultNotHealed "fault-not-healed",
         /// A fault was not injected.

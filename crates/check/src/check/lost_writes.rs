@@ -4,6 +4,7 @@
 //! registers every read counts, see [`registers`]. The total of a counter does not show which additions are missing,
 //! so the number of lost writes is a range. The same applies to queues, because a dequeue of unknown outcome may have
 //! taken an element. The age of a lost write is the time from its acknowledgement to the read that misses it.
+//! While the final reads still gain values, a missing write may be in a [`backlog`].
 
 mod registers;
 #[cfg(test)]
@@ -15,7 +16,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
-use super::{Check, Code, Finding, describe, legend, log, queue, spec};
+use super::{Check, Code, Finding, backlog, describe, legend, log, queue, spec};
 use crate::history::{Call, Key, Operation, Record, Reply, Stage, Step};
 
 /// Compares the number of lost writes with the limit.
@@ -64,6 +65,15 @@ impl LostWrites {
         let (min_lost, max_lost) =
             (loss.lost.len() + loss.unidentified.0, loss.lost.len() + loss.unidentified.1);
         let max = self.0.max;
+        if min_lost as u64 > max && backlog::is_draining(record) {
+            return Finding::new(
+                Code::QueueNotDrained,
+                text::draining(min_lost, loss.acknowledged, max),
+            )
+            .with_figure("lost_writes", 0.0)
+            .with_figure("lost_writes_at_most", max_lost as f64)
+            .with_figure("acknowledged_writes", loss.acknowledged as f64);
+        }
         let summary = text::summary(record, &loss, max);
         let model = record.header.workload.model.as_str();
         let is_strict = !queue::excuses(record);

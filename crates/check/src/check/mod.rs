@@ -97,6 +97,7 @@ pub mod actions;
 mod alert;
 mod api_reads;
 mod availability;
+pub mod backlog;
 mod bank;
 mod budget;
 mod build;

@@ -58,4 +58,6 @@ pub enum ActionKind {
     HoldExpired { fault: u32 },
     /// The wait of a step has ended: its condition `is_met`, or its time is over. `why` has the last observation.
     WaitEnded { fault: u32, is_met: bool, why: String },
+    /// A requested fault had ended at its time limit while its caller still relied on it.
+    Expired { fault: u32 },
 }

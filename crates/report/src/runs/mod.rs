@@ -3,6 +3,7 @@
 pub mod comparison;
 pub mod history;
 pub mod repetitions;
+pub mod verdicts;
 
 use serde::{Deserialize, Serialize};
 

@@ -42,6 +42,15 @@ impl Drill {
                 }
                 timeline.release(fault, now);
             }
+            ActionKind::Expired { fault } => {
+                let is_over = timeline
+                    .spans
+                    .get(&fault)
+                    .is_some_and(|span| span.line == 0 && span.healed.is_some());
+                if !is_over || !timeline.released.insert(fault) {
+                    return Err(Rejection::Fault { id: fault, state: "has not expired" });
+                }
+            }
             ActionKind::Finish => {
                 require(timeline.is_open_ended, "this drill ends with its plan; stop it instead")?;
                 self.finish(timeline, by, now);

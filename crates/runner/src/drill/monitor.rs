@@ -1,5 +1,5 @@
 //! Emits each operation, and keeps the statistics for the live view, the steady state and the guards.
-//! Memory use depends on the length of the time windows, not on the length of the drill.
+//! Memory use depends on the length of the time windows and the number of keys, not on the number of operations.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -10,9 +10,10 @@ use super::live_checker::Sender;
 use crate::events::Bus;
 use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Outcome, Sample, SampleValue, Stage, Steady, Time};
+use firedrill_check::history::{Call, Outcome, Sample, SampleValue, Stage, Steady, Time};
 use firedrill_check::quantity::Ratio;
 use firedrill_core::event::{EventKind, Progress};
+use firedrill_workload::final_reads::Acknowledged;
 use firedrill_workload::{Clock, Sink};
 
 /// Resolution of the time windows.
@@ -40,8 +41,9 @@ struct Figures {
     last_success: Time,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
-    /// The kind of each operation of the load that is in flight, by ID.
-    in_flight: HashMap<u64, u32>,
+    /// The call of each operation of the load that is in flight, by ID.
+    in_flight: HashMap<u64, Call>,
+    acknowledged: Acknowledged,
     kinds: BTreeMap<u32, KindStatus>,
 }
 
@@ -105,6 +107,11 @@ impl Monitor {
 
     fn figures(&self) -> parking_lot::MutexGuard<'_, Figures> {
         self.figures.lock()
+    }
+
+    /// The writes of the load that have succeeded.
+    pub(super) fn acknowledged(&self) -> Acknowledged {
+        self.figures().acknowledged.clone()
     }
 
     /// Counts the operations that ended during `window` before `now`, with a resolution of 100 ms.
@@ -222,13 +229,13 @@ impl Sink for Monitor {
             let Invocation { process, invoked, call, .. } = &start;
             (sender, *process, *invoked, call.clone())
         });
-        let kind = start.call.kind();
+        let call = load.then(|| start.call.clone());
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
         }
-        if load {
-            self.figures().in_flight.insert(id, kind);
+        if let Some(call) = call {
+            self.figures().in_flight.insert(id, call);
         }
         id
     }
@@ -248,8 +255,11 @@ impl Sink for Monitor {
         }
         let mut figures = self.figures();
         // Final reads do not count as load.
-        let Some(kind) = figures.in_flight.remove(&id) else { return };
-        figures.kinds.entry(kind).or_default().add_outcome(intended, is_ok);
+        let Some(call) = figures.in_flight.remove(&id) else { return };
+        figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
+        if is_ok {
+            figures.acknowledged.add(&call);
+        }
         drop(figures);
         self.count(at, counts, latency);
     }

@@ -15,12 +15,14 @@ use firedrill_core::event::EventKind;
 use firedrill_scenario::plan::PlannedFault;
 use firedrill_workload::engine::{Pace, Retries};
 
-/// How long the operations are counted to prove a change, at least.
+/// How long the operations are counted to prove a change, at least, unless the surge is shorter.
 const PROOF_WINDOW: Duration = Duration::from_secs(1);
 /// How many operations must be planned in that time.
 const PROOF_OPERATIONS: f64 = 20.0;
 /// The longest such time.
 const PROOF_LIMIT: Duration = Duration::from_secs(30);
+/// The shortest such time.
+const PROOF_MIN: Duration = Duration::from_millis(100);
 /// By which share the operations may differ from the plan.
 const TOLERANCE: f64 = 0.15;
 
@@ -82,26 +84,41 @@ impl Drill {
         easier.map_or(Ok(()), |fault| Err(Abort::MissedStage(fault.id + 1)))
     }
 
-    pub(super) async fn begin_surge(&self, id: u32, factor: f64, change: Change) -> Change {
+    /// Starts a surge of this length. Its proof ends before its heal is due, because the heal waits for it.
+    pub(super) async fn begin_surge(
+        &self,
+        id: u32,
+        factor: f64,
+        length: Duration,
+        change: Change,
+    ) -> Change {
         self.pace.surges.lock().insert(id, factor);
-        self.multiply_rate(factor, change).await
+        let limit = length.saturating_sub(Pace::LEAD).clamp(PROOF_MIN, PROOF_LIMIT);
+        self.multiply_rate(factor, limit, change).await
+    }
+
+    /// How long before the end of an active fault its heal must start.
+    pub(super) fn heal_lead(&self, id: u32) -> Duration {
+        if self.pace.surges.lock().contains_key(&id) { Pace::LEAD } else { Duration::ZERO }
     }
 
     /// Completes the heal of a fault, if it is a surge.
     pub(super) async fn end_surge(&self, id: u32, change: Change) -> Change {
         let Some(factor) = self.pace.surges.lock().remove(&id) else { return change };
-        self.multiply_rate(1.0 / factor, change).await
+        self.multiply_rate(1.0 / factor, PROOF_LIMIT, change).await
     }
 
-    /// Changes the rate, and counts the operations that start after that.
-    async fn multiply_rate(&self, factor: f64, change: Change) -> Change {
+    /// Changes the rate, and counts the operations that start after that, at most for `limit`.
+    async fn multiply_rate(&self, factor: f64, limit: Duration, change: Change) -> Change {
         let Some(pace) = self.pace.pace.get() else { return change };
         let effective = pace.multiply(self.clock.now(), factor);
         self.record_rate(RateCurve::FACTOR, effective, factor);
         self.clock.sleep_until(effective).await;
         let (from, before) = (self.clock.now(), pace.started());
-        let (measured, is_proven) = loop {
-            let is_stopped = self.unless_stopped(tokio::time::sleep(PROOF_WINDOW)).await.is_err();
+        let deadline = effective + limit;
+        let (measured, is_proven, is_empty) = loop {
+            let pause = self.clock.sleep_until(deadline.min(self.clock.now() + PROOF_WINDOW));
+            let is_stopped = self.unless_stopped(pause).await.is_err();
             let (now, started) = (self.clock.now(), (pace.started() - before) as f64);
             let planned = pace.mean(from, now) * now.since(from).as_secs_f64();
             // After a surge, workers may still be busy, so fewer operations also show that it has ended.
@@ -109,17 +126,21 @@ impl Drill {
             let is_proven = excess <= TOLERANCE * planned + 1.0;
             let is_decided =
                 planned >= PROOF_OPERATIONS && (is_proven || now.since(from) >= 3 * PROOF_WINDOW);
-            if is_stopped || is_decided || now.since(from) >= PROOF_LIMIT {
+            if is_stopped || is_decided || now >= deadline {
                 let seconds = now.since(from).as_secs_f64();
                 break (
                     format!(
                         "{started} of {planned:.0} planned operations started within {seconds:.1} s"
                     ),
                     is_proven,
+                    factor > 1.0 && started == 0.0,
                 );
             }
         };
-        let unproven = (!is_proven).then(|| format!("{measured}; are there enough `workers`?"));
+        let unproven = match is_proven {
+            false => Some(format!("{measured}; are there enough `workers`?")),
+            true => is_empty.then(|| format!("{measured}; raise `for` or `factor`")),
+        };
         let evidence = vec![Evidence { node: NodeId::new("clients"), measured }];
         Change { effective, measured: self.clock.now(), evidence, unproven, ..change }
     }

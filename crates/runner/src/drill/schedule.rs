@@ -364,8 +364,8 @@ impl Drill {
         self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(true));
         let change = match fault.by_runner.map(|spec| *spec) {
             Some(Spec::Surge(surge)) => {
-                self.begin_surge(id, surge.factor, reconciler.inject(id, effect.clone()).await)
-                    .await
+                let change = reconciler.inject(id, effect.clone()).await;
+                self.begin_surge(id, surge.factor, fault.length, change).await
             }
             Some(spec) => {
                 Box::pin(self.begin_restore(reconciler, systems, id, spec, effect.clone())).await
@@ -401,6 +401,7 @@ impl Drill {
                 self.samples.request_all();
                 let is_released = timeline.released.contains(&id);
                 let length = if is_released { Duration::ZERO } else { span.planned_for };
+                let length = length.saturating_sub(self.heal_lead(id));
                 timeline.heals.insert((change.effective + length, id));
                 (span.what, span.nodes) = (effect.what, effect.victims);
                 span.injected = Some(change);

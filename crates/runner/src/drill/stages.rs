@@ -277,7 +277,10 @@ impl Drill {
             let reads = options.calls.len() * (1 + options.nodes.len());
             self.emit(EventKind::FinalReads { reads });
             let sink = self.monitor.clone() as Arc<dyn Sink>;
-            let flaw = final_reads::run(options, driver.clone(), sink, self.clock).await.flaw;
+            let writes = self.monitor.acknowledged();
+            let read =
+                final_reads::run_expecting(options, &writes, driver.clone(), sink, self.clock);
+            let flaw = read.await.flaw;
             self.read_nodes(driver, book).await;
             flaw
         };

@@ -30,6 +30,9 @@ pub struct Pace {
 }
 
 impl Pace {
+    /// How long after [`Pace::multiply`] the rate changes.
+    pub const LEAD: Duration = HORIZON.saturating_mul(2);
+
     /// Creates the pace of a load that starts at the curve's first corner.
     pub fn new(curve: RateCurve, retries: Retries) -> Pace {
         Pace { curve: Mutex::new(curve), retries, turn: Default::default(), started: 0.into() }
@@ -37,7 +40,7 @@ impl Pace {
 
     /// Multiplies the rate as soon as possible, and returns from when.
     pub fn multiply(&self, now: Time, factor: f64) -> Time {
-        let (from, mut curve) = (now + 2 * HORIZON, self.curve.lock());
+        let (from, mut curve) = (now + Pace::LEAD, self.curve.lock());
         curve.multiplied(from, factor).into_iter().for_each(|new| *curve = new);
         from
     }

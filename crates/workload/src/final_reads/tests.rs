@@ -199,3 +199,52 @@ async fn lagging_replica_is_read_again_for_a_limited_time() {
     assert_eq!(summary.replicas, 2);
     assert_eq!(last(&history), Outcome::Ok(Reply::Value(Some(6))));
 }
+
+/// A set that starts with 10 elements, and gains one per second until it has this many.
+#[derive(Clone)]
+struct Draining(Clock, i64);
+
+impl Client for Draining {
+    fn invoke<'a>(&'a mut self, _: &'a Call) -> BoxFuture<'a, Outcome> {
+        let size = self.1.min(10 + self.0.now().as_secs_f64() as i64);
+        Box::pin(async move { Outcome::Ok(Reply::Values((0..size).collect())) })
+    }
+    fn node(&self, _call: &Call) -> Option<NodeId> {
+        None
+    }
+}
+
+impl Driver for Draining {
+    fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(self.clone()))
+    }
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async { Ok(()) })
+    }
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async { None })
+    }
+    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async { None })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn incomplete_read_is_repeated_while_it_gains_values() {
+    // The acknowledged elements, the final size of the set, and the seconds that the reads take.
+    for (elements, size, seconds) in
+        [(0..10, 10, 0), (0..15, 10, 2), (0..15, 15, 7), (12..15, 15, 7), (0..99, 99, 30)]
+    {
+        let (clock, mut acknowledged) = (Clock::start(), Acknowledged::default());
+        elements.for_each(|element| acknowledged.add(&Call::Insert { key: 0, element }));
+        let (calls, timeout) = (vec![Call::Elements { key: 0 }], Duration::from_secs(1));
+        let options = Options { nodes: vec![], calls, process: 0, timeout, deadline: ms(60_000) };
+        let (system, history) = (Arc::new(Draining(clock, size)), Arc::new(Recorder::default()));
+        let summary = run_expecting(options, &acknowledged, system, history.clone(), clock).await;
+        let reads = history.0.lock().len();
+        assert_eq!(
+            (summary.answered, clock.now().as_secs_f64() as usize, reads),
+            (1, seconds, seconds + 1)
+        );
+    }
+}

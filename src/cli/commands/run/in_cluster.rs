@@ -28,7 +28,7 @@ use firedrill_kubernetes::{
 use firedrill_report::json::Document;
 use firedrill_runner::folder::SCENARIO_FILE;
 use firedrill_runner::generators;
-use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, scenario_files, secrets};
+use firedrill_runner::{Commands, InvalidScenario, Prepared, metrics, secrets};
 use firedrill_scenario::Target;
 use firedrill_target::provider::display_path;
 
@@ -55,7 +55,8 @@ fn run_job(
     refusal: &mut Option<InvalidScenario>,
 ) -> Result<Exit, CliError> {
     super::outputs(args).check_distinct()?;
-    let [file] = &scenario_files(&args.scenarios).map_err(CliError::invalid)?[..] else {
+    let files = super::scenario_files(&args.scenarios, args.recursive);
+    let [file] = &files.map_err(CliError::invalid)?[..] else {
         return Err(UsageError::SeveralScenarios.into());
     };
     // Starting the job does not require the drill's permissions.

@@ -11,6 +11,7 @@ mod not_started;
 pub mod signals;
 
 use std::fs;
+use std::path::PathBuf;
 
 use self::launch::Launch;
 use crate::cli::UsageError;
@@ -23,7 +24,8 @@ use crate::cli::exit::Exit;
 use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
 use firedrill_runner::{
-    InvalidScenario, Prepared, Runner, missing_program, not_run, notify, scenario_files,
+    InvalidScenario, Prepared, Runner, find_scenarios, missing_program, not_run, notify,
+    skipped_subfolders,
 };
 
 /// Runs all scenarios. Rewrites the reports before and after each run; until a run ends, its report says that the
@@ -138,6 +140,18 @@ fn outputs(args: &RunArgs) -> output::Outputs {
     output::Outputs::new(args.junit.clone(), args.json.clone()).with_metrics(args.metrics.clone())
 }
 
+/// Expands folders into their scenarios, and warns of each subfolder whose scenarios are left out.
+pub fn scenario_files(
+    paths: &[PathBuf],
+    recursive: bool,
+) -> Result<Vec<PathBuf>, firedrill_runner::Error> {
+    for folder in if recursive { vec![] } else { skipped_subfolders(paths) } {
+        let folder = folder.display();
+        tracing::warn!("the scenarios in the subfolder {folder} do not run; add --recursive");
+    }
+    find_scenarios(paths, recursive)
+}
+
 /// Plans every scenario once per repetition. Also returns the rejected ones.
 fn prepare_all(
     runner: &Runner,
@@ -145,7 +159,7 @@ fn prepare_all(
 ) -> Result<(Vec<Prepared>, Vec<InvalidScenario>), CliError> {
     let (mut drills, mut invalid) = (vec![], vec![]);
     let (overrides, programs) = (args.variation.overrides(), confirm::programs(args.yes));
-    for path in scenario_files(&args.scenarios)? {
+    for path in scenario_files(&args.scenarios, args.recursive)? {
         let restored = confirm::restore_nodes(&path, &overrides, &programs, &args.permit, args.yes);
         let first = restored.and_then(|()| {
             let drill = runner.prepare(&path, &overrides, &programs)?;

@@ -3,13 +3,14 @@
 use crate::cli::CliError;
 use crate::cli::args::RunArgs;
 use firedrill_report::RunReport;
-use firedrill_runner::{metrics, notify, scenario_files};
+use firedrill_runner::{find_scenarios, metrics, notify};
 
 /// Reports an error that prevents all drills of the command. Returns the error.
 pub fn report_error(error: CliError, args: &RunArgs) -> CliError {
     let reason = error.to_string();
     let files = args.scenarios.iter().flat_map(|path| {
-        scenario_files(std::slice::from_ref(path)).unwrap_or_else(|_| vec![path.clone()])
+        find_scenarios(std::slice::from_ref(path), args.recursive)
+            .unwrap_or_else(|_| vec![path.clone()])
     });
     let reports = files.map(|file| {
         let name = file.file_stem().unwrap_or(file.as_os_str()).to_string_lossy();

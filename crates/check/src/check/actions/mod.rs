@@ -1,7 +1,7 @@
 //! What the actions of people mean for the verdict.
 //!
-//! A fault that was skipped, or healed before its time, was not survived as planned, so the drill is inconclusive. A
-//! refuted hypothesis fails it. A hypothesis that nobody marked is not judged.
+//! A fault that was skipped, healed before its time, or expired under the tests was not survived as planned, so the
+//! drill is inconclusive. A refuted hypothesis fails it. A hypothesis that nobody marked is not judged.
 
 mod dilution;
 mod overlap;
@@ -72,9 +72,7 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
     });
     cases.extend(marks);
     let has_checks = cases.iter().any(|case| case.kind == CaseKind::Check);
-    // `serve` finishes when its command ends, which decides the result.
-    let is_finish =
-        |a: &Action| a.kind == ActionKind::Finish && a.by.as_deref() != Some("firedrill");
+    let is_finish = |action: &Action| action.kind == ActionKind::Finish;
     if has_checks && run.record.faults.is_empty() && run.actions.iter().any(is_finish) {
         let faults = cases.iter_mut().filter(|case| case.name == "faults");
         faults.for_each(|case| replace(&mut case.finding, Code::NoFault, text::NO_FAULT.into()));
@@ -102,6 +100,10 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
                 [("time_to_detect_ms", time_to_detect), ("time_to_mitigate_ms", time_to_mitigate)]
             {
                 finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
+            }
+        } else if let Some(action) = find(ActionKind::Expired { fault: fault.id }) {
+            if has_checks && finding.verdict == Verdict::Pass {
+                replace(finding, Code::FaultExpired, text::expired(fault, action));
             }
         } else if let Some(action) = find(ActionKind::Heal { fault: fault.id })
             && let Some(length) = cut_short(fault, action).filter(|_| has_checks)

@@ -51,6 +51,7 @@ pub(in crate::check) fn all() -> Vec<Finding> {
         .into_iter()
         .filter(|case| !matches!(case.kind, CaseKind::Drill | CaseKind::Injection))
         .map(|c| c.finding)
+        .chain(served(vec![planned(0, 10, 10)], ActionKind::Expired { fault: 0 }, CaseKind::Heal))
         .collect()
 }
 
@@ -62,6 +63,7 @@ fn skipped_and_shortened_faults_are_not_survived() {
     ok: kill n1: healed in 0.0 ms
     fault-skipped: kill n1: skipped by ops at 46.000 s, so it was not tested
     hypothesis-refuted: "nobody is logged out": refuted by ops at 14.000 s
+    fault-expired: kill n1: ended at its limit of 4s, but the tests relied on it until 20.000 s; raise `for` or `max_hold`
     "#);
 }
 
@@ -223,4 +225,25 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
     let phases = [spec::When::Faulted, spec::When::All]
         .map(|when| is_diluted(demanded.clone(), when, (50.0, 0.49)));
     assert_eq!([merged, phases], [[true, false]; 2]);
+}
+
+/// The last finding of a kind, for a drill with a check and one action of `serve`.
+fn served(mut faults: Vec<FaultSpan>, action: ActionKind, kind: CaseKind) -> Option<Finding> {
+    for fault in &mut faults {
+        (fault.line, fault.what) = (0, "kill n1".into());
+        let proof = Evidence { node: "n1".into(), measured: "m".into() };
+        fault.healed.iter_mut().for_each(|heal| heal.evidence = vec![proof.clone()]);
+    }
+    let mut run = Run::from(Record { faults, ..fixtures::record("register") });
+    run.actions.push(Action::new(second(20), Some("firedrill".into()), action));
+    let check = RunCheck::Record(ScopedCheck::new(Spec::Linearizable, Scope::All, None));
+    let cases = judge_all(&run, &[check], Budget::default(), &|_| None).cases;
+    cases.into_iter().rfind(|case| case.kind == kind).map(|case| case.finding)
+}
+
+#[test]
+fn served_drill_needs_a_fault() {
+    assert_eq!(served(vec![], ActionKind::Finish, CaseKind::Drill).unwrap().code, Code::NoFault);
+    let heal = served(vec![planned(0, 10, 10)], ActionKind::Finish, CaseKind::Heal);
+    assert_eq!(heal.unwrap().code, Code::Ok);
 }

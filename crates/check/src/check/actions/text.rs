@@ -25,6 +25,14 @@ pub(super) fn cut_short(fault: &FaultSpan, action: &Action, length: Duration) ->
     format!("{}: healed {}, after {length:.1} s of the planned {planned}", fault.what, by(action))
 }
 
+pub(super) fn expired(fault: &FaultSpan, action: &Action) -> String {
+    let (what, limit, at) = (&fault.what, Span(fault.planned_for), action.at);
+    format!(
+        "{what}: ended at its limit of {limit}, but the tests relied on it until {at}; raise `for` \
+         or `max_hold`"
+    )
+}
+
 pub(super) fn healed_outage(fault: &FaultSpan, heal: &Action) -> String {
     format!("but the service was back only after fault {} was healed {}", fault.number(), by(heal))
 }

@@ -144,3 +144,22 @@ fn elements_possibly_taken_by_unknown_dequeues_are_not_lost() {
     assert_eq!(figures.map(|name| finding.figures[name]), [2.0, 3.0]);
     assert_eq!(check(&record, 2).verdict, Verdict::Inconclusive);
 }
+
+#[test]
+fn writes_are_lost_only_after_the_reads_have_stopped_gaining() {
+    let code = |sizes: &[i64]| {
+        let mut record = record("set");
+        for element in 0..5 {
+            add(&mut record, 0, Call::Insert { key: KEY, element }, ms(1.0), ms(2.0), done());
+        }
+        for (second, size) in (1..).zip(sizes) {
+            let (at, read) = (1_100.0 * f64::from(second), Call::Elements { key: KEY });
+            let found = Outcome::Ok(crate::history::Reply::Values((0..*size).collect()));
+            put(&mut record, 1, Stage::Final, read, ms(at), Some(ms(at + 1.0)), found);
+        }
+        check(&record, 0).code
+    };
+    assert_eq!([code(&[1, 2, 3]), code(&[1, 3, 3])], [Code::QueueNotDrained; 2]);
+    assert_eq!([code(&[3]), code(&[3, 3]), code(&[1, 3, 3, 3])], [Code::LostWrite; 3]);
+    assert_eq!(code(&[1, 3, 5]), Code::Ok);
+}

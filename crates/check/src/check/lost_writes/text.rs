@@ -33,6 +33,15 @@ pub fn unread(first: Key, objects: usize) -> String {
     format!("{objects} written and not read at the end (k{first} first)")
 }
 
+/// Says that the missing writes may still arrive.
+pub fn draining(missing: usize, acknowledged: usize, max: u64) -> String {
+    let writes = describe::count(acknowledged, "acknowledged write");
+    format!(
+        "{missing} of {writes} missing, allowed {max}; the final reads were still gaining values, \
+         so a queue may hold them: lower `rate`, or raise `recover` or `visible_within`"
+    )
+}
+
 /// Says that no read shows anything.
 pub fn overwritten(acknowledged: usize) -> String {
     let writes = describe::count(acknowledged, "acknowledged write");

@@ -1,8 +1,8 @@
 //! The check `regression`: compares the key figures of a run with those of earlier runs.
 //!
 //! A figure fails only if it is beyond the tolerance, the baseline's noise and both resolutions. A noisy baseline would
-//! pass anything by that rule. So a figure that is worse than all runs of the baseline by more than the tolerance does
-//! not pass either: the check is inconclusive.
+//! pass anything by that rule. So a figure that is worse than all typical runs of the baseline by more than the
+//! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive.
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -18,6 +18,12 @@ use crate::quantity::Ratio;
 
 /// The version of the format of baselines.
 pub const FORMAT: u32 = 1;
+
+/// A run is an outlier if it exceeds the tolerance by this many median absolute deviations. For a normal distribution,
+/// that is four standard deviations.
+const OUTLIER_DEVIATIONS: f64 = 6.0;
+/// A baseline cannot show a regression if its median absolute deviation exceeds this share of its median.
+const DEVIATION_MAX: f64 = 0.5;
 
 /// The key figures of earlier runs, as `firedrill baseline` writes them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -86,7 +92,24 @@ enum Outcome {
     /// This run does not have it.
     NotMeasured,
     /// `limit` includes the noise and the resolutions. `None`: the noise is unknown.
-    Measured { figure: Figure, median: f64, runs: usize, limit: Option<f64>, code: Code },
+    Measured {
+        figure: Figure,
+        median: f64,
+        runs: usize,
+        limit: Option<f64>,
+        code: Code,
+        noise: Noise,
+    },
+}
+
+/// Whether the noise of the baseline prevents a pass.
+#[derive(Clone, Copy)]
+enum Noise {
+    Ordinary,
+    /// Only an outlier with this value is as bad as the figure.
+    Outlier(f64),
+    /// Half of the runs differ from the median by at least this amount.
+    Excessive(f64),
 }
 
 impl Comparison {
@@ -185,16 +208,32 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
         _ => value * (1.0 + tolerance.fraction()),
     };
     let worst = values.iter().copied().fold(middle, f64::max);
-    let noise = prediction_limit(&values).map(|limit| limit.max(worst));
-    let limit = noise.map(|noise| noise.max(tolerated(middle)) + resolution + figure.resolution);
+    // Outliers count against a failure, because the unchanged system has produced them, but never for a pass.
+    let predicted = prediction_limit(&values).map(|limit| limit.max(worst));
+    let limit =
+        predicted.map(|limit| limit.max(tolerated(middle)) + resolution + figure.resolution);
+    let deviations = Vec::from_iter(values.iter().map(|value| (value - middle).abs()));
+    let deviation = median(&deviations).map_or(0.0, |deviation| deviation.value);
+    let fence = tolerated(middle) + resolution + OUTLIER_DEVIATIONS * deviation;
+    let worst_typical =
+        values.iter().copied().filter(|value| *value <= fence).fold(middle, f64::max);
     // A resolution that is much coarser than the baseline's excuses nothing, and may hide a regression.
     let margin = resolution + figure.resolution.min(3.0 * resolution - figure.resolution);
+    let cost = if metric == Metric::Availability { 100.0 + middle } else { middle };
+    let is_atypical = value > tolerated(worst_typical) + margin;
+    let noise = if deviation > (DEVIATION_MAX * cost).max(tolerated(middle) - middle) + resolution {
+        Noise::Excessive(deviation)
+    } else if is_atypical && worst > worst_typical {
+        Noise::Outlier(sign * worst)
+    } else {
+        Noise::Ordinary
+    };
     let code = match limit {
         Some(limit) if value > limit => Code::Regression,
         _ if figure.at_least => Code::TooShort,
-        _ if value > tolerated(worst) + margin => Code::TooUncertain,
-        // One outlier in the baseline must not excuse everything.
-        _ if metric == Metric::Recovery && value > 2.0 * tolerated(middle) + margin => {
+        _ if is_atypical || matches!(noise, Noise::Excessive(_)) => Code::TooUncertain,
+        // No noise excuses twice the tolerated time.
+        _ if metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin => {
             Code::TooUncertain
         }
         _ if metric == Metric::Availability && is_diluted(figure.resolution, resolution) => {
@@ -203,7 +242,7 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
         _ => Code::Ok,
     };
     let limit = limit.map(|limit| sign * limit);
-    Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code }
+    Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code, noise }
 }
 
 /// Whether a load was so much longer than another that the same outage weighs less. The arguments are the resolutions

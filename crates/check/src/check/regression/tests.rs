@@ -118,3 +118,33 @@ fn longest_recovery_hides_no_other_fault() {
         [Code::Ok, Code::Regression]
     );
 }
+
+#[test]
+fn outlier_excuses_no_figure() {
+    let latency = |ms| figures(Metric::LatencyP50, Figure::new(ms, 1.0));
+    let gate = check([17.0, 15.0, 14.0, 14.0, 16.0, 205.0].map(latency));
+    let codes = [18.0, 25.0, 150.0, 400.0].map(|ms| gate.check(&latency(ms)).code);
+    assert_eq!(codes, [Code::Ok, Code::TooUncertain, Code::TooUncertain, Code::Regression]);
+    assert!(gate.check(&latency(150.0)).summary.contains("an outlier of 205 ms"));
+    let available = |percent| figures(Metric::Availability, Figure::new(percent, 0.1));
+    let mut gate = check([80.0, 81.0, 80.0, 79.0, 62.0].map(available));
+    gate.availability = Some(Ratio::new(0.01));
+    let codes = [79.0, 65.0].map(|percent| gate.check(&available(percent)).code);
+    assert_eq!(codes, [Code::Ok, Code::TooUncertain]);
+}
+
+#[test]
+fn scattered_baseline_passes_nothing() {
+    let latency = |ms| figures(Metric::LatencyP50, Figure::new(ms, 1.0));
+    for runs in [
+        &[15.0, 205.0][..],
+        &[15.0, 15.0, 15.0, 200.0, 200.0, 200.0],
+        &[10.0, 20.0, 40.0, 80.0, 160.0],
+    ] {
+        let gate = check(runs.iter().copied().map(latency));
+        for finding in [15.0, 150.0].map(|ms| gate.check(&latency(ms))) {
+            assert_eq!(finding.code, Code::TooUncertain, "{runs:?}");
+            assert!(finding.summary.contains("would hide a regression"), "{}", finding.summary);
+        }
+    }
+}

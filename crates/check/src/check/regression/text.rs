@@ -1,6 +1,6 @@
 //! The sentences of `regression`.
 
-use super::{Comparison, Outcome};
+use super::{Comparison, Noise, Outcome};
 use crate::check::describe::count;
 use crate::check::{Code, Verdict};
 
@@ -36,7 +36,7 @@ pub(super) fn summary(all: &[Comparison]) -> String {
 
 pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Comparison) -> String {
     let label = fault.map_or(metric.label().into(), |number| format!("fault {number}: recovery"));
-    let Outcome::Measured { figure, median, runs, limit, code } = outcome else {
+    let Outcome::Measured { figure, median, runs, limit, code, noise } = outcome else {
         return match outcome {
             Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),
             _ => format!("this run has no figure for {label}"),
@@ -63,6 +63,18 @@ pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Compar
         }
         Code::TooShort => "; the drill ended too early to tell: raise `recover`",
         _ => "",
+    };
+    let remedy = match (code, noise) {
+        (Code::TooUncertain, Noise::Outlier(value)) => format!(
+            "; it is worse than all runs but an outlier of {}: write the baseline without that run",
+            metric.format(*value)
+        ),
+        (Code::TooUncertain, Noise::Excessive(deviation)) => format!(
+            "; half of these runs are {} or more from their median, which would hide a regression: \
+             write a new baseline on a machine with less other load",
+            metric.format(*deviation)
+        ),
+        _ => remedy.into(),
     };
     let (median, runs) = (metric.format(*median), count(*runs, "run"));
     format!("{label} {value}, {limit}; baseline {median} ({runs}){remedy}")

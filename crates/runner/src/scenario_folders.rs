@@ -1,0 +1,140 @@
+//! Finds the scenario files in folders.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::error::Error;
+use crate::{config, runs};
+
+/// Marks the folder of a search of `explore`.
+const EXPLORATION_FILE: &str = "exploration.json";
+
+/// Expands folders into the scenario files in them: all `*.yaml` and `*.yml` except Compose files and the configuration
+/// file, sorted by name, without subfolders. Files are returned unchanged.
+pub fn scenario_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
+    find_scenarios(paths, false)
+}
+
+/// Like [`scenario_files`]. With `recursive`, a folder's own files are followed by the scenarios in its subfolders.
+pub fn find_scenarios(paths: &[PathBuf], recursive: bool) -> Result<Vec<PathBuf>, Error> {
+    let mut files = vec![];
+    for path in paths {
+        if !path.is_dir() {
+            files.push(path.clone());
+            continue;
+        }
+        let mut found = entries(path)?;
+        found.retain(|path| is_candidate(path));
+        if recursive {
+            let mut nested = vec![];
+            search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested)?;
+            found.append(&mut nested);
+        }
+        if found.is_empty() {
+            return Err(Error::NoScenarios(path.clone()));
+        }
+        files.append(&mut found);
+    }
+    Ok(files)
+}
+
+/// The subfolders with scenarios that [`scenario_files`] leaves out, sorted by name.
+pub fn skipped_subfolders(paths: &[PathBuf]) -> Vec<PathBuf> {
+    let (mut nested, named) =
+        (vec![], BTreeSet::from_iter(paths.iter().map(|path| real_path(path))));
+    for path in paths.iter().filter(|path| path.is_dir()) {
+        // A subfolder that cannot be read does not affect the scenarios that run.
+        let _ = search_subfolders(path, &mut BTreeSet::from([real_path(path)]), &mut nested);
+    }
+    nested.retain(|file| !named.contains(&real_path(file)));
+    let folders = nested.iter().filter_map(|file| file.parent());
+    let folders = folders.filter(|folder| !named.contains(&real_path(folder)));
+    Vec::from_iter(BTreeSet::from_iter(folders.map(PathBuf::from)))
+}
+
+/// Appends the scenarios of all subfolders, and continues after an error. `visited` ends cycles of symbolic links.
+fn search_subfolders(
+    folder: &Path,
+    visited: &mut BTreeSet<PathBuf>,
+    found: &mut Vec<PathBuf>,
+) -> Result<(), Error> {
+    let mut result = Ok(());
+    for subfolder in entries(folder)?.iter().filter(|path| is_searched(path)) {
+        if visited.insert(real_path(subfolder)) {
+            // Subfolders often hold manifests and other YAML that the scenarios use.
+            let files = entries(subfolder).into_iter().flatten();
+            found.extend(
+                files.filter(|path| is_candidate(path) && config::resembles_scenario(path)),
+            );
+            result = result.and(search_subfolders(subfolder, visited, found));
+        }
+    }
+    result
+}
+
+fn entries(folder: &Path) -> Result<Vec<PathBuf>, Error> {
+    let entries =
+        fs::read_dir(folder).map_err(|source| Error::ReadFolder { path: folder.into(), source })?;
+    let mut paths = Vec::from_iter(entries.flatten().map(|entry| entry.path()));
+    paths.sort();
+    Ok(paths)
+}
+
+fn real_path(path: &Path) -> PathBuf {
+    fs::canonicalize(path).unwrap_or_else(|_| path.into())
+}
+
+/// The folders of runs and searches contain copies of scenarios.
+fn is_searched(path: &Path) -> bool {
+    let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    path.is_dir() && !is_hidden && !runs::is_run(path) && !path.join(EXPLORATION_FILE).is_file()
+}
+
+fn is_candidate(path: &Path) -> bool {
+    let is_yaml = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
+    is_yaml && path.is_file() && !is_compose_file(path) && !config::is_config(path)
+}
+
+/// Recognises a Compose file by its name, as Compose does: `compose.yaml`, `docker-compose.yml`,
+/// `compose-synchronous.yaml`. Such files are often in the same folder as the scenarios that use them.
+fn is_compose_file(path: &Path) -> bool {
+    let stem = path.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
+    let stem = stem.strip_prefix("docker-").unwrap_or(&stem);
+    stem.strip_prefix("compose").is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '.']))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subfolders_are_named_or_searched() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(name);
+        let scenario = "{name: s, target: {local: {}}}";
+        for (name, text) in [
+            ("top.yaml", scenario),
+            ("db/a.yaml", scenario),
+            ("db/deep/broken.yml", "name: [\nfaults:\n"),
+            ("manifests/web.yaml", "kind: Service\n"),
+            (".git/s.yaml", scenario),
+            ("reports/run/scenario.yaml", scenario),
+            ("reports/run/plan.json", ""),
+            ("reports/run/overrides.json", ""),
+            ("reports/search/exploration.json", ""),
+            ("reports/search/s.yaml", scenario),
+        ] {
+            fs::create_dir_all(path(name).parent().unwrap()).unwrap();
+            fs::write(path(name), text).unwrap();
+        }
+        std::os::unix::fs::symlink(root.path(), path("db/loop")).unwrap();
+        let paths = [root.path().to_path_buf(), path("db")];
+        assert_eq!(scenario_files(&paths[..1]).unwrap(), [path("top.yaml")]);
+        assert_eq!(skipped_subfolders(&paths[..1]), ["db", "db/deep"].map(path));
+        let all = ["top.yaml", "db/a.yaml", "db/deep/broken.yml"].map(path);
+        assert_eq!(find_scenarios(&paths[..1], true).unwrap(), all);
+        fs::remove_file(path("db/loop")).unwrap();
+        assert_eq!(skipped_subfolders(&paths), [path("db/deep")]);
+    }
+}

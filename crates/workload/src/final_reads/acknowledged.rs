@@ -1,0 +1,68 @@
+//! A summary of the acknowledged writes, which tells whether a final read is worth repeating.
+
+use std::collections::HashMap;
+
+use firedrill_check::history::{Call, Key, Message, Reply, Step};
+
+/// The amount and the latest value of the acknowledged writes of each set, log, list and counter.
+#[derive(Debug, Clone, Default)]
+pub struct Acknowledged(HashMap<Key, Writes>);
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Writes {
+    /// Their number, or the sum of a counter's additions.
+    amount: i64,
+    /// Writes of unknown outcome can make up the amount, but a backlog usually holds the latest write.
+    latest: Option<Item>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Item {
+    Value(i64),
+    Message(Message),
+}
+
+impl Acknowledged {
+    /// Adds a call that has succeeded.
+    pub fn add(&mut self, call: &Call) {
+        let mut add = |key: &Key, amount: i64, latest: Option<Item>| {
+            let writes = self.0.entry(*key).or_default();
+            *writes = Writes { amount: writes.amount.saturating_add(amount), latest };
+        };
+        match call {
+            Call::Insert { key, element } => add(key, 1, Some(Item::Value(*element))),
+            Call::Append { key, message } => add(key, 1, Some(Item::Message(*message))),
+            Call::Add { key, delta } => add(key, *delta, None),
+            Call::Txn { steps } => {
+                for step in steps {
+                    if let Step::Append { key, value } = step {
+                        add(key, 1, Some(Item::Value(*value)));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the answer to a final read lacks acknowledged writes.
+    pub(super) fn is_missing_from(&self, call: &Call, reply: &Reply) -> bool {
+        let lacks = |key: &Key, amount: i64, has: &dyn Fn(Item) -> bool| {
+            let writes = self.0.get(key);
+            writes.is_some_and(|writes| amount < writes.amount || !writes.latest.is_none_or(has))
+        };
+        let lacks_value = |key: &Key, all: &[i64]| {
+            lacks(key, all.len() as i64, &|item| all.iter().any(|v| Item::Value(*v) == item))
+        };
+        match (call, reply) {
+            (Call::Elements { key }, Reply::Values(all)) => lacks_value(key, all),
+            (Call::ReadLog { key, .. }, Reply::Messages(all)) => {
+                lacks(key, all.len() as i64, &|item| all.iter().any(|m| Item::Message(*m) == item))
+            }
+            (Call::Total { key }, Reply::Value(total)) => lacks(key, total.unwrap_or(0), &|_| true),
+            (Call::Txn { steps }, Reply::Txn(lists)) => steps.iter().zip(lists).any(
+                |pair| matches!(pair, (Step::Read { key }, Some(all)) if lacks_value(key, all)),
+            ),
+            _ => false,
+        }
+    }
+}
