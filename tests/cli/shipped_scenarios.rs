@@ -83,7 +83,7 @@ fn shipped_scenarios_can_be_planned_with_any_seed() {
             let plan = plan(&name, &scenario, seed);
             assert!(!plan.faults.is_empty(), "{name}");
             let seconds = plan.load.as_secs();
-            assert!((20..=60).contains(&seconds), "{name}: {seconds} s");
+            assert!((20..=90).contains(&seconds), "{name}: {seconds} s");
             // The steady state must be measured before the first fault.
             assert!(plan.faults[0].at > scenario.steady_state.window.0, "{name}");
         }

@@ -35,8 +35,14 @@ impl<T: PartialOrd + Copy> Claim<T> {
         Claim::new(value, Some(value), limit)
     }
 
-    /// Removes the upper bound, if there is a doubt.
+    /// The same for a value without an upper bound, for this reason.
+    pub fn at_least(best: T, limit: T, doubt: Code) -> Claim<T> {
+        Claim { doubt, ..Claim::new(best, None, limit) }
+    }
+
+    /// Removes the upper bound, if there is a doubt. An earlier doubt that prevents a pass stays the reason.
     pub fn unbounded(self, doubt: Option<Code>) -> Claim<T> {
+        let doubt = doubt.filter(|_| self.worst.is_some_and(|worst| worst <= self.limit));
         doubt.map_or(self, |doubt| Claim { worst: None, doubt, ..self })
     }
 

@@ -219,6 +219,8 @@ codes! {
         EndedByHeal "ended-by-heal",
         /// A person healed a fault before its planned duration was over.
         FaultCutShort "fault-cut-short",
+        /// A requested fault ended at its time limit before the tests deleted it.
+        FaultExpired "fault-expired",
         /// A fault was not healed.
         FaultNotHealed "fault-not-healed",
         /// A fault was not injected.

@@ -295,6 +295,11 @@ pub fn ended_by_heal(healed: &FaultSpan, within: crate::quantity::Span) -> Strin
     )
 }
 
+/// Follows a figure within its limit, if no operation met this fault.
+pub fn without_witness(fault: &FaultSpan) -> String {
+    format!("; but {}", no_witness(fault))
+}
+
 /// Says that no operation met a fault.
 pub fn no_witness(fault: &FaultSpan) -> String {
     format!("no operation met fault {}: raise `rate`, or let the fault last longer", fault.number())

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use super::operations::{client_operations, latest_effect};
 use super::{Check, Code, Finding, Names, Spec, Verdict};
-use crate::history::{Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Step, Time};
+use crate::history::{Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Stage, Step, Time};
 
 /// The reads that must have succeeded, in addition to a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,7 +84,10 @@ impl WithEvidence {
             return Some(finding.during(Some(fault)));
         }
         if self.reads != RequiredReads::EachObject {
-            return None;
+            let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
+            let was_answered = |call: &Call| finals().any(|o| o.outcome.is_ok() && o.call == *call);
+            let is_blind = finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call));
+            return is_blind.then(|| Finding::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
         }
         let written = latest(writes().filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
         let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));

@@ -82,7 +82,7 @@ impl Finding {
     #[must_use]
     pub(super) fn without_witness(mut self, fault: Option<&FaultSpan>) -> Finding {
         let Some(fault) = fault.filter(|_| self.code == Code::NoWitness) else { return self };
-        self.summary += &format!("; but {}", describe::no_witness(fault));
+        self.summary += &describe::without_witness(fault);
         self.during(Some(fault))
     }
     /// Appends operations, and their descriptions to the evidence.

@@ -13,7 +13,6 @@
 //! [`LoadSpan`]: crate::history::LoadSpan
 
 use super::operations::NEVER;
-use super::window::next_injection;
 use crate::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
@@ -166,7 +165,8 @@ impl<'a> Load<'a> {
 
     /// Returns when the next injection after this time starts, or the end of the load.
     pub fn next_fault(&self, after: Time) -> Time {
-        next_injection(self.record, after).unwrap_or(self.ended_at).min(self.ended_at)
+        let all = self.record.faults.iter().filter_map(issued);
+        all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
     }
 }
 

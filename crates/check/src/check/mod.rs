@@ -99,6 +99,7 @@ pub mod actions;
 mod alert;
 mod api_reads;
 mod availability;
+pub mod backlog;
 mod bank;
 mod budget;
 mod build;
@@ -184,6 +185,7 @@ pub use run_check::RunCheck;
 pub use scope::{Scope, ScopedCheck};
 pub use spec::Spec;
 pub use verdict::Verdict;
+pub use window::ends_by_itself;
 
 use crate::catalogue::{Entry, entries};
 use crate::history::Record;

@@ -123,6 +123,18 @@ impl Service<'_> {
         self.load.between(from, to).iter().any(|point| !point.is_ok() || point.returned() > to)
     }
 
+    /// When the last operation of this interval was invoked that failed, or waited in an outage. The fault at its end may
+    /// have caused later failures.
+    fn last_sign_of_outage(&self, from: Time, to: Time) -> Option<Time> {
+        let is_sign = |point: &&Point| {
+            let has_failed = !point.is_ok() && (point.returned() <= to || to >= self.load.ended_at);
+            has_failed
+                || point.at() + self.rule.window / 2 < point.returned().min(to)
+                    && self.outages.iter().any(|o| (o.from..o.to).contains(&point.at()))
+        };
+        self.load.between(from, to).iter().rfind(is_sign).map(Point::at)
+    }
+
     fn name(&self, kind: u32) -> String {
         text::kind(&self.load.record.header.workload.model, kind)
     }
@@ -212,7 +224,7 @@ impl Recovery {
         let outage = Some(outage(service, window.injected, next));
         let result = self.measure(service, window, change);
         let later = window.last_overlapping_heal().filter(|later| {
-            let back = result.recovery().map(|(elapsed, _)| result.origin + elapsed);
+            let back = result.recovery().map(|(time, margin)| result.origin + time + margin);
             self.0.from == Since::Heal
                 && later.unproven.is_none()
                 && back.is_none_or(|back| back >= later.issued)
@@ -290,36 +302,42 @@ impl Recovery {
         let uncertain = |kind| Some((Code::TooUncertain, AfterHeal::Uncertain(service.name(kind))));
         match status.found {
             ServiceReturn::Back { at, resolution } => {
-                let back = AfterHeal::Back(at.since(healed));
+                let elapsed = at.since(healed);
                 let is_late = status.latest().is_none_or(|latest| latest > deadline);
-                match (status.lagging, status.evidence_gap) {
-                    (Some(kind), _) if at > deadline && at - resolution <= deadline => {
-                        uncertain(kind)
-                    }
-                    _ if at > deadline => Some((Code::RecoveryTooSlow, back)),
-                    (_, Some(evidence_gap)) if evidence_gap.has_failed && is_late => {
-                        uncertain(evidence_gap.kind)
-                    }
-                    _ => Some((Code::Ok, back)),
+                let rare = status.evidence_gap.filter(|gap| gap.has_failed && is_late);
+                let code =
+                    Claim::new(elapsed.saturating_sub(resolution), Some(elapsed), self.0.within.0)
+                        .unbounded(rare.map(|_| Code::TooUncertain))
+                        .judge(Code::RecoveryTooSlow);
+                match status.lagging.or(rare.map(|gap| gap.kind)) {
+                    Some(kind) if code == Code::TooUncertain => uncertain(kind),
+                    _ => Some((code, AfterHeal::Back(elapsed))),
                 }
             }
             ServiceReturn::NotBack { .. } => {
-                let code = self.not_back(status, healed, next).judge(Code::NotRecovered);
+                let code = self.not_back(service, status, healed, next).judge(Code::NotRecovered);
                 Some((code, AfterHeal::NotBack(next.since(healed))))
             }
             ServiceReturn::TooShort | ServiceReturn::NoOperations => None,
         }
     }
 
-    /// Service was down until `next`. A single kind is known to be down only until its last failure.
-    fn not_back(&self, status: Status, origin: Time, next: Time) -> Claim<Duration> {
+    /// Service was not seen to be back before `next`. It is known to be down only until its last sign of that.
+    fn not_back(
+        &self,
+        service: &Service,
+        status: Status,
+        origin: Time,
+        next: Time,
+    ) -> Claim<Duration> {
         let within = self.0.within.0;
         let until = match (status.found, status.lagging) {
             (ServiceReturn::NotBack { last_bad }, Some(_)) => last_bad,
-            _ => next,
+            _ => service.last_sign_of_outage(origin, next).unwrap_or(origin),
         };
-        let is_short = next <= origin + within;
-        Claim::new(until.since(origin), None, within).unbounded(is_short.then_some(Code::TooShort))
+        let is_uncertain = status.lagging.is_some() && next > origin + within;
+        let doubt = if is_uncertain { Code::TooUncertain } else { Code::TooShort };
+        Claim::at_least(until.since(origin), within, doubt)
     }
 
     /// Returns the range of the recovery time, the code if it is too long, and how service developed.
@@ -332,7 +350,7 @@ impl Recovery {
         injection_time: Duration,
     ) -> (Claim<Duration>, Code, RecoveryOutcome<'static>) {
         let (within, slow) = (self.0.within.0, Code::RecoveryTooSlow);
-        let unknown = |doubt| Claim::new(Duration::ZERO, None, within).unbounded(Some(doubt));
+        let unknown = |doubt| Claim::at_least(Duration::ZERO, within, doubt);
         let at_most = |least| {
             let upper = self.upper_bound(service, origin, next).filter(|upper| *upper <= within)?;
             let resolution = upper.saturating_sub(least);
@@ -371,7 +389,7 @@ impl Recovery {
                 at_most(last_bad.since(origin)).unwrap_or_else(|| {
                     let (waited, before_fault) = (next.since(origin), next < service.load.ended_at);
                     let outcome = RecoveryOutcome::NotBack { waited, before_fault, last_bad };
-                    (self.not_back(status, origin, next), Code::NotRecovered, outcome)
+                    (self.not_back(service, status, origin, next), Code::NotRecovered, outcome)
                 })
             }
             ServiceReturn::TooShort => at_most(Duration::ZERO).unwrap_or_else(|| {

@@ -156,6 +156,10 @@ impl<'a> Evaluator<'a> {
             return result(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
         };
         let waited = quiet.to.since(quiet.from);
+        // The last poll before the next fault may be one interval old.
+        let is_cut = quiet.to < self.statuses.until;
+        let observed =
+            if is_cut { waited.saturating_sub(self.statuses.poll_interval) } else { waited };
         let too_short = waited < self.statuses.poll_interval;
         match self.cluster_state(quiet) {
             ClusterState::Unknown(member, reason) => {
@@ -170,12 +174,12 @@ impl<'a> Evaluator<'a> {
             }
             found => match (self.at_most(quiet), found) {
                 (Some(most), _) => result(Code::Ok, RedundancyOutcome::AtMost(most)),
-                (None, ClusterState::NotBack(members)) if waited > self.within => result(
+                (None, ClusterState::NotBack(members)) if observed > self.within => result(
                     self.failure_code(healed, &members),
                     RedundancyOutcome::NotBack { members, waited },
                 ),
                 _ => {
-                    let before_fault = quiet.to < self.statuses.until;
+                    let before_fault = is_cut;
                     result(
                         Code::TooShort,
                         RedundancyOutcome::TooShort { left: waited, before_fault },

@@ -83,9 +83,12 @@ fn member_that_never_returns_fails() {
 
 #[test]
 fn member_that_returns_too_late_fails() {
-    let finding = check(&drill(&[(4500.0, absent()), (13_100.0, MemberStatus::Full)], 14_000.0));
-    assert_eq!(finding.code, Code::RedundancyTooSlow);
-    assert_eq!(finding.figures["redundancy_ms"], 5100.0);
+    let back = |at| check(&drill(&[(4500.0, absent()), (at, MemberStatus::Full)], 14_000.0));
+    assert_eq!(
+        [13_100.0, 13_700.0].map(|at| back(at).code),
+        [Code::TooUncertain, Code::RedundancyTooSlow]
+    );
+    assert_eq!(back(13_700.0).figures["redundancy_ms"], 5700.0);
 }
 
 #[test]
@@ -97,7 +100,7 @@ fn flapping_member_is_back_when_it_stays() {
         check(&drill(&changes, 14_000.0))
     };
     assert_eq!(flap(9500.0).figures["redundancy_ms"], 1500.0);
-    assert_eq!(flap(13_500.0).verdict, Verdict::Fail);
+    assert_eq!(flap(13_700.0).verdict, Verdict::Fail);
 }
 
 #[test]

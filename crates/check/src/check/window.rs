@@ -3,10 +3,17 @@
 use super::load::Load;
 use crate::history::{Change, FaultSpan, NodeEventKind, Record, Time};
 
-/// The faults whose end belongs to the event, or whose nodes the platform brings back. Their heal is not help that a
-/// real incident would lack.
-const EVENTS: [&str; 6] =
-    ["restart", "rolling-restart", "rollout-restart", "evict", "disaster", "restore-copy"];
+/// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
+/// such a fault is no help that a real incident would lack.
+pub fn ends_by_itself(fault: &str, target: &str) -> bool {
+    match fault {
+        "restart" | "rolling-restart" | "rollout-restart" | "evict" => true,
+        "disaster" | "restore-copy" => true,
+        // The cluster replaces a pod at once, and the heal only waits for that.
+        "kill" | "stop" | "crash" => target == "kubernetes",
+        _ => false,
+    }
+}
 
 /// A fault that was injected.
 #[derive(Debug, Clone, Copy)]
@@ -29,12 +36,8 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     fn ends_by_itself(&self) -> bool {
-        match self.fault.fault.as_str() {
-            // The cluster replaces a pod at once, and the heal only waits for that.
-            "kill" | "stop" | "crash" if self.record.header.target == "kubernetes" => true,
-            "crash" => self.was_restarted_before_heal(),
-            name => EVENTS.contains(&name),
-        }
+        ends_by_itself(&self.fault.fault, &self.record.header.target)
+            || self.fault.fault == "crash" && self.was_restarted_before_heal()
     }
 
     /// The heal of a crash starts the nodes that no supervisor has started.
@@ -72,17 +75,13 @@ impl<'a> Window<'a> {
         heals.filter(|heal| heal.issued > own).max_by_key(|heal| heal.issued)
     }
 
-    /// Whether an operation met the fault: it was sent while the fault was certainly in effect, or it failed while the
-    /// fault may have been.
+    /// Whether an operation was sent while the fault was certainly in effect.
     pub fn has_witness(&self, load: &Load) -> bool {
-        let heal = self.fault.healed.as_ref();
-        let end = heal.map_or(Time(u64::MAX), |heal| heal.effective);
-        let certain = match heal {
-            Some(heal) if !self.ends_by_itself() => self.injected.effective..heal.issued,
-            _ => self.injected.issued..end,
+        let (from, to) = match &self.fault.healed {
+            Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
+            heal => (self.injected.issued, heal.as_ref().map_or(Time(u64::MAX), |h| h.effective)),
         };
-        let mut points = load.between(self.injected.issued, end).iter();
-        points.any(|point| !point.is_ok() || certain.contains(&point.at()))
+        !load.between(from, to).is_empty()
     }
 
     /// The first fault that no operation of a load has met.

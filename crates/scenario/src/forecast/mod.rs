@@ -10,23 +10,12 @@ use std::time::Duration;
 use crate::fault::{self, Place};
 use crate::plan::{Plan, PlannedFault};
 use crate::{Before, CheckSpec, Scenario, Workload};
-use firedrill_check::check::Spec;
 use firedrill_check::check::delivery::MessageCheck;
 use firedrill_check::check::spec::{Latency, Recovery, Since};
+use firedrill_check::check::{Spec, Timeouts, ends_by_itself};
 use firedrill_check::history::{RateCurve, Time};
 use firedrill_check::quantity::Span;
 
-/// The faults whose end is a part of the event, so that a service may need it to return.
-const ENDS_WITH_EVENT: [&str; 8] = [
-    "restart",
-    "rolling-restart",
-    "rollout-restart",
-    "crash",
-    "evict",
-    "drain",
-    "disaster",
-    "restore-copy",
-];
 /// The faults whose own work takes an unknown time in addition to their `for`.
 const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
@@ -70,7 +59,7 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
         let name = check.scope().qualify(check.name());
         let mut add = |cause, text| add(cause, Some(index), check.place, text);
         match &check.value {
-            CheckSpec::Record(Spec::Recovery(rule), _) => {
+            CheckSpec::Record(Spec::Recovery(rule), ..) => {
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, plan));
                 add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
             }
@@ -78,7 +67,7 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
                 let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, plan));
             }
-            CheckSpec::Record(Spec::Latency(limits), _) => {
+            CheckSpec::Record(Spec::Latency(limits), _, Timeouts::Count) => {
                 add(Cause::TimeoutBeforeLimit, timeout_before_limit(&name, limits, workload));
             }
             _ => {}
@@ -104,7 +93,9 @@ fn heal_before_limit(name: &str, rule: &Recovery, plan: &Plan) -> Option<String>
     let short = judged(rule, plan).filter(|fault| {
         rule.from == Since::Injection
             && fault.length <= rule.within.0
-            && !ENDS_WITH_EVENT.contains(&fault.fault.as_str())
+            && !ends_by_itself(&fault.fault, &plan.target)
+            // Whether a restart policy brings a container back shows only in the drill.
+            && !(fault.fault == "crash" && plan.target == "docker")
     });
     let short: Vec<&PlannedFault> = short.collect();
     let shortest = short.iter().min_by_key(|fault| fault.length)?;

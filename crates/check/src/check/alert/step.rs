@@ -191,7 +191,7 @@ impl<'a> Window<'a> {
     }
 
     fn missing(&self, waited: Duration) -> (Code, Outcome) {
-        let claim = Claim::new(waited, None, self.limit).unbounded(Some(Code::TooShort));
+        let claim = Claim::at_least(waited, self.limit, Code::TooShort);
         (claim.judge(Code::AlertMissing), Outcome::TimedOut(waited))
     }
 

@@ -76,9 +76,12 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
         None => {
             let helped = recoveries.iter().find_map(|r| Some((r.fault, r.helped_by?)));
             let has_interrupted = is_felt();
-            let code = Claim::new(Duration::ZERO, Some(longest.length), within)
+            let claim = match longest.to {
+                Some(_) => Claim::new(Duration::ZERO, Some(longest.length), within),
+                None => Claim::at_least(Duration::ZERO, within, Code::TooShort),
+            };
+            let code = claim
                 .unbounded(helped.filter(|_| has_interrupted).map(|_| Code::EndedByHeal))
-                .unbounded(longest.to.is_none().then_some(Code::TooShort))
                 .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))
                 .judge(Code::ReconnectTooSlow);
             let summary = summary(recovery, longest);

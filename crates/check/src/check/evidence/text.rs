@@ -16,3 +16,5 @@ pub fn no_read_after(fault: &FaultSpan) -> String {
 pub fn unread(key: Key) -> String {
     format!("k{key} was not read after its last acknowledged write")
 }
+
+pub const NO_FINAL_READ: &str = "a final read failed, so nothing shows what the system has kept";

@@ -58,7 +58,7 @@ pub fn summary(
 fn doubt(result: &FaultResult, within: Span) -> String {
     match (result.code, result.helped_by) {
         (Code::EndedByHeal, Some(healed)) => describe::ended_by_heal(healed, within),
-        (Code::NoWitness, _) => format!("; {}", describe::no_witness(result.fault)),
+        (Code::NoWitness, _) => describe::without_witness(result.fault),
         _ => String::new(),
     }
 }

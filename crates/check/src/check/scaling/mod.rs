@@ -187,9 +187,11 @@ impl Course<'_> {
         let (unchanged_at, violation) =
             change.map_or((self.end(), never), |change| (change.previous_at, Code::ScalingTooSlow));
         let best = if has_gap { origin } else { unchanged_at };
-        Claim::new(best, change.map(|change| change.at), deadline)
-            .unbounded((change.is_none() && !has_gap).then_some(Code::TooShort))
-            .judge(violation)
+        let claim = match change {
+            None if !has_gap => Claim::at_least(best, deadline, Code::TooShort),
+            _ => Claim::new(best, change.map(|change| change.at), deadline),
+        };
+        claim.judge(violation)
     }
 
     fn end(&self) -> Time {

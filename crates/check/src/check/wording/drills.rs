@@ -126,6 +126,7 @@ fn service() -> Vec<Finding> {
         latency(None).check(&passing_record()),
         available.build().check(&passing_record()),
         available.build().check(&down(3000.0, 5500.0)),
+        available.build().check(&changed(|r| r.faults = vec![kill(0, ms(3001.0), ms(3002.0))])),
         deaths(1),
         deaths(0),
     ]
@@ -139,6 +140,7 @@ fn service_is_described() {
     no-limit: no bound was given; give p50, p90, p99, p999 or max
     ok: availability 100% (1000 of 1000), required 90%
     availability-too-low: availability 75% (750 of 1000), required 90%
+    no-witness: availability 100% (1000 of 1000), required 90%; but no operation met fault 1: raise `rate`, or let the fault last longer
     ok: 1 node death that firedrill did not cause, allowed 1
     too-many-node-deaths: 1 node death that firedrill did not cause, allowed 0
     "#);
@@ -196,7 +198,7 @@ fn redundancy_findings() -> Vec<Finding> {
     overlapping.faults[1].healed = None;
     vec![
         redundancy(&members(&[(4500.0, absent()), (9500.0, full.clone())], 12_000.0)),
-        redundancy(&members(&[(4500.0, absent()), (13_100.0, full)], 14_000.0)),
+        redundancy(&members(&[(4500.0, absent()), (13_700.0, full)], 14_000.0)),
         redundancy(&lost()),
         redundancy(&degraded),
         redundancy(&not_polled),
@@ -214,7 +216,7 @@ fn redundancy_findings() -> Vec<Finding> {
 fn redundancy_is_described() {
     insta::assert_snapshot!(summaries(&redundancy_findings()), @r#"
     ok: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s
-    redundancy-too-slow: fault 1: kill n1: all members caught up 5.100 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    redundancy-too-slow: fault 1: kill n1: all members caught up 5.700 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s
     already-degraded: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; not full before the first fault either
     members-not-polled: the states of the members were not recorded: the drill had no check `redundancy`, or ended before the load
@@ -234,7 +236,7 @@ fn evidence_of_redundancy() {
     fault 1: kill n1: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     0.100 s  n1: full
     4.500 s  n1: absent: no connection: Connection refused
-    13.100 s  n1: full
+    13.700 s  n1: full
     14.000 s  n1: last poll: unchanged
     0.100 s  n1: full
     4.500 s  n1: absent: no connection: Connection refused
