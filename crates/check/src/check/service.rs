@@ -427,7 +427,7 @@ impl<'a> WindowScan<'a> {
         // A stall of the runner also leaves a gap, but no operation in it shows that service was down.
         let sign = |outage: &Outage| Some(outage.last_failure).filter(|at| *at > outage.from);
         let mut served = served.map(|p| (p.at(), p.returned(), None)).peekable();
-        let mut ended = ended.map(|o| (o.to, o.answered, sign(o))).peekable();
+        let mut ended = ended.map(move |o| (o.to, o.answered, sign(o))).peekable();
         // Both lists are sorted, and usually one of the first candidates is sufficient, so merge them lazily.
         std::iter::from_fn(move || match (served.peek(), ended.peek()) {
             (Some(s), Some(e)) if (s.0, s.1) < (e.0, e.1) => served.next(),
