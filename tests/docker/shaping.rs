@@ -1,11 +1,15 @@
 //! Tests that all link faults except cuts are confirmed and healed on real containers: latency, bandwidth limits,
 //! damaged packets, refused connections.
 
+use std::fs;
 use std::process::Command;
 
+use firedrill::drill::journal::{self, Undo};
+use firedrill::target::PlatformChange::Docker;
 use firedrill::target::docker::restore::{Restore, What};
 use firedrill_testkit::containers;
 use firedrill_testkit::containers::{Nodes, docker, engine};
+use serde_json::json;
 
 /// The faults run one after the other, so that each is measured alone. The second string is part of the measurement.
 const FAULTS: &[(&str, &str)] = &[
@@ -69,9 +73,23 @@ fn devices_of_a_killed_agent_are_removed() {
     let note = Restore { engine: None, pin: None, what };
     leave();
     assert!(left() > 0);
-    let output = firedrill::target::docker::revert(&note).unwrap().unwrap();
-    assert!(output.ends_with("removed 2 network devices"), "{output}");
-    assert_eq!((left(), firedrill::target::docker::revert(&note).unwrap()), (0, None));
+    // The helper's image has the program that heals, so this cannot be the test itself.
+    let heal = |folder: &str| {
+        let path = nodes.home.path(folder);
+        fs::create_dir(&path).unwrap();
+        let runner = json!({"began": {"run": "killed", "pid": u32::MAX / 2, "started": 1}});
+        let helpers = What::Helpers { run: "killed".into(), runner: 0 };
+        let changes = [Restore { what: helpers, ..note.clone() }, note.clone()];
+        let undo = |(id, change)| json!({"undo": {"id": id, "how": Undo::Platform(Docker(change))}});
+        let lines = [runner].into_iter().chain((1..).zip(changes).map(undo));
+        fs::write(path.join(journal::FILE), String::from_iter(lines.map(|l| format!("{l}\n"))))
+            .unwrap();
+        nodes.home.run(&format!("heal {folder} --allow-commands"))
+    };
+    heal("first").expect(0, &["removed 2 network devices"]);
+    assert_eq!(left(), 0);
+    let again = heal("second").expect(0, &[]);
+    assert!(!again.out.contains("network devices"), "{}", again.out);
     leave();
     let by_hand = Command::new("sh").arg("-c").arg(note.by_hand()).output().unwrap();
     assert!(by_hand.status.success(), "{}", String::from_utf8_lossy(&by_hand.stderr));
