@@ -132,5 +132,5 @@ fn next_drill_waits_for_the_lock_of_a_dead_drill_elsewhere() {
     next().expect(3, &["not run: another drill holds"]);
     drill.signal(Signal::KILL);
     drill.end();
-    next().expect(0, &["waiting to see whether this drill still runs", "fault 1: healed"]);
+    next().expect(3, &["waiting to see whether this drill still runs", "fault 1: healed"]);
 }
