@@ -80,7 +80,8 @@ fn devices_of_a_killed_agent_are_removed() {
         let runner = json!({"began": {"run": "killed", "pid": u32::MAX / 2, "started": 1}});
         let helpers = What::Helpers { run: "killed".into(), runner: 0 };
         let changes = [Restore { what: helpers, ..note.clone() }, note.clone()];
-        let undo = |(id, change)| json!({"undo": {"id": id, "how": Undo::Platform(Docker(change))}});
+        let undo =
+            |(id, change)| json!({"undo": {"id": id, "how": Undo::Platform(Docker(change))}});
         let lines = [runner].into_iter().chain((1..).zip(changes).map(undo));
         fs::write(path.join(journal::FILE), String::from_iter(lines.map(|l| format!("{l}\n"))))
             .unwrap();
