@@ -85,7 +85,7 @@ fn devices_of_a_killed_agent_are_removed() {
         let lines = [runner].into_iter().chain((1..).zip(changes).map(undo));
         fs::write(path.join(journal::FILE), String::from_iter(lines.map(|l| format!("{l}\n"))))
             .unwrap();
-        nodes.home.run(&format!("heal {folder}"))
+        nodes.home.run(&format!("heal {folder} --allow-commands"))
     };
     heal("first").expect(0, &["removed 2 network devices"]);
     assert_eq!(left(), 0);
