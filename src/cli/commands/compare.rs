@@ -77,7 +77,9 @@ pub fn compare(args: CompareArgs) -> Result<Exit, CliError> {
     let names = [&args.a, &args.b].map(|path| path.display().to_string());
     terminal::data(&match args.json {
         true => {
-            let document = serde_json::json!({"format": 1, "figures": all, "verdicts": verdicts, "notes": notes});
+            let document = serde_json::json!({
+                "format": 1, "figures": all, "verdicts": verdicts, "notes": notes,
+            });
             format!("{document:#}\n")
         }
         false => comparison::text([(&names[0], of_a.len()), (&names[1], of_b.len())], &all, &notes),

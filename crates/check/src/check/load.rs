@@ -12,8 +12,16 @@
 //! [`Outcome::Ok`]: crate::history::Outcome::Ok
 //! [`LoadSpan`]: crate::history::LoadSpan
 
+use std::time::Duration;
+
 use super::operations::NEVER;
 use crate::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
+
+/// An operation that starts this long after its scheduled time had a free worker, so the runner's machine was busy.
+pub const LATE_START: Duration = Duration::from_millis(100);
+
+/// The number of accumulated operations among which the earliest due time is searched.
+pub const MAX_BURST: usize = 16;
 
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
 #[derive(Debug, Clone, Copy)]
@@ -69,6 +77,8 @@ pub struct Load<'a> {
     pub points: Vec<Point<'a>>,
     /// The indexes of the successful points, sorted by `returned`.
     answers: Vec<u32>,
+    /// The intervals in which operations were due, but the runner invoked none. Sorted.
+    stalls: Vec<(Time, Time)>,
     /// When the first fault's injection started; the end of the load if there was none.
     pub first_fault: Time,
     /// The share of operations that succeeded in the steady state; 1 if there was none.
@@ -109,6 +119,7 @@ impl<'a> Load<'a> {
             record,
             started_at,
             ended_at,
+            stalls: stalls(&points),
             points,
             answers,
             first_fault,
@@ -163,10 +174,36 @@ impl<'a> Load<'a> {
         &self.points[low..high.max(low)]
     }
 
+    /// Whether the runner stalled at some time of this interval.
+    pub fn has_stall(&self, from: Time, to: Time) -> bool {
+        let next = self.stalls.get(self.stalls.partition_point(|(_, end)| *end < from));
+        next.is_some_and(|(start, _)| *start <= to)
+    }
+
+    /// Whether a stall of the runner may have delayed this operation, so that it is no sign of an outage.
+    pub fn has_met_stall(&self, point: &Point) -> bool {
+        let timeout = self.record.header.workload.timeout.0;
+        self.has_stall(point.at(), point.returned().min(point.at() + timeout))
+    }
+
     /// Returns when the next injection after this time starts, or the end of the load.
     pub fn next_fault(&self, after: Time) -> Time {
         let all = self.record.faults.iter().filter_map(issued);
         all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
+    }
+}
+
+fn stalls(points: &[Point]) -> Vec<(Time, Time)> {
+    let mut started = points.iter().filter(|point| !point.is_dropped());
+    let (mut stalls, mut last) = (vec![], started.next().map_or(Time::ZERO, Point::at));
+    loop {
+        let burst = started.clone().take(MAX_BURST);
+        let Some(next) = started.next().map(Point::at) else { return stalls };
+        if next.since(last) > LATE_START {
+            let from = burst.map(Point::due).fold(next, Time::min).max(last);
+            stalls.extend((next.since(from) > LATE_START).then_some((from, next)));
+        }
+        last = next;
     }
 }
 

@@ -123,8 +123,8 @@ impl Service<'_> {
         self.load.between(from, to).iter().any(|point| !point.is_ok() || point.returned() > to)
     }
 
-    /// When the last operation of this interval was invoked that failed, or waited in an outage. The fault at its end may
-    /// have caused later failures.
+    /// When the last operation of this interval was invoked that failed, or waited in an outage. The fault at its
+    /// end may have caused later failures.
     fn last_sign_of_outage(&self, from: Time, to: Time) -> Option<Time> {
         let is_sign = |point: &&Point| {
             let has_failed = !point.is_ok() && (point.returned() <= to || to >= self.load.ended_at);
@@ -132,7 +132,8 @@ impl Service<'_> {
                 || point.at() + self.rule.window / 2 < point.returned().min(to)
                     && self.outages.iter().any(|o| (o.from..o.to).contains(&point.at()))
         };
-        self.load.between(from, to).iter().rfind(is_sign).map(Point::at)
+        let points = self.load.between(from, to).iter();
+        points.filter(|point| !self.load.has_met_stall(point)).rfind(is_sign).map(Point::at)
     }
 
     fn name(&self, kind: u32) -> String {

@@ -26,7 +26,7 @@
 
 use std::time::Duration;
 
-use super::load::{Load, Point};
+use super::load::{Load, MAX_BURST, Point};
 use super::spec;
 use crate::history::Time;
 use crate::quantity::{Ratio, Span};
@@ -209,16 +209,13 @@ fn runner_stall(load: &Load, from: Time, to: Time) -> Duration {
     first.at().min(to).since(due)
 }
 
-/// The number of accumulated operations among which the earliest due time is searched.
-const MAX_BURST: usize = 16;
-
 /// Returns the last operation which shows that service was not back just before `to`: it did not succeed, or, if all
 /// operations had to wait, it had already waited longer than `max_wait`.
 fn last_sign_of_outage(load: &Load, from: Time, to: Time, max_wait: Option<Duration>) -> Time {
     let before = load.between(from, to).iter().rev();
     let waited = |p: &Point| max_wait.is_some_and(|max_wait| p.at() + max_wait < to);
     let mut failures = before.filter(|p| !p.is_dropped() && (!p.is_ok() || waited(p)));
-    failures.next().map_or(from, Point::at)
+    failures.find(|p| !load.has_met_stall(p)).map_or(from, Point::at)
 }
 
 /// A gap of this length can be normal at any rate.
@@ -425,7 +422,10 @@ impl<'a> WindowScan<'a> {
         });
         let ended = self.outages.iter().filter(move |o| o.to >= first.max(origin));
         // A stall of the runner also leaves a gap, but no operation in it shows that service was down.
-        let sign = |outage: &Outage| Some(outage.last_failure).filter(|at| *at > outage.from);
+        let sign = |o: &Outage| {
+            Some(o.last_failure)
+                .filter(|at| *at > o.from || !self.load.has_stall(o.from, o.answered))
+        };
         let mut served = served.map(|p| (p.at(), p.returned(), None)).peekable();
         let mut ended = ended.map(move |o| (o.to, o.answered, sign(o))).peekable();
         // Both lists are sorted, and usually one of the first candidates is sufficient, so merge them lazily.

@@ -7,7 +7,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use super::client_delay::ClientDelays;
-use super::load::{Load, Point, issued};
+use super::load::{LATE_START, Load, Point, issued};
 use super::saturation::Saturation;
 use super::spec::When;
 use super::timeline::Timeline;
@@ -82,9 +82,6 @@ pub fn deaths(record: &Record) -> Vec<(&NodeEvent, &str)> {
     });
     died.collect()
 }
-
-/// An operation that starts this long after its scheduled time had a free worker, so the runner's machine was busy.
-const LATE_START: Duration = Duration::from_millis(100);
 
 /// The success ratio that the demo store reaches without a fault, unless its machine is overloaded.
 const MIN_STORE_SUCCESS: f64 = 0.99;

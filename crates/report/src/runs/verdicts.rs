@@ -46,7 +46,7 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// Compares two sets. Runs without a verdict, such as those of a baseline, are [`Status::Skipped`] and do not count.
+    /// Compares two sets. Runs without a verdict, as in a baseline, are [`Status::Skipped`] and do not count.
     pub fn compare(a: &[Status], b: &[Status]) -> Verdicts {
         let (a, b) = (Counts::of(a), Counts::of(b));
         let is_more_frequent = |in_a: usize, in_b: usize| {

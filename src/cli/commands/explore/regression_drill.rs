@@ -2,9 +2,13 @@
 
 use std::path::Path;
 
+use firedrill_check::check::Spec;
+use firedrill_check::check::delivery::MessageCheck;
+use firedrill_check::quantity::Span;
 use firedrill_explore::{Finding, Space, report};
 use firedrill_runner::Prepared;
-use firedrill_scenario::{Rewrite, flow_yaml};
+use firedrill_scenario::forecast::{self, Cause};
+use firedrill_scenario::{CheckSpec, Rewrite, flow_yaml};
 use firedrill_target::provider::display_path;
 
 /// The explored scenario with the faults and the seed of a finding, and without secrets. Its paths start in the current
@@ -33,7 +37,9 @@ pub fn text(base: &Prepared, space: &Space, finding: &Finding) -> String {
         Rewrite { set, target, relocate: &relocate }.apply(text)
     };
     let mut set = vec![];
-    for entry in base.set.iter().cloned().chain(space.overrides(&finding.schedule)).chain(own) {
+    let trial = space.overrides(&finding.schedule);
+    let from_heal = count_from_heal(base, space, finding, &trial);
+    for entry in base.set.iter().cloned().chain(trial).chain(from_heal).chain(own) {
         set.push(entry);
         // An override of the configuration file has no place in the scenario.
         match apply(&set, &base.source) {
@@ -42,4 +48,37 @@ pub fn text(base: &Prepared, space: &Space, finding: &Finding) -> String {
         }
     }
     text
+}
+
+/// The overrides for checks whose limit is longer than the shrunk faults, and which could not pass an outage that the
+/// heal ends. They count from the heal. `trial`: the overrides with which the finding was made.
+fn count_from_heal(
+    base: &Prepared,
+    space: &Space,
+    finding: &Finding,
+    trial: &[(String, String)],
+) -> Vec<(String, String)> {
+    let Ok(plan) = space.plan(&finding.schedule) else { return vec![] };
+    let longest = plan.faults.iter().map(|fault| fault.length).max().unwrap_or_default();
+    let warnings = forecast::warnings(&base.scenario, &plan).into_iter();
+    let indexes = warnings.filter(|w| w.cause == Cause::HealBeforeLimit).filter_map(|w| w.check);
+    let mut set = vec![];
+    for (index, check) in indexes.filter_map(|at| Some((at, base.scenario.checks.get(at)?))) {
+        let path = |field: &str| format!("checks.{index}.{}.{field}", check.name());
+        let within = match &check.value {
+            _ if trial.iter().any(|(other, _)| *other == path("from")) => continue,
+            CheckSpec::Record(Spec::Recovery(check), ..) => check.within.0,
+            CheckSpec::Messages(MessageCheck::Reconnect(check)) => check.within.0,
+            _ => continue,
+        };
+        if finding.failures.iter().any(|failure| failure.check.starts_with(check.name())) {
+            // The drill must repeat the finding, so the deadline must not become later.
+            if within <= longest {
+                continue;
+            }
+            set.push((path("within"), Span(within.saturating_sub(longest)).to_string()));
+        }
+        set.push((path("from"), "heal".into()));
+    }
+    set
 }

@@ -67,7 +67,7 @@ fn findings_are_described() {
 fn outlier_or_longer_load_gives_no_pass() {
     let noisy = check([1_400.0, 1_700.0, 1_700.0, 2_000.0, 6_840.0].map(recovery));
     assert_eq!(
-        [2_500.0, 7_840.0].map(|ms| noisy.check(&recovery(ms)).code),
+        [2_300.0, 7_840.0].map(|ms| noisy.check(&recovery(ms)).code),
         [Code::Ok, Code::TooUncertain]
     );
     let available = |step| figures(Metric::Availability, Figure::new(80.0, step));

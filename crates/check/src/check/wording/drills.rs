@@ -162,6 +162,7 @@ fn recoveries() -> Vec<Finding> {
         within(1, &down(3000.0, 10_000.0)),
         within(5, &late),
         within(5, &changed(|r| r.faults.clear())),
+        within(5, &down(3000.0, 6500.0)),
     ]
 }
 

@@ -78,7 +78,7 @@ fn every_code_has_a_snapshot() {
     all.extend(super::scaling::tests::all());
     let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // These are not codes of checks.
-    let others = [Code::NoRecord, Code::Skipped, Code::Other];
+    let others = [Code::NoRecord, Code::NotTested, Code::Skipped, Code::Other];
     let missing: Vec<Code> =
         Code::all().filter(|code| !covered.contains(code) && !others.contains(code)).collect();
     assert!(missing.is_empty(), "{missing:?}");
