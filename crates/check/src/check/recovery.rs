@@ -306,10 +306,11 @@ impl Recovery {
                 let elapsed = at.since(healed);
                 let is_late = status.latest().is_none_or(|latest| latest > deadline);
                 let rare = status.evidence_gap.filter(|gap| gap.has_failed && is_late);
-                let code =
-                    Claim::new(elapsed.saturating_sub(resolution), Some(elapsed), self.0.within.0)
-                        .unbounded(rare.map(|_| Code::TooUncertain))
-                        .judge(Code::RecoveryTooSlow);
+                let last_sign = service.last_sign_of_outage(healed, at).unwrap_or(healed);
+                let best = elapsed.saturating_sub(resolution).max(last_sign.since(healed));
+                let code = Claim::new(best, Some(elapsed), self.0.within.0)
+                    .unbounded(rare.map(|_| Code::TooUncertain))
+                    .judge(Code::RecoveryTooSlow);
                 match status.lagging.or(rare.map(|gap| gap.kind)) {
                     Some(kind) if code == Code::TooUncertain => uncertain(kind),
                     _ => Some((code, AfterHeal::Back(elapsed))),
