@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::data::Data;
 use super::defects::Defect;
+use super::scenario::KEYS;
 use super::system::System;
 use super::{Millis, NEVER};
 
@@ -16,6 +17,8 @@ pub struct Cluster {
     pub outages: Vec<Outage>,
     /// The periods in which some member was not caught up.
     pub degraded: Vec<Range<Millis>>,
+    /// The number of processes that died without a fault.
+    pub crashes: usize,
     /// The latest leader, even if it is away.
     leader: usize,
     election_at: Millis,
@@ -48,12 +51,14 @@ pub struct Outage {
 
 impl Cluster {
     pub fn new(system: System) -> Cluster {
+        let apply_time = system.apply_time;
         Cluster {
             members: vec![Member::default(); system.nodes],
             system,
-            data: Data::default(),
+            data: Data::new(KEYS, apply_time),
             outages: vec![],
             degraded: vec![],
+            crashes: 0,
             leader: 0,
             election_at: NEVER,
             stalled_until: None,
@@ -143,6 +148,8 @@ impl Cluster {
         if self.system.has(Defect::LosesWrites) {
             let lost_at = self.outages.last().unwrap().period.start;
             self.data.lose_writes_since(lost_at - self.system.defect_size);
+        } else if self.system.has(Defect::TearsTransfers) {
+            self.data.tear_latest_transfer();
         }
     }
 

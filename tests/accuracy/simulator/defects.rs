@@ -18,10 +18,15 @@ pub enum Defect {
     NeverRejoins,
     /// A returning follower reports that it has caught up, but lacks the writes that it missed.
     SkipsMissedWrites,
+    /// A new leader has only one half of the latest transfer.
+    TearsTransfers,
+    /// When a member gets a fault, the process of another one crashes, and is restarted at once.
+    Crashes,
 }
 
 impl Defect {
-    pub const ALL: [Defect; 7] = [
+    /// The defects that a store of any model can have.
+    pub const ALL: [Defect; 8] = [
         Defect::NeverFailsOver,
         Defect::SlowFailover,
         Defect::Stalls,
@@ -29,6 +34,7 @@ impl Defect {
         Defect::StaleReads,
         Defect::NeverRejoins,
         Defect::SkipsMissedWrites,
+        Defect::Crashes,
     ];
 }
 
@@ -40,19 +46,17 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
             &[Defect::NeverFailsOver, Defect::SlowFailover, Defect::Stalls]
         }
         Spec::Latency(_) => &[Defect::Stalls],
-        Spec::LostWrites(_) => &[Defect::LosesWrites],
-        Spec::Set | Spec::Linearizable => &[Defect::LosesWrites, Defect::StaleReads],
+        Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
+        Spec::Bank => &[Defect::TearsTransfers],
+        Spec::NodeDeaths(_) => &[Defect::Crashes],
+        Spec::Set
+        | Spec::Linearizable
+        | Spec::Counter
+        | Spec::Log
+        | Spec::Sessions(_)
+        | Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
         Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Redundancy(_) => &[Defect::NeverRejoins],
-        Spec::Counter
-        | Spec::QueueOf(_)
-        | Spec::Log
-        | Spec::Bank
-        | Spec::Sessions(_)
-        | Spec::ListAppend
-        | Spec::Probe(_)
-        | Spec::Alert(_)
-        | Spec::Exec(_)
-        | Spec::NodeDeaths(_) => NOT_SIMULATED_YET,
+        Spec::Probe(_) | Spec::Alert(_) | Spec::Exec(_) => NOT_SIMULATED_YET,
     }
 }

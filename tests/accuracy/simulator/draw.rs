@@ -6,11 +6,21 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Millis;
 use super::defects::Defect;
-use super::scenario::{Check, Fault, Scenario};
+use super::scenario::{Check, Fault, Model, Scenario};
 use super::system::{Gateway, System};
 
 /// The time of the first fault, which leaves room for the steady state.
 const FIRST_FAULT: Millis = 3_500.0;
+
+const MODELS: [Model; 7] = [
+    Model::Set,
+    Model::Register,
+    Model::Counter,
+    Model::Log,
+    Model::Queue,
+    Model::Bank,
+    Model::ListAppend,
+];
 
 /// Everything that a seed decides.
 #[derive(Debug, Clone)]
@@ -31,15 +41,38 @@ pub enum Interference {
 
 pub fn setup(seed: u64) -> Setup {
     let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
-    let system = system(&mut dice);
+    let model = MODELS[seed as usize % MODELS.len()];
+    let mut system = system(&mut dice, model);
     let mut scenario = match dice.chance(0.4) {
-        true => careful_scenario(&mut dice, &system, seed),
-        false => arbitrary_scenario(&mut dice, &system, seed),
+        true => careful_scenario(&mut dice, &system, model, seed),
+        false => arbitrary_scenario(&mut dice, &system, model, seed),
     };
-    scenario.checks.extend([Check::Set, Check::Convergence]);
-    scenario.checks.extend(dice.chance(0.5).then_some(Check::Linearizable));
+    if system.defect.is_none() && model != Model::Bank && dice.chance(0.25) {
+        // Such a store promises only that it loses nothing. About half of the operations are writes.
+        system.apply_time = (dice.between(1_500.0, 5_000.0) / scenario.rate).min(200.0).round();
+    } else {
+        scenario.checks.extend(data_checks(&mut dice, model));
+    }
+    if model == Model::Bank {
+        scenario.checks.retain(|check| !matches!(check, Check::LostWrites { .. }));
+    }
+    if system.has(Defect::Crashes) || dice.chance(0.2) {
+        scenario.checks.push(Check::NodeDeaths { max: dice.pick(&[0, 0, 1]) });
+    }
     let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
     Setup { system, scenario, interference }
+}
+
+fn data_checks(dice: &mut Dice, model: Model) -> Vec<Check> {
+    match model {
+        Model::Register => vec![Check::Linearizable, Check::Sessions, Check::Convergence],
+        // Reading from a queue changes it, so its replicas are not compared.
+        Model::Queue => vec![Check::Model(model)],
+        Model::Set if dice.chance(0.5) => {
+            vec![Check::Model(model), Check::Linearizable, Check::Convergence]
+        }
+        _ => vec![Check::Model(model), Check::Convergence],
+    }
 }
 
 struct Dice(ChaCha8Rng);
@@ -59,8 +92,12 @@ impl Dice {
     }
 }
 
-fn system(dice: &mut Dice) -> System {
-    let defect = dice.chance(0.6).then(|| dice.pick(&Defect::ALL));
+fn system(dice: &mut Dice, model: Model) -> System {
+    let data_defect =
+        if model == Model::Bank { Defect::TearsTransfers } else { Defect::LosesWrites };
+    let defect = dice
+        .chance(0.65)
+        .then(|| if dice.chance(0.25) { data_defect } else { dice.pick(&Defect::ALL) });
     System {
         nodes: dice.pick(&[1, 3, 3, 3, 3, 5, 5]),
         latency: dice.between(1.0, 40.0),
@@ -70,6 +107,7 @@ fn system(dice: &mut Dice) -> System {
         },
         startup: dice.between(50.0, 2_000.0),
         catch_up: dice.between(50.0, 2_000.0),
+        apply_time: 0.0,
         gateway: dice.pick(&[Gateway::Refuses, Gateway::Discards, Gateway::Queues]),
         defect,
         defect_size: dice.between(500.0, 6_000.0),
@@ -87,7 +125,7 @@ fn fault(dice: &mut Dice, system: &System, at: Millis, length: Millis) -> Fault 
 }
 
 /// Draws a scenario whose limits the system would meet without its defect.
-fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
+fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -> Scenario {
     let within = system.failover.min(2_000.0) + dice.between(2_400.0, 3_000.0);
     let after_heal = within + system.startup;
     let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
@@ -112,6 +150,7 @@ fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
     Scenario {
         seed,
         nodes: system.nodes,
+        model,
         rate: dice.between(40.0, 60.0),
         timeout: dice.between(500.0, 2_000.0),
         workers: None,
@@ -121,7 +160,7 @@ fn careful_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
     }
 }
 
-fn arbitrary_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
+fn arbitrary_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -> Scenario {
     let (mut faults, mut at) = (vec![], FIRST_FAULT + dice.between(1.0, 1_000.0));
     for _ in 0..dice.pick(&[1, 1, 2, 2, 3]) {
         let length = dice.between(200.0, 10_000.0);
@@ -145,6 +184,7 @@ fn arbitrary_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
     Scenario {
         seed,
         nodes: system.nodes,
+        model,
         rate: dice.between(1.0, 100.0),
         timeout: dice.between(100.0, 5_000.0),
         workers: dice.chance(0.2).then(|| dice.between(1.0, 20.0) as u32),

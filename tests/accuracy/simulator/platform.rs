@@ -1,10 +1,10 @@
 //! Connects the simulated cluster to a drill: as its target, and as the driver of its clients.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use firedrill::condition::{Condition, Life, Peer};
-use firedrill::history::{Call, MemberStatus, Outcome, Process, Reply};
+use firedrill::history::{Call, MemberStatus, NodeEventKind, Outcome, Process};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::target::{Notice, Proof, Target, TargetError};
 use firedrill::workload::client::{Client, ClientError, Driver};
@@ -14,6 +14,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Millis;
 use super::cluster::Cluster;
+use super::data::Access;
+use super::defects::Defect;
 use super::draw::Setup;
 use super::system::Gateway;
 
@@ -48,6 +50,7 @@ struct State {
     timeout: Millis,
     cluster: Mutex<Cluster>,
     changed: Notify,
+    notices: OnceLock<mpsc::UnboundedSender<Notice>>,
     conditions: Mutex<Vec<Condition>>,
     requests: Mutex<Vec<Request>>,
 }
@@ -78,6 +81,7 @@ impl Platform {
             timeout: setup.scenario.timeout,
             cluster: Mutex::new(Cluster::new(setup.system.clone())),
             changed: Notify::new(),
+            notices: OnceLock::new(),
             conditions: Mutex::new(vec![Condition::default(); setup.system.nodes]),
             requests: Mutex::default(),
         }))
@@ -102,14 +106,16 @@ impl Platform {
     }
 
     /// Passes a request through a gateway. `request.result` is up to date whenever the client may give up.
-    async fn serve(&self, call: &Call, request: &mut Request) -> Outcome {
+    async fn serve(&self, process: Process, call: &Call, request: &mut Request) -> Outcome {
         sleep(duration(request.service_time)).await;
         loop {
             let next_transition = {
                 let mut cluster = self.cluster();
                 if cluster.is_serving() {
                     request.result = RequestResult::Answered;
-                    return Outcome::Ok(self.execute(&mut cluster, call, request.sent_at));
+                    let access = Access { process, sent_at: request.sent_at, at: self.now() };
+                    let snapshot = cluster.snapshot();
+                    return cluster.data.execute(call, access, snapshot);
                 }
                 match (cluster.leader(), cluster.system.gateway) {
                     (None, Gateway::Refuses) => {
@@ -127,17 +133,23 @@ impl Platform {
         std::future::pending().await
     }
 
-    fn execute(&self, cluster: &mut Cluster, call: &Call, sent_at: Millis) -> Reply {
-        match *call {
-            Call::Insert { key, element } => {
-                cluster.data.insert(key, element, self.now());
-                Reply::Done
+    /// Lets the process of another member crash, if that is the system's defect.
+    fn crash_peer_of(&self, index: usize) {
+        let mut cluster = self.cluster();
+        let peer = (index + 1) % cluster.members.len();
+        if !cluster.system.has(Defect::Crashes) || cluster.members[peer].is_down {
+            return;
+        }
+        if let Some(notices) = self.0.notices.get() {
+            cluster.crashes += 1;
+            for kind in [NodeEventKind::Died("exit code 1".into()), NodeEventKind::Started] {
+                let _ = notices.send(Notice {
+                    at: Instant::now(),
+                    node: node_id(peer),
+                    kind,
+                    exit: None,
+                });
             }
-            Call::Elements { key } => {
-                let snapshot = cluster.snapshot();
-                Reply::Values(cluster.data.read_snapshot(key, snapshot, sent_at))
-            }
-            _ => panic!("the simulated store has only sets, but got {call:?}"),
         }
     }
 }
@@ -152,7 +164,9 @@ impl Target for Platform {
     }
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
-        mpsc::unbounded_channel().1
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.0.notices.set(sender).unwrap();
+        receiver
     }
 
     fn apply<'a>(
@@ -183,6 +197,9 @@ impl Target for Platform {
                 member.is_restarting = life == Life::Stopped;
                 member.cut_from = cut_from.collect();
             });
+            if life > before.life {
+                self.crash_peer_of(index);
+            }
             self.0.changed.notify_waiters();
             Ok(())
         })
@@ -200,16 +217,21 @@ impl Target for Platform {
     }
 }
 
-impl Client for Platform {
+struct Connection(Platform, Process);
+
+impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
-            let (sent_at, latency) = (self.now(), self.cluster().system.latency);
+            let Connection(platform, process) = self;
+            let (sent_at, latency) = (platform.now(), platform.cluster().system.latency);
             // Varies the duration without a random generator, so that the order of tasks does not matter.
             let service_time = latency + (sent_at * 7.0) % (latency + 1.0);
             let mut request = Request { sent_at, service_time, result: RequestResult::Abandoned };
-            let outcome = timeout(duration(self.0.timeout), self.serve(call, &mut request)).await;
-            self.0.requests.lock().unwrap().push(request);
-            outcome.unwrap_or_else(|_| timed_out(self.0.timeout))
+            let (limit, response) =
+                (platform.0.timeout, platform.serve(*process, call, &mut request));
+            let outcome = timeout(duration(limit), response).await;
+            platform.0.requests.lock().unwrap().push(request);
+            outcome.unwrap_or_else(|_| timed_out(limit))
         })
     }
 
@@ -219,8 +241,8 @@ impl Client for Platform {
 }
 
 impl Driver for Platform {
-    fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        Ok(Box::new(self.clone()))
+    fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(Connection(self.clone(), process)))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -237,10 +259,9 @@ impl Driver for Platform {
         call: &'a Call,
     ) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async move {
-            let Call::Elements { key } = call else { return None };
             let cluster = self.cluster();
             let gaps = &cluster.members[node_index(node)].gaps;
-            Some(Outcome::Ok(Reply::Values(cluster.data.elements(*key, gaps))))
+            Some(Outcome::Ok(cluster.data.read_replica(call, gaps, self.now())))
         })
     }
 

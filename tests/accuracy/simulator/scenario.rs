@@ -6,6 +6,7 @@ use super::Millis;
 pub struct Scenario {
     pub seed: u64,
     pub nodes: usize,
+    pub model: Model,
     /// Operations per second.
     pub rate: f64,
     pub timeout: Millis,
@@ -13,6 +14,34 @@ pub struct Scenario {
     pub recover: Millis,
     pub faults: Vec<Fault>,
     pub checks: Vec<Check>,
+}
+
+/// The number of keys of each workload.
+pub const KEYS: u32 = 4;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Model {
+    Set,
+    Register,
+    Counter,
+    Log,
+    Queue,
+    Bank,
+    ListAppend,
+}
+
+impl Model {
+    fn name(self) -> &'static str {
+        match self {
+            Model::Set => "set",
+            Model::Register => "register",
+            Model::Counter => "counter",
+            Model::Log => "log",
+            Model::Queue => "queue",
+            Model::Bank => "bank",
+            Model::ListAppend => "list-append",
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -25,26 +54,44 @@ pub struct Fault {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Check {
-    Recovery { within: Millis, from_heal: bool },
-    Availability { percent: f64 },
-    Latency { percentile: u32, limit: Millis },
-    LostWrites { max: u32 },
-    Set,
+    Recovery {
+        within: Millis,
+        from_heal: bool,
+    },
+    Availability {
+        percent: f64,
+    },
+    Latency {
+        percentile: u32,
+        limit: Millis,
+    },
+    LostWrites {
+        max: u32,
+    },
+    /// The check that has the name of this model.
+    Model(Model),
     Linearizable,
+    Sessions,
+    NodeDeaths {
+        max: u32,
+    },
     Convergence,
-    Redundancy { within: Millis },
+    Redundancy {
+        within: Millis,
+    },
 }
 
 impl Scenario {
     pub fn yaml(&self) -> String {
         let Scenario { seed, nodes, rate, timeout, recover, .. } = self;
         let workers = self.workers.map(|count| format!(", workers: {count}")).unwrap_or_default();
+        let model = format!("model: {}, keys: {KEYS}", self.model.name());
         let mut lines = vec![
             "name: simulated".to_string(),
             format!("seed: {seed}"),
             format!("target: {{local: {{zones: {{dc1: {nodes}}}}}}}"),
             format!(
-                "workload: {{client: store, model: set, rate: {rate}/s, timeout: {timeout}ms{workers}}}"
+                "workload: {{client: store, {model}, rate: {rate}/s, timeout: {timeout}ms{workers}}}"
             ),
             format!("recover: {recover}ms"),
             "faults:".into(),
@@ -72,7 +119,9 @@ impl Check {
             Check::Availability { .. } => "availability",
             Check::Latency { .. } => "latency",
             Check::LostWrites { .. } => "lost-writes",
-            Check::Set => "set",
+            Check::Model(model) => model.name(),
+            Check::Sessions => "sessions",
+            Check::NodeDeaths { .. } => "node-deaths",
             Check::Linearizable => "linearizable",
             Check::Convergence => "convergence",
             Check::Redundancy { .. } => "redundancy",
@@ -92,7 +141,9 @@ impl Check {
             }
             Check::LostWrites { max } => format!("lost-writes: {{max: {max}}}"),
             Check::Redundancy { within } => format!("redundancy: {{within: {within}ms}}"),
-            Check::Set | Check::Linearizable | Check::Convergence => self.name().into(),
+            Check::Sessions => "sessions: {guarantees: [causal]}".into(),
+            Check::NodeDeaths { max } => format!("node-deaths: {{max: {max}}}"),
+            Check::Model(_) | Check::Linearizable | Check::Convergence => self.name().into(),
         }
     }
 
@@ -116,7 +167,8 @@ impl Check {
             }
             Check::LostWrites { max } => Check::LostWrites { max: max / 2 },
             Check::Redundancy { within } => Check::Redundancy { within: reduce(within) },
-            Check::Set | Check::Linearizable | Check::Convergence => self,
+            Check::NodeDeaths { max } => Check::NodeDeaths { max: max / 2 },
+            Check::Model(_) | Check::Linearizable | Check::Sessions | Check::Convergence => self,
         }
     }
 }

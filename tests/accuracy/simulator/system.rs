@@ -14,6 +14,8 @@ pub struct System {
     pub startup: Millis,
     /// The time that a returning member needs to catch up.
     pub catch_up: Millis,
+    /// The time that the store needs to apply a write after it has acknowledged it. Writes wait in a backlog.
+    pub apply_time: Millis,
     pub gateway: Gateway,
     pub defect: Option<Defect>,
     /// The length of a stall, or the age of the oldest write that a failover loses.

@@ -2,6 +2,7 @@
 //! checks. From firedrill's record it takes only what the runner did: the times of the load and of the faults, and the
 //! operations that it never sent.
 
+mod consistency;
 mod recovery;
 mod requests;
 
@@ -13,7 +14,7 @@ use super::cluster::{Cluster, Outage};
 use super::draw::{Interference, Setup};
 use super::drill::Drill;
 use super::platform::Request;
-use super::scenario::Check;
+use super::scenario::{Check, Model};
 use super::{Millis, NEVER};
 
 /// The truth about one requirement. Lower values are better.
@@ -116,25 +117,18 @@ impl<'a> Facts<'a> {
     }
 
     pub fn truth(&self, check: Check) -> Truth {
-        let data = &self.cluster.data;
         match check {
             Check::Recovery { within, from_heal } => self.recovery(within, from_heal),
             Check::Redundancy { within } => self.redundancy(within),
             Check::Availability { percent } => self.unavailability(percent),
             Check::Latency { percentile, limit } => self.latency(percentile, limit),
-            Check::LostWrites { max } => {
-                let (name, value) = ("lost_writes".into(), data.lost_writes as f64);
-                let figures = vec![Figure { name, resolution: None, value, tolerance: 0.0 }];
-                Truth { figures, ..Truth::of_count(data.lost_writes, data.lost_writes, max) }
-            }
-            Check::Set | Check::Linearizable => {
-                let lost = data.lost_writes;
-                Truth::of_count(lost + data.stale_reads, lost + data.incomplete_reads, 0)
-            }
-            Check::Convergence => {
-                let gaps = self.cluster.members.iter().flat_map(|member| &member.gaps);
-                let gaps = gaps.filter(|gap| data.has_write_in(gap)).count();
-                Truth::of_count(gaps, gaps, 0)
+            Check::LostWrites { max } => self.lost_writes(max),
+            Check::Model(Model::Bank) => self.bank(),
+            Check::Model(_) | Check::Linearizable => self.consistency(),
+            Check::Sessions => self.sessions(),
+            Check::Convergence => self.convergence(),
+            Check::NodeDeaths { max } => {
+                Truth::of_count(self.cluster.crashes, self.cluster.crashes, max)
             }
         }
     }

@@ -1,0 +1,94 @@
+//! The truth about the data. The best value counts the anomalies that no order of concurrent operations explains. The
+//! worst value counts each lost change, and each read that missed a change.
+
+use super::super::data::{Change, IncompleteRead};
+use super::super::scenario::Model;
+use super::{Facts, Figure, Truth};
+
+impl Facts<'_> {
+    pub(super) fn lost_writes(&self, max: u32) -> Truth {
+        let lost = self.lost().count();
+        // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
+        let certain = match self.setup.scenario.model {
+            Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
+            Model::Counter => self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0),
+            _ => lost,
+        };
+        let (name, resolution) = ("lost_writes".into(), None);
+        let figure = Figure { name, resolution, value: lost as f64, tolerance: 0.0 };
+        let is_exact = matches!(self.setup.scenario.model, Model::Set | Model::Log) || lost == 0;
+        let mut truth = Truth::of_count(certain, lost, max);
+        truth.figures.extend(is_exact.then_some(figure));
+        // Final reads wait for a backlog only for a limited time.
+        let changes = self.cluster.data.journals.values().flatten();
+        truth.is_clear &= changes.into_iter().all(|c| c.applied_at < self.load.end + 10_000.0);
+        truth
+    }
+
+    /// The requirement that the store behaves like a single copy of its model.
+    pub(super) fn consistency(&self) -> Truth {
+        let (lost, reads) = (self.lost().count(), &self.cluster.data.incomplete_reads);
+        let stale = reads.iter().filter(|read| self.is_stale(read)).count();
+        let certain = match self.setup.scenario.model {
+            Model::Register | Model::Counter => stale,
+            _ => lost + stale,
+        };
+        Truth::of_count(certain, lost + reads.len(), 0)
+    }
+
+    /// The requirement that a process reads its own writes.
+    pub(super) fn sessions(&self) -> Truth {
+        let reads = &self.cluster.data.incomplete_reads;
+        let misses_own_write = |read: &&IncompleteRead| {
+            let is_own = |change: &Change| change.access.process == read.access.process;
+            let is_newer = |change: &Change| {
+                read.last_seen.is_none_or(|seen| is_own(&seen) && seen.access.at < change.access.at)
+            };
+            read.missed.iter().any(|change| is_own(change) && is_newer(change))
+        };
+        Truth::of_count(reads.iter().filter(misses_own_write).count(), reads.len(), 0)
+    }
+
+    /// The requirement that no money appears or disappears.
+    pub(super) fn bank(&self) -> Truth {
+        let is_wrong = usize::from(sum(self.lost()) != 0);
+        Truth::of_count(is_wrong, is_wrong, 0)
+    }
+
+    pub(super) fn convergence(&self) -> Truth {
+        let (data, model) = (&self.cluster.data, self.setup.scenario.model);
+        let members = self.cluster.members.iter();
+        let different = members.filter(|member| data.differs(model, &member.gaps)).count();
+        Truth::of_count(different, different, 0)
+    }
+
+    fn is_stale(&self, read: &IncompleteRead) -> bool {
+        let mut earlier = read.missed.iter().filter(|c| c.access.at < read.access.sent_at);
+        match self.setup.scenario.model {
+            Model::Register => earlier.any(|change| {
+                read.last_seen.is_none_or(|seen| seen.access.at < change.access.sent_at)
+            }),
+            Model::Counter => {
+                let is_concurrent = |change: &Change| {
+                    change.access.sent_at <= read.access.at
+                        && read.access.sent_at <= change.access.at
+                };
+                let journal = &self.cluster.data.journals[&read.key];
+                sum(earlier) != 0 && !journal.iter().any(is_concurrent)
+            }
+            _ => earlier.next().is_some(),
+        }
+    }
+
+    fn lost(&self) -> impl Iterator<Item = &Change> {
+        self.cluster.data.journals.values().flatten().filter(|change| change.is_lost())
+    }
+
+    fn count_keys(&self, has_loss: impl Fn(&[Change]) -> bool) -> usize {
+        self.cluster.data.journals.values().filter(|journal| has_loss(journal)).count()
+    }
+}
+
+fn sum<'a>(changes: impl Iterator<Item = &'a Change>) -> i64 {
+    changes.map(|change| change.value).sum()
+}
