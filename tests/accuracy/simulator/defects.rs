@@ -1,58 +1,28 @@
-//! The defects of simulated systems, and the checks that must find them.
+//! The defects of all simulated systems, and the checks that must find them.
 
-use firedrill::check::Spec;
+use firedrill::check::{RunCheck, Spec};
+
+use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {
-    /// Service returns only with the old leader.
-    NeverFailsOver,
-    /// A failover takes many seconds.
-    SlowFailover,
-    /// When a member goes away, the leader answers nothing for a while.
-    Stalls,
-    /// A new leader lacks the latest acknowledged writes.
-    LosesWrites,
-    /// While a member is away, reads miss the writes since it left.
-    StaleReads,
-    /// A returning follower never catches up.
-    NeverRejoins,
-    /// A returning follower reports that it has caught up, but lacks the writes that it missed.
-    SkipsMissedWrites,
+    Store(store::Defect),
 }
 
-impl Defect {
-    pub const ALL: [Defect; 7] = [
-        Defect::NeverFailsOver,
-        Defect::SlowFailover,
-        Defect::Stalls,
-        Defect::LosesWrites,
-        Defect::StaleReads,
-        Defect::NeverRejoins,
-        Defect::SkipsMissedWrites,
-    ];
-}
-
-/// Returns the defects that a check exists to find. There is no wildcard, so that a new check needs an entry.
-pub fn found_by(check: &Spec) -> &'static [Defect] {
-    const NOT_SIMULATED_YET: &[Defect] = &[];
+/// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
+/// or panics if its enum is `non_exhaustive`.
+pub fn found_by(check: &RunCheck) -> Vec<Defect> {
+    const NOT_SIMULATED_YET: Vec<Defect> = vec![];
+    let of_store = |defects: &[store::Defect]| defects.iter().copied().map(Defect::Store).collect();
     match check {
-        Spec::Recovery(_) | Spec::Availability(_) => {
-            &[Defect::NeverFailsOver, Defect::SlowFailover, Defect::Stalls]
+        RunCheck::Record(check) => match &check.spec {
+            Spec::Probe(_) | Spec::Alert(_) => NOT_SIMULATED_YET,
+            spec => of_store(store::found_by(spec)),
+        },
+        RunCheck::Protection(check, _) => of_store(store::found_by_protection(check)),
+        RunCheck::Messages(..) | RunCheck::Scaling(..) | RunCheck::Regression(..) => {
+            NOT_SIMULATED_YET
         }
-        Spec::Latency(_) => &[Defect::Stalls],
-        Spec::LostWrites(_) => &[Defect::LosesWrites],
-        Spec::Set | Spec::Linearizable => &[Defect::LosesWrites, Defect::StaleReads],
-        Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
-        Spec::Redundancy(_) => &[Defect::NeverRejoins],
-        Spec::Counter
-        | Spec::QueueOf(_)
-        | Spec::Log
-        | Spec::Bank
-        | Spec::Sessions(_)
-        | Spec::ListAppend
-        | Spec::Probe(_)
-        | Spec::Alert(_)
-        | Spec::Exec(_)
-        | Spec::NodeDeaths(_) => NOT_SIMULATED_YET,
+        _ => panic!("{check:?} needs a defect"),
     }
 }

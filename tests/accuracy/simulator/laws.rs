@@ -2,14 +2,10 @@
 
 use firedrill::check::{Case, CaseKind, Finding, Judgement, RunCheck, Verdict};
 use firedrill::history::run::Run;
-use firedrill::history::{Outcome, Stage};
 
-use super::defects;
-use super::draw::Setup;
 use super::drill::{self, Drill};
-use super::platform::{duration, timed_out};
-use super::scenario::{Check, Scenario};
-use super::truth::{Facts, Figure, Truth};
+use super::truth::{Figure, Truth};
+use super::{Simulation, defects};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Law {
@@ -37,6 +33,8 @@ pub struct Review {
     pub violations: Vec<Violation>,
     /// The verdict, if the system is healthy and the drill is well designed for all its checks.
     pub healthy_verdict: Option<Verdict>,
+    /// The names of the scenario's checks.
+    pub checks: Vec<&'static str>,
     /// The checks that failed because of a defect that they exist to find.
     pub detections: Vec<&'static str>,
     /// What really happened.
@@ -65,21 +63,22 @@ impl Verdicts {
     }
 }
 
-pub fn review(setup: &Setup, mut drill: Drill) -> Review {
+pub fn review(simulation: &impl Simulation) -> Review {
+    let (mut drill, reality) = simulation.run();
     let judgement = drill::judge(&drill.run, &drill.checks);
     let (verdict, verdicts) = (judgement.verdict, Verdicts::new(judgement));
-    let facts = Facts::new(setup, &drill);
-    let mut review = Review { facts: facts.describe(), ..Review::default() };
-    let must_pass = setup.system.defect.is_none() && facts.is_well_designed();
+    let checks = reality.truths.iter().map(|(name, _)| *name).collect();
+    let mut review = Review { facts: reality.description, checks, ..Review::default() };
+    let must_pass = simulation.defect().is_none() && reality.is_well_designed;
     let mut are_all_clear = true;
-    for (index, check) in setup.scenario.checks.iter().enumerate() {
-        let (truth, finding) = (facts.truth(*check), &verdicts.checks[index]);
-        review.compare(*check, &truth, finding, verdicts.passes(index), must_pass);
+    for (index, (name, truth)) in reality.truths.iter().enumerate() {
+        let finding = &verdicts.checks[index];
+        review.compare(name, truth, finding, verdicts.passes(index), must_pass);
         are_all_clear &= truth.is_clear;
-        let expected = defects::found_by(&drill.checks[index].as_record().unwrap().spec);
-        let has_defect = setup.system.defect.is_some_and(|defect| expected.contains(&defect));
+        let expected = defects::found_by(&drill.checks[index]);
+        let has_defect = simulation.defect().is_some_and(|defect| expected.contains(&defect));
         if has_defect && truth.is_broken() && finding.verdict == Verdict::Fail {
-            review.detections.push(check.name());
+            review.detections.push(name);
         }
     }
     if let Some(case) = verdicts.objection.as_ref().filter(|_| must_pass) {
@@ -87,7 +86,7 @@ pub fn review(setup: &Setup, mut drill: Drill) -> Review {
         review.add(Law::HealthySystemPasses, "validity", message);
     }
     review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
-    review.judge_worse_drills(&setup.scenario, &mut drill, &verdicts);
+    review.judge_worse_drills(simulation, &mut drill, &verdicts);
     review
 }
 
@@ -99,7 +98,7 @@ impl Review {
     /// Applies laws 1, 2, 3 and 5.
     fn compare(
         &mut self,
-        check: Check,
+        check: &'static str,
         truth: &Truth,
         finding: &Finding,
         passes: bool,
@@ -115,15 +114,20 @@ impl Review {
         };
         if let Some(law) = law {
             let truth = format!("the truth is {best:.1} to {worst:.1}, limit {limit:.1}");
-            self.add(law, check.name(), format!("{verdict:?} ({code:?}): {summary}; {truth}"));
+            self.add(law, check, format!("{verdict:?} ({code:?}): {summary}; {truth}"));
         }
         for message in truth.figures.iter().filter_map(|figure| figure_error(figure, finding)) {
-            self.add(Law::FiguresContainTruth, check.name(), message);
+            self.add(Law::FiguresContainTruth, check, message);
         }
     }
 
     /// Applies law 4. Changes the record.
-    fn judge_worse_drills(&mut self, scenario: &Scenario, drill: &mut Drill, before: &Verdicts) {
+    fn judge_worse_drills(
+        &mut self,
+        simulation: &impl Simulation,
+        drill: &mut Drill,
+        before: &Verdicts,
+    ) {
         let open = (0..before.checks.len()).filter(|i| before.checks[*i].verdict != Verdict::Pass);
         let open: Vec<usize> = open.collect();
         if open.is_empty() {
@@ -135,19 +139,13 @@ impl Review {
             for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
                 let (was, is) = (&before.checks[*index].summary, &after.checks[position].summary);
                 let message = format!("passes with {change}: {is}; before: {was}");
-                self.add(Law::WorseNeverPasses, scenario.checks[*index].name(), message);
+                self.add(Law::WorseNeverPasses, self.checks[*index], message);
             }
         };
-        let checks = scenario.checks.iter().map(|check| check.stricter()).collect();
-        let stricter = drill::checks(&Scenario { checks, ..scenario.clone() });
+        let stricter = drill::checks(&simulation.stricter().yaml());
         expect_no_pass("a stricter limit", &drill.run, &stricter);
-        if open.iter().all(|index| scenario.checks[*index].judges_service()) {
-            time_out_operations(&mut drill.run, scenario);
-            expect_no_pass("more time-outs", &drill.run, &drill.checks);
-        } else {
-            fail_final_reads(&mut drill.run);
-            expect_no_pass("failed final reads", &drill.run, &drill.checks);
-        }
+        let change = simulation.worsen(&mut drill.run, &open);
+        expect_no_pass(change, &drill.run, &drill.checks);
     }
 }
 
@@ -158,24 +156,4 @@ fn figure_error(figure: &Figure, finding: &Finding) -> Option<String> {
     let resolution = resolution.copied().unwrap_or_default();
     ((reported - value).abs() > resolution + tolerance)
         .then(|| format!("{name} is {reported:.1} ± {resolution:.1}, the truth is {value:.1}"))
-}
-
-/// Turns the successes of the first second after each injection into time-outs.
-fn time_out_operations(run: &mut Run, scenario: &Scenario) {
-    let injections = run.record.faults.iter().filter_map(|fault| fault.injected.as_ref());
-    let periods: Vec<_> = injections.map(|at| at.issued..at.issued + duration(1_000.0)).collect();
-    for operation in &mut run.record.operations {
-        let is_selected = periods.iter().any(|period| period.contains(&operation.invoked));
-        if is_selected && operation.stage == Stage::Load && operation.outcome.is_ok() {
-            operation.outcome = timed_out(scenario.timeout);
-            let gave_up_at = operation.invoked + duration(scenario.timeout);
-            operation.returned = operation.returned.max(Some(gave_up_at));
-        }
-    }
-}
-
-fn fail_final_reads(run: &mut Run) {
-    for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
-        read.outcome = Outcome::Fail("no route to host".into());
-    }
 }

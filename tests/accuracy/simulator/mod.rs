@@ -3,33 +3,61 @@
 //!
 //! `SIMULATOR_SEEDS=17` or `SIMULATOR_SEEDS=0..5000` replaces the seeds of `long::laws_hold_for_new_seeds`.
 
-mod cluster;
-mod data;
 mod defects;
-mod draw;
+mod dice;
 mod drill;
 mod laws;
-mod platform;
-mod scenario;
-mod system;
+mod store;
 mod tally;
 mod truth;
 
 use std::ops::Range;
+use std::time::Duration;
 
+use firedrill::history::Time;
+use firedrill::history::run::Run;
+
+use defects::Defect;
+use drill::Drill;
 use tally::Tally;
+use truth::Reality;
 
 /// A duration, or the time since the drill began, in milliseconds. Infinity means never.
 type Millis = f64;
 
 const NEVER: Millis = f64::INFINITY;
 
+fn duration(millis: Millis) -> Duration {
+    Duration::from_millis(millis as u64)
+}
+
+fn millis(time: Time) -> Millis {
+    time.0 as f64 / 1e6
+}
+
+/// A system, its defect if any, and a scenario.
+trait Simulation {
+    fn draw(seed: u64) -> Self;
+
+    fn yaml(&self) -> String;
+
+    fn defect(&self) -> Option<Defect>;
+
+    fn run(&self) -> (Drill, Reality);
+
+    /// Returns the same checks with stricter limits.
+    fn stricter(&self) -> Self;
+
+    /// Changes the record in a way that must not help the checks with these indexes, and names the change.
+    fn worsen(&self, run: &mut Run, checks: &[usize]) -> &'static str;
+}
+
 /// Drills each seed, and prints the counts.
-fn simulate(seeds: Range<u64>) -> Tally {
+fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
     let mut tally = Tally::default();
     for seed in seeds.clone() {
-        let setup = draw::setup(seed);
-        tally.add(&setup, laws::review(&setup, drill::run(&setup)));
+        let simulation = S::draw(seed);
+        tally.add(seed, &simulation, laws::review(&simulation));
     }
     println!("seeds {seeds:?}: {}", tally.counts());
     tally
@@ -39,7 +67,9 @@ mod sample {
     const SEEDS_PER_TEST: u64 = 300;
 
     fn laws_hold(part: u64) {
-        let tally = super::simulate(part * SEEDS_PER_TEST..(part + 1) * SEEDS_PER_TEST);
+        let tally = super::simulate::<super::store::Setup>(
+            part * SEEDS_PER_TEST..(part + 1) * SEEDS_PER_TEST,
+        );
         tally.assert_laws_hold();
         tally.assert_each_check_finds_a_defect();
     }
@@ -81,6 +111,6 @@ mod long {
 
     #[test]
     fn laws_hold_for_new_seeds() {
-        super::simulate(seeds()).assert_laws_hold();
+        super::simulate::<super::store::Setup>(seeds()).assert_laws_hold();
     }
 }

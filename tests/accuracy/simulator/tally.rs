@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use firedrill::check::Verdict;
 
+use super::Simulation;
 use super::defects::Defect;
-use super::draw::Setup;
 use super::laws::{Law, Review};
 
 /// How many seeds a group lists.
@@ -31,26 +31,21 @@ struct Group {
 }
 
 impl Tally {
-    pub fn add(&mut self, setup: &Setup, review: Review) {
-        let Setup { system, scenario, interference } = setup;
+    pub fn add(&mut self, seed: u64, simulation: &impl Simulation, review: Review) {
         let violates = |law| usize::from(review.violations.iter().any(|found| found.law == law));
         self.drills += 1;
         self.wrong_passes += violates(Law::NoWrongPass);
         self.wrong_failures += violates(Law::NoWrongFailure);
         self.healthy_verdicts.extend(review.healthy_verdict);
-        self.checks.extend(scenario.checks.iter().map(|check| check.name()));
+        self.checks.extend(review.checks);
         self.detections.extend(review.detections);
         for violation in review.violations {
-            let group = self.groups.entry((violation.law, violation.check, system.defect));
+            let group = self.groups.entry((violation.law, violation.check, simulation.defect()));
             let group = group.or_insert_with(|| Group {
                 messages: BTreeMap::new(),
-                first_drill: format!(
-                    "{}{system:?}\ninterference: {interference:?}\n{}",
-                    scenario.yaml(),
-                    review.facts
-                ),
+                first_drill: simulation.yaml() + &review.facts,
             });
-            group.messages.entry(scenario.seed).or_insert(violation.message);
+            group.messages.entry(seed).or_insert(violation.message);
         }
     }
 

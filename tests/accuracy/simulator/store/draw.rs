@@ -1,13 +1,12 @@
 //! Draws a system and a scenario from a seed. Some scenarios are written with care for their system. The others have
 //! arbitrary timings, rates and limits.
 
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
-
 use super::Millis;
 use super::defects::Defect;
 use super::scenario::{Check, Fault, Scenario};
 use super::system::{Gateway, System};
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::Interference;
 
 /// The time of the first fault, which leaves room for the steady state.
 const FIRST_FAULT: Millis = 3_500.0;
@@ -20,17 +19,8 @@ pub struct Setup {
     pub interference: Option<Interference>,
 }
 
-/// Something that happens to the drill, and is not in its scenario.
-#[derive(Debug, Clone, Copy)]
-pub enum Interference {
-    /// A person heals a fault at this time.
-    EarlyHeal { fault: u32, at: Millis },
-    /// The runner does not run for a while, but the system does.
-    RunnerStall { at: Millis, length: Millis },
-}
-
 pub fn setup(seed: u64) -> Setup {
-    let mut dice = Dice(ChaCha8Rng::seed_from_u64(seed));
+    let mut dice = Dice::new(seed);
     let system = system(&mut dice);
     let mut scenario = match dice.chance(0.4) {
         true => careful_scenario(&mut dice, &system, seed),
@@ -40,23 +30,6 @@ pub fn setup(seed: u64) -> Setup {
     scenario.checks.extend(dice.chance(0.5).then_some(Check::Linearizable));
     let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
     Setup { system, scenario, interference }
-}
-
-struct Dice(ChaCha8Rng);
-
-impl Dice {
-    fn chance(&mut self, probability: f64) -> bool {
-        self.0.random_bool(probability)
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.0.random_range(0..choices.len())]
-    }
-
-    /// Returns a whole number whose logarithm is uniformly distributed.
-    fn between(&mut self, low: f64, high: f64) -> f64 {
-        self.0.random_range(low.ln()..high.ln()).exp().round()
-    }
 }
 
 fn system(dice: &mut Dice) -> System {
@@ -155,7 +128,7 @@ fn arbitrary_scenario(dice: &mut Dice, system: &System, seed: u64) -> Scenario {
 }
 
 fn interference(dice: &mut Dice, scenario: &Scenario) -> Interference {
-    let index = dice.0.random_range(0..scenario.faults.len());
+    let index = dice.index(scenario.faults.len());
     let Fault { at, length, .. } = scenario.faults[index];
     let at = at + dice.between(50.0, length);
     match dice.chance(0.5) {

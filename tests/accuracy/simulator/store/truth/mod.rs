@@ -7,52 +7,16 @@ mod requests;
 
 use std::ops::Range;
 
-use firedrill::history::Time;
+use firedrill::history::Record;
 
 use super::cluster::{Cluster, Outage};
-use super::draw::{Interference, Setup};
-use super::drill::Drill;
+use super::draw::Setup;
 use super::platform::Request;
 use super::scenario::Check;
 use super::{Millis, NEVER};
-
-/// The truth about one requirement. Lower values are better.
-#[derive(Debug, Clone)]
-pub struct Truth {
-    /// The lowest and the highest value that the definition of the figure allows. They differ, for example, by the
-    /// duration of a request.
-    pub best: f64,
-    pub worst: f64,
-    pub limit: f64,
-    /// Whether the limit leaves room, and the scenario gives the check what it needs.
-    pub is_clear: bool,
-    pub figures: Vec<Figure>,
-}
-
-/// The true value of a figure that the check may report.
-#[derive(Debug, Clone)]
-pub struct Figure {
-    pub name: String,
-    /// The name of the figure that has its resolution. Without one, it must be exact.
-    pub resolution: Option<String>,
-    pub value: f64,
-    pub tolerance: f64,
-}
-
-impl Truth {
-    pub fn is_broken(&self) -> bool {
-        self.best > self.limit
-    }
-
-    pub fn is_met(&self) -> bool {
-        self.worst <= self.limit
-    }
-
-    fn of_count(best: usize, worst: usize, limit: u32) -> Truth {
-        let (best, worst, limit) = (best as f64, worst as f64, f64::from(limit));
-        Truth { best, worst, limit, is_clear: worst == 0.0, figures: vec![] }
-    }
-}
+use crate::simulator::drill::Interference;
+use crate::simulator::millis;
+use crate::simulator::truth::{Figure, Truth};
 
 /// A fault that was injected and healed.
 #[derive(Debug, Clone)]
@@ -85,13 +49,13 @@ pub struct Facts<'a> {
     dropped: Vec<Millis>,
 }
 
-fn millis(time: Time) -> Millis {
-    time.0 as f64 / 1e6
-}
-
 impl<'a> Facts<'a> {
-    pub fn new(setup: &'a Setup, drill: &'a Drill) -> Facts<'a> {
-        let record = &drill.run.record;
+    pub fn new(
+        setup: &'a Setup,
+        record: &Record,
+        cluster: &'a Cluster,
+        requests: &[Request],
+    ) -> Facts<'a> {
         let load = record.load.unwrap();
         let load = millis(load.began)..millis(load.ended.unwrap());
         let faults = record.faults.iter().filter_map(|fault| {
@@ -104,10 +68,10 @@ impl<'a> Facts<'a> {
             })
         });
         let is_in_load = |at: &Millis| (load.start..=load.end).contains(at);
-        let requests = drill.requests.iter().filter(|request| is_in_load(&request.sent_at));
+        let requests = requests.iter().filter(|request| is_in_load(&request.sent_at));
         Facts {
             setup,
-            cluster: &drill.cluster,
+            cluster,
             faults: faults.collect(),
             requests: requests.copied().collect(),
             dropped: record.dropped.iter().map(|due| millis(*due)).filter(is_in_load).collect(),

@@ -1,7 +1,6 @@
 //! Connects the simulated cluster to a drill: as its target, and as the driver of its clients.
 
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 use firedrill::condition::{Condition, Life, Peer};
 use firedrill::history::{Call, MemberStatus, Outcome, Process, Reply};
@@ -16,6 +15,7 @@ use super::Millis;
 use super::cluster::Cluster;
 use super::draw::Setup;
 use super::system::Gateway;
+use crate::simulator::duration;
 
 /// The time that an order needs to reach a node.
 const ORDER_DELAY: Millis = 2.0;
@@ -50,10 +50,6 @@ struct State {
     changed: Notify,
     conditions: Mutex<Vec<Condition>>,
     requests: Mutex<Vec<Request>>,
-}
-
-pub fn duration(millis: Millis) -> Duration {
-    Duration::from_millis(millis as u64)
 }
 
 /// The reason with which a client reports a time-out.
