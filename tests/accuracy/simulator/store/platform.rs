@@ -1,7 +1,6 @@
 //! Connects the simulated cluster to a drill: as its target, and as the driver of its clients.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use std::time::Duration;
 
 use firedrill::condition::{Condition, Life, Peer};
 use firedrill::history::{Call, MemberStatus, NodeEventKind, Outcome, Process};
@@ -18,6 +17,7 @@ use super::data::Access;
 use super::defects::Defect;
 use super::draw::Setup;
 use super::system::Gateway;
+use crate::simulator::duration;
 
 /// The time that an order needs to reach a node.
 const ORDER_DELAY: Millis = 2.0;
@@ -53,10 +53,6 @@ struct State {
     notices: OnceLock<mpsc::UnboundedSender<Notice>>,
     conditions: Mutex<Vec<Condition>>,
     requests: Mutex<Vec<Request>>,
-}
-
-pub fn duration(millis: Millis) -> Duration {
-    Duration::from_millis(millis as u64)
 }
 
 /// The reason with which a client reports a time-out.

@@ -9,7 +9,7 @@ use firedrill::history::{Call, Key, Message, OPENING_BALANCE, Outcome, Process, 
 use super::scenario::Model;
 use super::{Millis, NEVER};
 
-/// Who asked for something, and when the store did it. The answer arrives at the same instant.
+/// The request of a client, and when the store carried it out. The answer arrives at the same instant.
 #[derive(Debug, Clone, Copy)]
 pub struct Access {
     pub process: Process,
@@ -94,7 +94,7 @@ impl Data {
             }
             Call::Transfer { from, to, amount } => {
                 if OPENING_BALANCE + self.values(from, is_applied).iter().sum::<i64>() < amount {
-                    // Real stores refuse this. A refusal would be a failed operation of a healthy system.
+                    // Skips the transfer, because a refusal would count against the availability.
                     return Outcome::Ok(Reply::Done);
                 }
                 self.write(from, -amount, access);
