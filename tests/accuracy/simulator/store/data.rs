@@ -128,7 +128,9 @@ impl Data {
             let replica = self.values(*key, |change| !change.is_lost() && !is_in(gaps, change));
             match model {
                 Model::Register => leader.last() != replica.last(),
-                Model::Counter | Model::Bank => leader.iter().sum::<i64>() != replica.iter().sum(),
+                Model::Counter | Model::Bank => {
+                    leader.iter().sum::<i64>() != replica.iter().sum::<i64>()
+                }
                 _ => leader != replica,
             }
         })

@@ -49,6 +49,12 @@ pub fn setup(seed: u64) -> Setup {
     if system.has(Defect::Crashes) || dice.chance(0.2) {
         scenario.checks.push(Check::NodeDeaths { max: dice.pick(&[0, 0, 1]) });
     }
+    if dice.chance(0.4) {
+        let (percent, limit) = (dice.pick(&[30.0, 60.0, 90.0, 99.0]), dice.between(50.0, 1_000.0));
+        scenario
+            .checks
+            .extend([Check::FaultedAvailability { percent }, Check::FaultedLatency { limit }]);
+    }
     let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
     Setup { system, scenario, interference }
 }

@@ -65,6 +65,13 @@ pub enum Check {
         percentile: u32,
         limit: Millis,
     },
+    /// The same two with `when: faulted`.
+    FaultedAvailability {
+        percent: f64,
+    },
+    FaultedLatency {
+        limit: Millis,
+    },
     LostWrites {
         max: u32,
     },
@@ -118,6 +125,8 @@ impl Check {
             Check::Recovery { from_heal: true, .. } => "recovery from heal",
             Check::Availability { .. } => "availability",
             Check::Latency { .. } => "latency",
+            Check::FaultedAvailability { .. } => "availability when faulted",
+            Check::FaultedLatency { .. } => "latency when faulted",
             Check::LostWrites { .. } => "lost-writes",
             Check::Model(model) => model.name(),
             Check::Sessions => "sessions",
@@ -139,6 +148,12 @@ impl Check {
             Check::Latency { percentile, limit } => {
                 format!("latency: {{p{percentile}: {limit}ms}}")
             }
+            Check::FaultedAvailability { percent } => {
+                format!("availability: {{at_least: {percent}%, when: faulted}}")
+            }
+            Check::FaultedLatency { limit } => {
+                format!("latency: {{p90: {limit}ms, when: faulted}}")
+            }
             Check::LostWrites { max } => format!("lost-writes: {{max: {max}}}"),
             Check::Redundancy { within } => format!("redundancy: {{within: {within}ms}}"),
             Check::Sessions => "sessions: {guarantees: [causal]}".into(),
@@ -149,7 +164,14 @@ impl Check {
 
     /// Whether it judges the service, as opposed to the data or the members.
     pub fn judges_service(&self) -> bool {
-        matches!(self, Check::Recovery { .. } | Check::Availability { .. } | Check::Latency { .. })
+        matches!(
+            self,
+            Check::Recovery { .. }
+                | Check::Availability { .. }
+                | Check::Latency { .. }
+                | Check::FaultedAvailability { .. }
+                | Check::FaultedLatency { .. }
+        )
     }
 
     /// Returns the same check with a stricter limit, if it has a limit.
@@ -165,6 +187,10 @@ impl Check {
             Check::Latency { percentile, limit } => {
                 Check::Latency { percentile, limit: reduce(limit) }
             }
+            Check::FaultedAvailability { percent } => {
+                Check::FaultedAvailability { percent: (percent / 2.0 + 50.0).ceil() }
+            }
+            Check::FaultedLatency { limit } => Check::FaultedLatency { limit: reduce(limit) },
             Check::LostWrites { max } => Check::LostWrites { max: max / 2 },
             Check::Redundancy { within } => Check::Redundancy { within: reduce(within) },
             Check::NodeDeaths { max } => Check::NodeDeaths { max: max / 2 },

@@ -1,13 +1,17 @@
 //! The truth about the data. The best value counts the anomalies that no order of concurrent operations explains. The
 //! worst value counts each lost change, and each read that missed a change.
 
+use std::collections::BTreeSet;
+
 use super::super::data::{Change, IncompleteRead};
 use super::super::scenario::Model;
 use super::{Facts, Figure, Truth};
 
 impl Facts<'_> {
     pub(super) fn lost_writes(&self, max: u32) -> Truth {
-        let lost = self.lost().count();
+        // A transaction is one write, however many changes it has.
+        let write = |change: &Change| (change.access.process, change.access.at.to_bits());
+        let lost = self.lost().map(write).collect::<BTreeSet<_>>().len();
         // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
         let certain = match self.setup.scenario.model {
             Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
@@ -20,8 +24,8 @@ impl Facts<'_> {
         let mut truth = Truth::of_count(certain, lost, max);
         truth.figures.extend(is_exact.then_some(figure));
         // Final reads wait for a backlog only for a limited time.
-        let changes = self.cluster.data.journals.values().flatten();
-        truth.is_clear &= changes.into_iter().all(|c| c.applied_at < self.load.end + 10_000.0);
+        let mut changes = self.cluster.data.journals.values().flatten();
+        truth.is_clear &= changes.all(|c| c.applied_at < self.load.end + 10_000.0);
         truth
     }
 

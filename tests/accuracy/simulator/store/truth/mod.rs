@@ -86,6 +86,10 @@ impl<'a> Facts<'a> {
             Check::Redundancy { within } => self.redundancy(within),
             Check::Availability { percent } => self.unavailability(percent),
             Check::Latency { percentile, limit } => self.latency(percentile, limit),
+            Check::FaultedAvailability { percent } => {
+                self.when_faulted(|facts| facts.unavailability(percent))
+            }
+            Check::FaultedLatency { limit } => self.when_faulted(|facts| facts.latency(90, limit)),
             Check::LostWrites { max } => self.lost_writes(max),
             Check::Model(Model::Bank) => self.bank(),
             Check::Model(_) | Check::Linearizable => self.consistency(),

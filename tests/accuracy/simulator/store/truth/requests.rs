@@ -58,6 +58,36 @@ impl Facts<'_> {
         Truth { best, worst, limit, is_clear, figures: vec![] }
     }
 
+    /// Measures the faulted phase. It has at least each fault with its outage, and at most the rest of the load.
+    pub(super) fn when_faulted(&self, measure: impl Fn(&Facts) -> Truth) -> Truth {
+        let periods = self.faults.iter().map(|fault| {
+            let end = self.outage_at(fault.heal.end).map_or(fault.heal.end, |o| o.period.end);
+            fault.injection.start..end.min(self.load.end)
+        });
+        let periods: Vec<_> = periods.collect();
+        let rest = self.next_injection(0.0).min(self.load.end)..self.load.end;
+        let (short, long) = (measure(&self.during(&periods)), measure(&self.during(&[rest])));
+        Truth {
+            best: short.best.min(long.best),
+            worst: short.worst.max(long.worst),
+            limit: short.limit,
+            is_clear: short.is_clear && long.is_clear,
+            figures: vec![],
+        }
+    }
+
+    /// Returns the facts of a load that consists of these periods.
+    fn during(&self, periods: &[Range<Millis>]) -> Facts<'_> {
+        let is_inside = |at: &Millis| periods.iter().any(|period| period.contains(at));
+        Facts {
+            load: 0.0..periods.iter().map(|period| period.end - period.start).sum(),
+            faults: self.faults.clone(),
+            requests: self.requests.iter().filter(|r| is_inside(&r.sent_at)).copied().collect(),
+            dropped: self.dropped.iter().copied().filter(is_inside).collect(),
+            ..*self
+        }
+    }
+
     /// Returns how long the answer would have taken for a patient client. A refusal has no latency.
     fn true_latency(&self, request: &Request) -> Option<Millis> {
         let arrived_at = request.sent_at + request.service_time;
