@@ -66,12 +66,14 @@ impl Facts<'_> {
         });
         let periods: Vec<_> = periods.collect();
         let rest = self.next_injection(0.0).min(self.load.end)..self.load.end;
-        let (short, long) = (measure(&self.during(&periods)), measure(&self.during(&[rest])));
+        let (short, long) = (self.during(&periods), self.during(&[rest]));
+        let has_answer = short.requests.iter().any(|r| r.result == RequestResult::Answered);
+        let (short, long) = (measure(&short), measure(&long));
         Truth {
             best: short.best.min(long.best),
             worst: short.worst.max(long.worst),
             limit: short.limit,
-            is_clear: short.is_clear && long.is_clear,
+            is_clear: has_answer && short.is_clear && long.is_clear,
             figures: vec![],
         }
     }
