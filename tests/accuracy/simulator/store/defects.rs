@@ -1,0 +1,73 @@
+//! The defects of the simulated store, and the checks that must find them.
+
+use firedrill::check::Spec;
+use firedrill::check::protection::ProtectionCheck;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Defect {
+    /// Service returns only with the old leader.
+    NeverFailsOver,
+    /// A failover takes many seconds.
+    SlowFailover,
+    /// When a member goes away, the leader answers nothing for a while.
+    Stalls,
+    /// A new leader lacks the latest acknowledged writes.
+    LosesWrites,
+    /// While a member is away, reads miss the writes since it left.
+    StaleReads,
+    /// A returning follower never catches up.
+    NeverRejoins,
+    /// A returning follower reports that it has caught up, but lacks the writes that it missed.
+    SkipsMissedWrites,
+    /// A new leader has only one half of the latest transfer.
+    TearsTransfers,
+    /// When a member gets a fault, the process of another one crashes, and is restarted at once.
+    Crashes,
+}
+
+impl Defect {
+    /// The defects that a store of any model can have.
+    pub const ALL: [Defect; 8] = [
+        Defect::NeverFailsOver,
+        Defect::SlowFailover,
+        Defect::Stalls,
+        Defect::LosesWrites,
+        Defect::StaleReads,
+        Defect::NeverRejoins,
+        Defect::SkipsMissedWrites,
+        Defect::Crashes,
+    ];
+}
+
+/// Returns the defects that a check of the store exists to find. There is no wildcard, so that a new check needs an
+/// entry.
+pub fn found_by(check: &Spec) -> &'static [Defect] {
+    const NOT_SIMULATED_YET: &[Defect] = &[];
+    match check {
+        Spec::Recovery(_) | Spec::Availability(_) => {
+            &[Defect::NeverFailsOver, Defect::SlowFailover, Defect::Stalls]
+        }
+        Spec::Latency(_) => &[Defect::Stalls],
+        Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
+        Spec::Bank => &[Defect::TearsTransfers],
+        Spec::NodeDeaths(_) => &[Defect::Crashes],
+        Spec::Set
+        | Spec::Linearizable
+        | Spec::Counter
+        | Spec::Log
+        | Spec::Sessions(_)
+        | Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
+        Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
+        Spec::Redundancy(_) => &[Defect::NeverRejoins],
+        Spec::Exec(_) => NOT_SIMULATED_YET,
+        Spec::Probe(_) | Spec::Alert(_) => unreachable!("the store has no monitoring"),
+    }
+}
+
+/// Like [`found_by`], for the checks of data protection.
+pub fn found_by_protection(check: &ProtectionCheck) -> &'static [Defect] {
+    match check.name() {
+        "data-loss" | "erasure" | "revocation" | "no-plaintext" => &[],
+        name => panic!("{name} needs a defect"),
+    }
+}
