@@ -1,28 +1,39 @@
 //! The defects of all simulated systems, and the checks that must find them.
 
+use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
+use super::services::{autoscaler, broker, monitoring};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {
     Store(store::Defect),
+    Broker(broker::Defect),
+    Monitoring(monitoring::Defect),
+    Autoscaler(autoscaler::Defect),
+    SlowerRelease,
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
 /// or panics if its enum is `non_exhaustive`.
 pub fn found_by(check: &RunCheck) -> Vec<Defect> {
-    const NOT_SIMULATED_YET: Vec<Defect> = vec![];
     let of_store = |defects: &[store::Defect]| defects.iter().copied().map(Defect::Store).collect();
     match check {
         RunCheck::Record(check) => match &check.spec {
-            Spec::Probe(_) | Spec::Alert(_) => NOT_SIMULATED_YET,
+            Spec::Probe(_) => monitoring::PROBE_DEFECTS.map(Defect::Monitoring).into(),
+            Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
             spec => of_store(store::found_by(spec)),
         },
         RunCheck::Protection(check, _) => of_store(store::found_by_protection(check)),
-        RunCheck::Messages(..) | RunCheck::Scaling(..) | RunCheck::Regression(..) => {
-            NOT_SIMULATED_YET
+        RunCheck::Messages(MessageCheck::Delivery(_), _) => {
+            broker::DELIVERY_DEFECTS.map(Defect::Broker).into()
         }
+        RunCheck::Messages(MessageCheck::Reconnect(_), _) => {
+            broker::RECONNECT_DEFECTS.map(Defect::Broker).into()
+        }
+        RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
+        RunCheck::Regression(..) => vec![Defect::SlowerRelease],
         _ => panic!("{check:?} needs a defect"),
     }
 }

@@ -9,6 +9,7 @@ use firedrill::history::action::ActionKind;
 use firedrill::history::run::Run;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::{self, Controller, Overrides, Prepared, assemble};
+use firedrill::scenario::forecast;
 use firedrill::target::Target;
 use firedrill::target::provider::RunPaths;
 use firedrill::workload::client::Driver;
@@ -30,6 +31,8 @@ pub struct Drill {
     /// What firedrill has recorded.
     pub run: Run,
     pub checks: Vec<RunCheck>,
+    /// Whether `plan` warns of a check that cannot decide.
+    pub has_warning: bool,
 }
 
 /// Drills the system that `start` creates, and returns the drill with the result of `finish`. Both run in virtual time.
@@ -61,7 +64,8 @@ pub fn run<P: Target + Driver + Clone + 'static, T>(
         finish(&platform)
     });
     let run = Run::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
-    (Drill { run, checks: assemble::checks(&prepared.scenario) }, result)
+    let has_warning = !forecast::warnings(&prepared.scenario, &prepared.plan).is_empty();
+    (Drill { run, checks: assemble::checks(&prepared.scenario), has_warning }, result)
 }
 
 pub fn checks(yaml: &str) -> Vec<RunCheck> {

@@ -142,7 +142,7 @@ impl Review {
                 self.add(Law::WorseNeverPasses, self.checks[*index], message);
             }
         };
-        let stricter = drill::checks(&simulation.stricter().yaml());
+        let stricter = simulation.stricter().checks();
         expect_no_pass("a stricter limit", &drill.run, &stricter);
         let change = simulation.worsen(&mut drill.run, &open);
         expect_no_pass(change, &drill.run, &drill.checks);

@@ -1,12 +1,13 @@
 //! Tests the laws of verdicts against a known truth. Each seed draws a system, a defect or none, and a scenario. The
 //! real parser, planner, drill and judge run it in virtual time, and the simulated system records what happened.
 //!
-//! `SIMULATOR_SEEDS=17` or `SIMULATOR_SEEDS=0..5000` replaces the seeds of `long::laws_hold_for_new_seeds`.
+//! `SIMULATOR_SEEDS=17` or `SIMULATOR_SEEDS=0..5000` replaces the seeds of the tests in `long`.
 
 mod defects;
 mod dice;
 mod drill;
 mod laws;
+mod services;
 mod store;
 mod tally;
 mod truth;
@@ -14,6 +15,7 @@ mod truth;
 use std::ops::Range;
 use std::time::Duration;
 
+use firedrill::check::RunCheck;
 use firedrill::history::Time;
 use firedrill::history::run::Run;
 
@@ -41,6 +43,10 @@ trait Simulation {
 
     fn yaml(&self) -> String;
 
+    fn checks(&self) -> Vec<RunCheck> {
+        drill::checks(&self.yaml())
+    }
+
     fn defect(&self) -> Option<Defect>;
 
     fn run(&self) -> (Drill, Reality);
@@ -59,40 +65,73 @@ fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
         let simulation = S::draw(seed);
         tally.add(seed, &simulation, laws::review(&simulation));
     }
-    println!("seeds {seeds:?}: {}", tally.counts());
+    println!("{}, seeds {seeds:?}: {}", std::any::type_name::<S>(), tally.counts());
     tally
 }
 
 mod sample {
-    const SEEDS_PER_TEST: u64 = 300;
+    use std::ops::Range;
 
-    fn laws_hold(part: u64) {
-        let tally = super::simulate::<super::store::Setup>(
-            part * SEEDS_PER_TEST..(part + 1) * SEEDS_PER_TEST,
-        );
+    use super::services::{autoscaler, broker, monitoring, releases};
+    use super::{Simulation, store};
+
+    fn laws_hold<S: Simulation>(seeds: Range<u64>) {
+        let tally = super::simulate::<S>(seeds);
         tally.assert_laws_hold();
+        tally.assert_each_check_finds_a_defect();
+    }
+
+    /// For a check with a known bug. Fails when other seeds break a law, and when the bug is repaired.
+    fn laws_hold_except<S: Simulation>(seeds: Range<u64>, known: &[u64]) {
+        let tally = super::simulate::<S>(seeds);
+        assert_eq!(Vec::from_iter(tally.violating_seeds()), known);
         tally.assert_each_check_finds_a_defect();
     }
 
     #[test]
     fn laws_hold_for_first_seeds() {
-        laws_hold(0);
+        laws_hold::<store::Setup>(0..300);
     }
 
     #[test]
     fn laws_hold_for_second_seeds() {
-        laws_hold(1);
+        laws_hold::<store::Setup>(300..600);
     }
 
     #[test]
     fn laws_hold_for_third_seeds() {
-        laws_hold(2);
+        laws_hold::<store::Setup>(600..900);
+    }
+
+    #[test]
+    fn laws_hold_for_brokers() {
+        laws_hold::<broker::Setup>(0..100);
+    }
+
+    #[test]
+    fn laws_hold_for_monitoring() {
+        // Known bug: `probe` with `within` passes if the lag hides a short fault from all samples.
+        laws_hold_except::<monitoring::Setup>(0..100, &[10, 23, 48, 50]);
+    }
+
+    #[test]
+    fn laws_hold_for_autoscalers() {
+        laws_hold::<autoscaler::Setup>(0..150);
+    }
+
+    #[test]
+    fn laws_hold_for_releases() {
+        // Known bug: `regression` charges a stall of the runner to the latency of the system.
+        laws_hold_except::<releases::Setup>(0..60, &[32]);
     }
 }
 
 mod long {
     use std::env;
     use std::ops::Range;
+
+    use super::services::{autoscaler, broker, monitoring, releases};
+    use super::store;
 
     const SEEDS: u64 = 5_000;
 
@@ -111,6 +150,26 @@ mod long {
 
     #[test]
     fn laws_hold_for_new_seeds() {
-        super::simulate::<super::store::Setup>(seeds()).assert_laws_hold();
+        super::simulate::<store::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_brokers() {
+        super::simulate::<broker::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_monitoring() {
+        super::simulate::<monitoring::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_autoscalers() {
+        super::simulate::<autoscaler::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_releases() {
+        super::simulate::<releases::Setup>(seeds()).assert_laws_hold();
     }
 }

@@ -1,0 +1,97 @@
+//! Systems around a service that answers each request: a message broker, monitoring, an autoscaler, and
+//! releases. They share their platform and their faults, which never overlap.
+
+pub mod autoscaler;
+pub mod broker;
+pub mod monitoring;
+mod platform;
+pub mod releases;
+
+use super::dice::Dice;
+use super::drill::{Drill, Interference};
+use super::truth::{Reality, Truth};
+use super::{Millis, NEVER};
+
+/// The time from an order until the runner has confirmed it, and the rounding of timers.
+const TOLERANCE: Millis = 10.0;
+
+/// The part of a scenario that does not depend on the system, and what interferes with it.
+#[derive(Debug, Clone)]
+struct Schedule {
+    seed: u64,
+    /// Operations per second.
+    rate: f64,
+    /// The start and the length of each fault.
+    faults: Vec<(Millis, Millis)>,
+    recover: Millis,
+    interference: Option<Interference>,
+}
+
+impl Schedule {
+    /// Draws up to `faults_max` faults. Half of them outlast `limit`.
+    fn draw(dice: &mut Dice, seed: u64, faults_max: usize, limit: Millis) -> Schedule {
+        let (mut faults, mut at) = (vec![], 3_500.0 + dice.between(1.0, 1_000.0));
+        for _ in 0..=dice.index(faults_max) {
+            let length = match dice.chance(0.5) {
+                true => limit + dice.between(500.0, 4_000.0),
+                false => dice.between(200.0, 10_000.0),
+            };
+            faults.push((at, length));
+            at += length + dice.between(3_000.0, 12_000.0);
+        }
+        let (start, length) = dice.pick(&faults);
+        let at = start + dice.between(50.0, length);
+        let stall = Interference::RunnerStall { at, length: dice.between(200.0, 4_000.0) };
+        let interference = dice.pick(&[Interference::EarlyHeal { fault: 0, at }, stall]);
+        Schedule {
+            seed,
+            rate: dice.between(3.0, 40.0),
+            faults,
+            recover: dice.between(1_000.0, 10_000.0),
+            interference: dice.chance(0.2).then_some(interference),
+        }
+    }
+
+    /// `workload`: its fields other than the rate. `rest`: further sections of the scenario.
+    fn yaml(&self, workload: &str, rest: &str) -> String {
+        let Schedule { seed, rate, recover, .. } = self;
+        let fault = |(at, length): &(Millis, Millis)| {
+            format!("  - {{at: {at}ms, for: {length}ms, inject: {{kill: {{nodes: one}}}}}}\n")
+        };
+        let faults: String = self.faults.iter().map(fault).collect();
+        format!(
+            "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n\
+             workload: {{rate: {rate}/s, {workload}}}\nrecover: {recover}ms\n\
+             faults:\n{faults}{rest}"
+        )
+    }
+
+    /// A scenario for checks that are added after planning.
+    fn yaml_of_service(&self) -> String {
+        self.yaml("client: store, model: set", "checks:\n  - availability: {at_least: 50%}\n")
+    }
+
+    fn shortest_fault(&self) -> Millis {
+        self.faults.iter().map(|(_, length)| *length).fold(NEVER, f64::min)
+    }
+
+    fn reality(
+        &self,
+        drill: &Drill,
+        truths: Vec<(&'static str, Truth)>,
+        description: String,
+    ) -> Reality {
+        let is_well_designed = !drill.has_warning && self.interference.is_none();
+        Reality { truths, is_well_designed, description }
+    }
+}
+
+/// The truth about a duration. It is clear if it leaves `margin` for the resolution of the observer.
+fn truth_of_time(time: Millis, limit: Millis, margin: Millis) -> Truth {
+    let (best, worst) = (time - TOLERANCE, time + TOLERANCE);
+    Truth { best, worst, limit, is_clear: worst + margin <= limit, figures: vec![] }
+}
+
+fn stricter(limit: Millis) -> Millis {
+    (limit * 0.6).ceil()
+}

@@ -1,0 +1,105 @@
+//! A new release of a service, and a baseline from drills of the earlier one. Its latency varies from run to run.
+
+use std::sync::Arc;
+
+use firedrill::check::RunCheck;
+use firedrill::check::key_figures::KeyFigures;
+use firedrill::check::regression::{Baseline, RegressionCheck};
+use firedrill::history::run::Run;
+use serde_json::json;
+
+use super::Schedule;
+use super::platform::{Behavior, Platform};
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::{self, Drill, Interference};
+use crate::simulator::truth::{Reality, Truth};
+use crate::simulator::{self, Millis, Simulation, duration};
+
+/// By which factor the latency of a release varies.
+const NOISE: f64 = 1.04;
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    is_slower: bool,
+    latency: Millis,
+    /// The latencies in the runs of the baseline, in ascending order. The last one may be an outlier.
+    earlier: Vec<Millis>,
+    baseline: Baseline,
+    schedule: Schedule,
+    tolerance_percent: f64,
+}
+
+struct Release(Millis);
+
+impl Behavior for Release {
+    fn latency(&self) -> Millis {
+        self.0
+    }
+}
+
+fn drill_release(schedule: &Schedule, latency: Millis, event: Option<Interference>) -> Drill {
+    let start = |options: &mut _| Platform::new(options, Arc::new(Release(latency)));
+    drill::run(&schedule.yaml_of_service(), event, start, |_| ()).0
+}
+
+impl Simulation for Setup {
+    fn draw(seed: u64) -> Setup {
+        let dice = &mut Dice::new(seed);
+        let schedule = Schedule::draw(dice, seed, 1, 0.0);
+        let usual = dice.between(20.0, 80.0);
+        let runs = dice.pick(&[3, 5]);
+        let mut earlier: Vec<_> = (0..runs).map(|_| dice.between(usual, usual * NOISE)).collect();
+        earlier.sort_by(f64::total_cmp);
+        if dice.chance(0.2) {
+            earlier[runs - 1] *= dice.between(2.0, 10.0);
+        }
+        let baseline = Baseline::new(earlier.iter().map(|latency| {
+            let Drill { run, checks, .. } = drill_release(&schedule, *latency, None);
+            let cases = drill::judge(&run, &checks).cases;
+            (format!("{latency}"), KeyFigures::measure(&run.record, &checks, &cases))
+        }));
+        let is_slower = dice.chance(0.6);
+        let latency = dice.between(usual, usual * if is_slower { 10.0 } else { NOISE });
+        let tolerance_percent = dice.between(5.0, 50.0);
+        Setup { is_slower, latency, earlier, baseline, schedule, tolerance_percent }
+    }
+
+    fn yaml(&self) -> String {
+        self.schedule.yaml_of_service()
+    }
+
+    fn checks(&self) -> Vec<RunCheck> {
+        let check = json!({"baseline": "", "latency": format!("{}%", self.tolerance_percent)});
+        let mut check: RegressionCheck = serde_json::from_value(check).unwrap();
+        check.contents = Some(self.baseline.clone());
+        vec![RunCheck::Regression(check, None)]
+    }
+
+    fn defect(&self) -> Option<simulator::Defect> {
+        self.is_slower.then_some(simulator::Defect::SlowerRelease)
+    }
+
+    fn run(&self) -> (Drill, Reality) {
+        let Setup { latency, earlier, schedule, tolerance_percent, .. } = self;
+        let drill = drill_release(schedule, *latency, schedule.interference);
+        let drill = Drill { checks: self.checks(), ..drill };
+        let limit = earlier[earlier.len() / 2] * (1.0 + tolerance_percent / 100.0);
+        // The baseline may have been lucky, and timers round to a millisecond.
+        let (best, worst) = (latency / NOISE - 2.0, *latency);
+        let truth = Truth { best, worst, limit, is_clear: worst <= limit, figures: vec![] };
+        let description = format!("latency {latency}, earlier {earlier:?}, {schedule:?}");
+        let reality = schedule.reality(&drill, vec![("regression", truth)], description);
+        (drill, reality)
+    }
+
+    fn stricter(&self) -> Setup {
+        Setup { tolerance_percent: super::stricter(self.tolerance_percent), ..self.clone() }
+    }
+
+    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
+        for operation in &mut run.record.operations {
+            operation.returned = operation.returned.map(|at| at + duration(self.latency));
+        }
+        "twice the latency"
+    }
+}
