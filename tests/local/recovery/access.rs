@@ -33,6 +33,8 @@ fn restore_brings_back_a_dropped_role() {
         "backup.at=10s",
         "faults.0.at=30s",
         "workload.keys=3",
+        // With some seeds, the backup has no role that is dropped later.
+        "seed=2",
     ];
     run(&home, "postgres-restore", &[&ROLES[..], &settings].concat()).expect(1, &[]);
     assert_case(&home, "revocation", "revoked-access", "fault 1");
