@@ -141,7 +141,7 @@ struct Reader {
     clock: Clock,
     deadline: Time,
     jobs: Mutex<VecDeque<Job>>,
-    /// The system's answers.
+    /// The system's answers. That of a queue has all elements that were taken.
     results: Mutex<Vec<(Call, Option<Outcome>)>>,
     summary: Mutex<Summary>,
 }
@@ -167,13 +167,8 @@ impl Reader {
                 while let Some(job) = reader.next_job() {
                     match job {
                         Job::Final(call) => reader.read(&mut session, call).await,
-                        Job::Repeat(..) if !reader.has_time_left() => {}
                         Job::Repeat(position, call) => {
-                            let outcome = reader.attempt(&mut session, &call).await;
-                            session.renew(&outcome);
-                            if outcome.is_ok() {
-                                reader.results.lock()[position].1 = Some(outcome);
-                            }
+                            reader.repeat(&mut session, position, &call).await
                         }
                         Job::Replica { node, expected, catch_up_deadline } => {
                             let process = session.process();
@@ -226,14 +221,37 @@ impl Reader {
         }
     }
 
+    async fn repeat(&self, session: &mut Session, position: usize, call: &Call) {
+        while self.has_time_left() {
+            let outcome = self.attempt(session, call).await;
+            session.renew(&outcome);
+            match (call, outcome, &mut self.results.lock()[position].1) {
+                (
+                    Call::Dequeue { .. },
+                    Outcome::Ok(Reply::Value(Some(element))),
+                    Some(Outcome::Ok(Reply::Values(taken))),
+                ) => taken.push(element),
+                (Call::Dequeue { .. }, ..) => return,
+                (_, outcome @ Outcome::Ok(_), result) => return *result = Some(outcome),
+                _ => return,
+            }
+        }
+    }
+
     async fn read(&self, session: &mut Session, call: Call) {
+        let mut taken = vec![];
         while self.has_time_left() {
             let outcome = self.attempt(session, &call).await;
             session.renew(&outcome);
             match (&call, outcome) {
                 // The queue may have more elements.
-                (Call::Dequeue { .. }, Outcome::Ok(Reply::Value(Some(_)))) => {}
+                (Call::Dequeue { .. }, Outcome::Ok(Reply::Value(Some(element)))) => {
+                    taken.push(element)
+                }
                 (_, outcome @ Outcome::Ok(_)) => {
+                    let is_queue = matches!(call, Call::Dequeue { .. });
+                    let outcome =
+                        if is_queue { Outcome::Ok(Reply::Values(taken)) } else { outcome };
                     self.record_result(call, Some(outcome));
                     return self.update_summary(|s| s.answered += 1);
                 }

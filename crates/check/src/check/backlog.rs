@@ -22,9 +22,14 @@ pub fn size(call: &Call, reply: &Reply) -> Option<i64> {
 
 /// Whether a final read gained values less than [`QUIET_TIME`] before the last one.
 pub(super) fn is_draining(record: &Record) -> bool {
-    let (mut sizes, mut last_gain, mut last_read) = (HashMap::new(), None, None);
+    let (mut sizes, mut last_gain, mut last_read) = (HashMap::<Key, i64>::new(), None, None);
     for read in record.operations.iter().filter(|o| o.stage == Stage::Final) {
-        let size = reply(read).and_then(|reply| size(&read.call, reply));
+        let size = reply(read).and_then(|reply| match (&read.call, reply) {
+            // A queue gains values if it has more after it was empty.
+            (Call::Dequeue { key }, Reply::Value(Some(_))) => sizes.get(key).map(|size| size + 1),
+            (Call::Dequeue { .. }, _) => Some(0),
+            _ => size(&read.call, reply),
+        });
         let Some((key, size)) = first_key(&read.call).zip(size) else { continue };
         let largest = sizes.entry(key).or_insert(size);
         if size > *largest {
@@ -38,6 +43,7 @@ pub(super) fn is_draining(record: &Record) -> bool {
 fn first_key(call: &Call) -> Option<Key> {
     match call {
         Call::Total { key } | Call::Elements { key } | Call::ReadLog { key, .. } => Some(*key),
+        Call::Dequeue { key } => Some(*key),
         Call::Txn { steps } => {
             steps.first().map(|(Step::Read { key } | Step::Append { key, .. })| *key)
         }

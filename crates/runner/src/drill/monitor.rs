@@ -10,7 +10,7 @@ use super::live_checker::Sender;
 use crate::events::Bus;
 use firedrill_check::history::deliveries;
 use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Call, Outcome, Sample, SampleValue, Stage, Steady, Time};
+use firedrill_check::history::{Call, Outcome, Reply, Sample, SampleValue, Stage, Steady, Time};
 use firedrill_check::quantity::Ratio;
 use firedrill_core::event::{EventKind, Progress};
 use firedrill_workload::final_reads::Acknowledged;
@@ -249,6 +249,10 @@ impl Sink for Monitor {
         let is_ok = outcome.is_ok();
         let latency = is_ok.then(|| at.since(intended));
         let copy = self.checker.as_ref().map(|sender| (sender, outcome.clone()));
+        let value = match outcome {
+            Outcome::Ok(Reply::Value(value)) => value,
+            _ => None,
+        };
         self.bus.emit_at(at, EventKind::Returned { id, outcome });
         if let Some((sender, outcome)) = copy {
             sender.returned(id, at, outcome);
@@ -259,6 +263,7 @@ impl Sink for Monitor {
         figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
         if is_ok {
             figures.acknowledged.add(&call);
+            figures.acknowledged.remove(&call, value);
         }
         drop(figures);
         self.count(at, counts, latency);

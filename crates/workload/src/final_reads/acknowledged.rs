@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use firedrill_check::history::{Call, Key, Message, Reply, Step};
 
-/// The amount and the latest value of the acknowledged writes of each set, log, list and counter.
+/// The amount and the latest value of the acknowledged writes of each set, log, list, counter and queue.
 #[derive(Debug, Clone, Default)]
 pub struct Acknowledged(HashMap<Key, Writes>);
 
@@ -30,7 +30,9 @@ impl Acknowledged {
             *writes = Writes { amount: writes.amount.saturating_add(amount), latest };
         };
         match call {
-            Call::Insert { key, element } => add(key, 1, Some(Item::Value(*element))),
+            Call::Insert { key, element } | Call::Enqueue { key, element } => {
+                add(key, 1, Some(Item::Value(*element)))
+            }
             Call::Append { key, message } => add(key, 1, Some(Item::Message(*message))),
             Call::Add { key, delta } => add(key, *delta, None),
             Call::Txn { steps } => {
@@ -44,6 +46,15 @@ impl Acknowledged {
         }
     }
 
+    /// Removes the value that a successful call has returned, if it has taken it from a queue.
+    pub fn remove(&mut self, call: &Call, value: Option<i64>) {
+        if let (Call::Dequeue { key }, Some(element)) = (call, value) {
+            let writes = self.0.entry(*key).or_default();
+            writes.amount -= 1;
+            writes.latest.take_if(|latest| *latest == Item::Value(element));
+        }
+    }
+
     /// Whether the answer to a final read lacks acknowledged writes.
     pub(super) fn is_missing_from(&self, call: &Call, reply: &Reply) -> bool {
         let lacks = |key: &Key, amount: i64, has: &dyn Fn(Item) -> bool| {
@@ -54,7 +65,9 @@ impl Acknowledged {
             lacks(key, all.len() as i64, &|item| all.iter().any(|v| Item::Value(*v) == item))
         };
         match (call, reply) {
-            (Call::Elements { key }, Reply::Values(all)) => lacks_value(key, all),
+            (Call::Elements { key } | Call::Dequeue { key }, Reply::Values(all)) => {
+                lacks_value(key, all)
+            }
             (Call::ReadLog { key, .. }, Reply::Messages(all)) => {
                 lacks(key, all.len() as i64, &|item| all.iter().any(|m| Item::Message(*m) == item))
             }
