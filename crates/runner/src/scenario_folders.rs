@@ -92,7 +92,9 @@ fn is_searched(path: &Path) -> bool {
 }
 
 fn is_candidate(path: &Path) -> bool {
-    let is_yaml = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
+    let is_yaml = path
+        .extension()
+        .is_some_and(|e| e.eq_ignore_ascii_case("yaml") || e.eq_ignore_ascii_case("yml"));
     is_yaml && path.is_file() && !is_compose_file(path) && !config::is_config(path)
 }
 

@@ -32,7 +32,7 @@ pub struct HttpClient {
     /// Default: the nodes.
     #[serde(default, deserialize_with = "bounds::url")]
     pub url: Option<At<Secret>>,
-    /// The path to request from the nodes, with `{key}` as in `url`. Default: /.
+    /// The path to request, with `{key}` as in `url`, to which it is appended. Default: /.
     #[serde(default, deserialize_with = "bounds::path")]
     pub path: Option<At<String>>,
     /// The name of the nodes' port. Default: `client`, or else the first port.
@@ -275,7 +275,7 @@ impl HttpClient {
 
     /// Whether `url` is only the beginning, to which requests append their paths.
     pub fn appends_paths(&self) -> bool {
-        !self.requests.is_empty() || self.has_run()
+        !self.requests.is_empty() || self.path.is_some() || self.has_run()
     }
 
     fn url_error(&self, url: &str) -> Option<RuleError> {

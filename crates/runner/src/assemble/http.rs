@@ -59,10 +59,10 @@ impl Converter<'_> {
         let convert = |request: &At<HttpRequest>| self.request(request);
         let mut requests = client.requests.iter().map(convert).collect::<Result<Vec<_>, _>>()?;
         if requests.is_empty() && client.operations.is_empty() && client.publish.is_none() {
-            let path = match (&client.url, to_nodes) {
-                (None, _) => client.path.as_ref().map_or("/", |path| path),
-                (Some(_), Some(to)) => to.prefix,
-                (Some(_), None) => "",
+            let path = &match (&client.path, &client.url, to_nodes) {
+                (Some(path), ..) => format!("{}{}", self.prefix, path.value),
+                (None, None, _) => "/".into(),
+                (None, Some(_), to) => to.map_or("", |to| to.prefix).into(),
             };
             let name = path.split('?').next().filter(|path| !path.is_empty()).unwrap_or("/");
             requests.push(Request {
