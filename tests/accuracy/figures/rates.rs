@@ -169,3 +169,14 @@ fn fault_that_meets_no_operation_is_no_pass() {
             .any(|case| case.finding.code == check::Code::NoWitness)
     );
 }
+
+#[test]
+fn load_that_ends_before_its_peak_is_no_pass() {
+    let record =
+        with_rates(&[(0, 20.0), (600, 20.0), (600, 100.0)], OUTAGE, Retries::default(), |_| {});
+    let cases = check::judge(&record, &[(spec(RECOVERY), None)]).cases;
+    assert!(
+        cases.iter().any(|case| case.finding.summary.contains("ended before the 100/s")),
+        "{cases:#?}"
+    );
+}

@@ -3,7 +3,7 @@
 use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
-use super::services::{autoscaler, broker, monitoring};
+use super::services::{autoscaler, backups, broker, monitoring};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,6 +12,7 @@ pub enum Defect {
     Broker(broker::Defect),
     Monitoring(monitoring::Defect),
     Autoscaler(autoscaler::Defect),
+    Backups(backups::Defect),
     SlowerRelease,
 }
 
@@ -25,7 +26,12 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
             spec => of_store(store::found_by(spec)),
         },
-        RunCheck::Protection(check, _) => of_store(store::found_by_protection(check)),
+        RunCheck::Protection(check, _) => vec![Defect::Backups(match check.name() {
+            "data-loss" => backups::Defect::LaggingBackup,
+            "erasure" | "revocation" => backups::Defect::ForgetsRemovals,
+            "no-plaintext" => backups::Defect::ClearText,
+            name => panic!("{name} needs a defect"),
+        })],
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             broker::DELIVERY_DEFECTS.map(Defect::Broker).into()
         }

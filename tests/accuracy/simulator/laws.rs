@@ -70,11 +70,15 @@ pub fn review(simulation: &impl Simulation) -> Review {
     let checks = reality.truths.iter().map(|(name, _)| *name).collect();
     let mut review = Review { facts: reality.description, checks, ..Review::default() };
     let must_pass = simulation.defect().is_none() && reality.is_well_designed;
-    let mut are_all_clear = true;
+    let (mut are_all_clear, mut open) = (true, vec![]);
     for (index, (name, truth)) in reality.truths.iter().enumerate() {
         let finding = &verdicts.checks[index];
         review.compare(name, truth, finding, verdicts.passes(index), must_pass);
         are_all_clear &= truth.is_clear;
+        // More failures can narrow the range of a time, and so decide a requirement that was met.
+        if finding.verdict == Verdict::Fail || finding.verdict != Verdict::Pass && !truth.is_met() {
+            open.push(index);
+        }
         let expected = defects::found_by(&drill.checks[index]);
         let has_defect = simulation.defect().is_some_and(|defect| expected.contains(&defect));
         if has_defect && truth.is_broken() && finding.verdict == Verdict::Fail {
@@ -86,7 +90,7 @@ pub fn review(simulation: &impl Simulation) -> Review {
         review.add(Law::HealthySystemPasses, "validity", message);
     }
     review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
-    review.judge_worse_drills(simulation, &mut drill, &verdicts);
+    review.judge_worse_drills(simulation, &mut drill, &verdicts, &open);
     review
 }
 
@@ -121,15 +125,14 @@ impl Review {
         }
     }
 
-    /// Applies law 4. Changes the record.
+    /// Applies law 4 to the checks with the indexes in `open`. Changes the record.
     fn judge_worse_drills(
         &mut self,
         simulation: &impl Simulation,
         drill: &mut Drill,
         before: &Verdicts,
+        open: &[usize],
     ) {
-        let open = (0..before.checks.len()).filter(|i| before.checks[*i].verdict != Verdict::Pass);
-        let open: Vec<usize> = open.collect();
         if open.is_empty() {
             return;
         }
@@ -144,7 +147,7 @@ impl Review {
         };
         let stricter = simulation.stricter().checks();
         expect_no_pass("a stricter limit", &drill.run, &stricter);
-        let change = simulation.worsen(&mut drill.run, &open);
+        let change = simulation.worsen(&mut drill.run, open);
         expect_no_pass(change, &drill.run, &drill.checks);
     }
 }

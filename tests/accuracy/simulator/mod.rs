@@ -72,7 +72,7 @@ fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
 mod sample {
     use std::ops::Range;
 
-    use super::services::{autoscaler, broker, monitoring, releases};
+    use super::services::{autoscaler, backups, broker, monitoring, releases};
     use super::{Simulation, store};
 
     fn laws_hold<S: Simulation>(seeds: Range<u64>) {
@@ -81,26 +81,14 @@ mod sample {
         tally.assert_each_check_finds_a_defect();
     }
 
-    /// For a check with a known bug. Fails when other seeds break a law, and when the bug is repaired.
-    fn laws_hold_except<S: Simulation>(seeds: Range<u64>, known: &[u64]) {
-        let tally = super::simulate::<S>(seeds);
-        assert_eq!(Vec::from_iter(tally.violating_seeds()), known);
-        tally.assert_each_check_finds_a_defect();
-    }
-
     #[test]
     fn laws_hold_for_first_seeds() {
-        laws_hold::<store::Setup>(0..300);
+        laws_hold::<store::Setup>(0..500);
     }
 
     #[test]
     fn laws_hold_for_second_seeds() {
-        laws_hold::<store::Setup>(300..600);
-    }
-
-    #[test]
-    fn laws_hold_for_third_seeds() {
-        laws_hold::<store::Setup>(600..900);
+        laws_hold::<store::Setup>(500..1_000);
     }
 
     #[test]
@@ -110,8 +98,7 @@ mod sample {
 
     #[test]
     fn laws_hold_for_monitoring() {
-        // Known bug: `probe` with `within` passes if the lag hides a short fault from all samples.
-        laws_hold_except::<monitoring::Setup>(0..100, &[10, 23, 48, 50]);
+        laws_hold::<monitoring::Setup>(0..100);
     }
 
     #[test]
@@ -120,9 +107,13 @@ mod sample {
     }
 
     #[test]
+    fn laws_hold_for_backups() {
+        laws_hold::<backups::Setup>(0..150);
+    }
+
+    #[test]
     fn laws_hold_for_releases() {
-        // Known bug: `regression` charges a stall of the runner to the latency of the system.
-        laws_hold_except::<releases::Setup>(0..60, &[32]);
+        laws_hold::<releases::Setup>(0..60);
     }
 }
 
@@ -130,7 +121,7 @@ mod long {
     use std::env;
     use std::ops::Range;
 
-    use super::services::{autoscaler, broker, monitoring, releases};
+    use super::services::{autoscaler, backups, broker, monitoring, releases};
     use super::store;
 
     const SEEDS: u64 = 5_000;
@@ -166,6 +157,11 @@ mod long {
     #[test]
     fn laws_hold_for_new_autoscalers() {
         super::simulate::<autoscaler::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_backups() {
+        super::simulate::<backups::Setup>(seeds()).assert_laws_hold();
     }
 
     #[test]

@@ -79,11 +79,6 @@ impl Tally {
         );
     }
 
-    /// The seeds of the drills that broke a law.
-    pub fn violating_seeds(&self) -> BTreeSet<u64> {
-        self.groups.values().flat_map(|group| group.messages.keys().copied()).collect()
-    }
-
     /// A check that is always inconclusive for broken systems would satisfy the laws.
     pub fn assert_each_check_finds_a_defect(&self) {
         assert_eq!(self.detections, self.checks, "some checks never failed for their defects");

@@ -78,12 +78,15 @@ pub struct Figure {
     /// Whether it is a time that had not ended when the observation did.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub at_least: bool,
+    /// Whether it is an outage that lasted until firedrill healed a fault.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ended_by_heal: bool,
 }
 
 impl Figure {
     /// Creates a figure that was measured completely.
     pub fn new(value: f64, resolution: f64) -> Figure {
-        Figure { value, resolution, at_least: false }
+        Figure { value, resolution, at_least: false, ended_by_heal: false }
     }
 
     /// The value for comparisons, in which a time without an end is infinite.

@@ -74,10 +74,12 @@ impl KeyFigures {
         let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
             load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
         };
-        // A late start and a slow client are the runner's delays, so they add to the resolution.
+        // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
         let clients = super::client_delay::ClientDelays::from_record(record);
-        let mut delays =
-            since_due(&|point| point.at() + clients.during(*point).unwrap_or_default());
+        let mut delays = since_due(&|point| match load.has_met_stall(point) {
+            true => point.returned(),
+            false => point.at() + clients.during(*point).unwrap_or_default(),
+        });
         let mut latencies = since_due(&|point| point.returned());
         for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {
             let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1);
@@ -158,7 +160,8 @@ pub fn other_recovery(case: &Case) -> Option<Figure> {
     let at_least = unfinished.is_some()
         || matches!(case.finding.code, Code::RestoreFailed | Code::NotReconnected);
     let resolution = figure("interruption_resolution_ms").unwrap_or_default();
-    Some(Figure { value, resolution, at_least })
+    let ended_by_heal = case.finding.code == Code::EndedByHeal;
+    Some(Figure { value, resolution, at_least, ended_by_heal })
 }
 
 /// An unknown time may be the longest, unless another one never ended.
@@ -168,7 +171,8 @@ fn slowest(times: impl Iterator<Item = Option<Figure>>) -> Option<Figure> {
         a.at_least.cmp(&b.at_least).then_with(|| a.value.total_cmp(&b.value))
     };
     let slowest = *times.iter().flatten().max_by(order)?;
-    (slowest.at_least || !times.contains(&None)).then_some(slowest)
+    let ended_by_heal = times.iter().flatten().any(|time| time.ended_by_heal);
+    (slowest.at_least || !times.contains(&None)).then_some(Figure { ended_by_heal, ..slowest })
 }
 
 /// The time until a probe was good again, if the check measures that.

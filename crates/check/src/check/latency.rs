@@ -2,8 +2,8 @@
 //! (Tene, "How NOT to measure latency": no coordinated omission).
 //!
 //! An operation that timed out took at least that long. One that found no worker would have waited at least until the
-//! next answer. Operations that failed sooner have no latency: the finding reports their number, and the check
-//! `availability` judges them.
+//! next answer. Other failures count only for the limits that they exceed, so that fast errors improve no percentile.
+//! The finding reports the number of all failures, and the check `availability` judges them.
 
 #[cfg(test)]
 mod tests;
@@ -60,6 +60,8 @@ struct Latencies {
     worst: Histogram<u64>,
     /// The operations that timed out or found no worker.
     unanswered: u64,
+    /// How long the other failures took, in microseconds, if they may count.
+    failures: Vec<u64>,
     left_out: usize,
 }
 
@@ -69,6 +71,8 @@ struct Percentile {
     ms: f64,
     /// Whether operations without an answer may make it longer.
     is_lower_bound: bool,
+    /// How many operations failed only after the limit.
+    slow_failures: usize,
     limit: Span,
     code: Code,
 }
@@ -97,7 +101,8 @@ impl Latency {
 
     fn measure(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {
         let best = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3).ok()?;
-        let mut all = Latencies { worst: best.clone(), best, unanswered: 0, left_out: 0 };
+        let mut all =
+            Latencies { worst: best.clone(), best, unanswered: 0, failures: vec![], left_out: 0 };
         let micros = |time: Duration| u64::try_from(time.as_nanos().div_ceil(1000)).ok();
         let timeout = load.record.header.workload.timeout.0;
         // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
@@ -106,7 +111,7 @@ impl Latency {
             let range = match point {
                 Point::Started(_) => {
                     next_started = Some(point);
-                    range_of_started(point, timeout)
+                    range_of_started(load, point, timeout)
                 }
                 Point::Dropped(due) => Some(range_of_dropped(load, *due, next_started, timeout)),
             };
@@ -119,7 +124,12 @@ impl Latency {
                     all.worst.saturating_record(worst.and_then(micros).unwrap_or(HIGHEST_US));
                     all.unanswered += u64::from(!point.is_ok());
                 }
-                None => all.left_out += usize::from(!point.is_dropped()),
+                None => {
+                    all.left_out += usize::from(!point.is_dropped());
+                    let counts = self.1 == Timeouts::Count && !load.has_met_stall(point);
+                    let time = micros(point.returned().since(point.at()));
+                    all.failures.extend(time.filter(|_| counts));
+                }
             }
         }
         Some(all)
@@ -136,25 +146,34 @@ impl Latency {
         let millis = |micros: u64| micros as f64 / 1e3;
         let unmet = timeline::unmet_fault(load, self.0.when);
         let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
-            let [best, worst] = [&all.best, &all.worst].map(|h| h.value_at_quantile(quantile));
-            let (ms, limit) = (millis(best), limit?);
+            let limit = limit?;
+            let slow = all.failures.iter().filter(|time| u128::from(**time) > limit.0.as_micros());
+            let [best, worst] = [all.best.clone(), all.worst.clone()].map(|mut histogram| {
+                slow.clone().for_each(|time| histogram.saturating_record(*time));
+                histogram.value_at_quantile(quantile)
+            });
+            let (ms, slow_failures) = (millis(best), slow.count());
             let bound = (worst < HIGHEST_US).then(|| millis(worst));
             let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
                 .without_witnesses(unmet.map(|_| Code::NoWitness))
                 .judge(Code::LatencyTooHigh);
-            Some(Percentile { name, ms, is_lower_bound: worst > best, limit, code })
+            Some(Percentile { name, ms, is_lower_bound: worst > best, slow_failures, limit, code })
         });
         let mut reported: Vec<_> = percentiles.collect();
         let codes = reported.iter().map(|percentile| percentile.code);
-        let code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
+        let mut code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
+        let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
         reported.retain(|percentile| percentile.code == code);
         let mut summary = text::summary(&reported, self.0.when);
-        if code == Code::TooUncertain {
+        if code == Code::TooUncertain && all.unanswered == 0 {
+            (code, summary) = (Code::RunnerBusy, summary + text::STALLED);
+        } else if code == Code::TooUncertain {
             summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
         }
         let mut finding = Finding::new(code, summary).without_witness(unmet);
         for (name, quantile, _) in self.bounds() {
-            let ms = millis(all.best.value_at_quantile(quantile));
+            let judged = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
+            let ms = judged.unwrap_or(millis(all.best.value_at_quantile(quantile)));
             finding = finding.with_figure(format!("latency_{name}_ms"), ms);
         }
         finding
@@ -164,16 +183,23 @@ impl Latency {
     }
 }
 
-/// The shortest and the longest latency of an operation. `None`: it failed before its timeout.
-fn range_of_started(point: &Point, timeout: Duration) -> Option<(Duration, Option<Duration>)> {
+/// The shortest and the longest latency of an operation. The time of a stalled runner may not be the system's.
+/// `None`: it failed before its timeout.
+fn range_of_started(
+    load: &Load,
+    point: &Point,
+    timeout: Duration,
+) -> Option<(Duration, Option<Duration>)> {
     let Point::Started(operation) = point else { return None };
     let returned = operation.returned.unwrap_or(operation.invoked + timeout);
     let latency = returned.since(operation.intended);
+    let stall_end = load.last_stall_end(operation.intended, returned);
+    let least = stall_end.map_or(latency, |end| returned.since(end));
     let has_timed_out =
         !timeout.is_zero() && returned.since(operation.invoked) >= timeout.mul_f64(TIMEOUT_SHARE);
     match point.is_ok() {
-        true => Some((latency, Some(latency))),
-        false => has_timed_out.then_some((latency, None)),
+        true => Some((least, Some(latency))),
+        false => has_timed_out.then_some((least, None)),
     }
 }
 

@@ -176,8 +176,13 @@ impl<'a> Load<'a> {
 
     /// Whether the runner stalled at some time of this interval.
     pub fn has_stall(&self, from: Time, to: Time) -> bool {
-        let next = self.stalls.get(self.stalls.partition_point(|(_, end)| *end < from));
-        next.is_some_and(|(start, _)| *start <= to)
+        self.last_stall_end(from, to).is_some()
+    }
+
+    /// Returns the end of the last stall of the runner that overlaps this interval.
+    pub fn last_stall_end(&self, from: Time, to: Time) -> Option<Time> {
+        let earlier = &self.stalls[..self.stalls.partition_point(|(start, _)| *start <= to)];
+        earlier.last().map(|(_, end)| *end).filter(|end| *end >= from)
     }
 
     /// Whether a stall of the runner may have delayed this operation, so that it is no sign of an outage.

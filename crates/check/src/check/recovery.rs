@@ -13,9 +13,12 @@
 //! Service that returns only after a heal has no upper bound, see [`Window::helped_by`]. If another fault keeps service
 //! down after a heal, the time from the heal counts from that of the other fault.
 //!
-//! Service is back only when each kind of operation is, see `kinds`. Outages always count from the injection.
+//! Service is back only when each kind of operation is, see `kinds`, and when no partial outage may continue, see
+//! `partial`. Outages always count from the injection.
 
 mod kinds;
+mod partial;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -28,9 +31,10 @@ use super::load::{Load, Point};
 use super::service::{self, Outage, Rule, ServiceReturn};
 use super::spec::{self, Since};
 use super::window::Window;
-use super::{Check, Code, Finding, Verdict};
+use super::{Check, Code, Finding};
 use crate::history::{Change, FaultSpan, Record, Time};
 use kinds::{Kinds, Status};
+use partial::PartialOutage;
 pub use times::RecoveryTime;
 
 /// Compares recovery times with the limit.
@@ -48,6 +52,8 @@ struct FaultResult<'a> {
     origin: Time,
     /// The fault whose heal came before any sign that service was back.
     helped_by: Option<&'a FaultSpan>,
+    /// A partial outage that may have lasted longer than the limit.
+    partial: Option<PartialOutage>,
     after_heal: Option<AfterHeal>,
     /// The time from which `after_heal` counts.
     disturbed_at: Option<Time>,
@@ -115,7 +121,11 @@ impl Service<'_> {
     fn was_served(&self, origin: Time, back: Time, until: Time) -> bool {
         let points = self.load.between(origin, until).iter();
         let mut answers = points.filter(|point| point.is_ok()).map(Point::returned);
-        answers.any(|at| (back..until).contains(&at)) && self.kinds.were_served(origin, until)
+        let alone_until = until.min(self.load.next_fault(back));
+        answers.any(|at| (back..until).contains(&at))
+            && self.kinds.were_served(origin, until)
+            && PartialOutage::find(self.load, &self.rule, origin, alone_until)
+                .is_none_or(|o| o.has_ended)
     }
 
     /// Whether an operation of this interval failed, or had no answer at its end.
@@ -204,6 +214,7 @@ impl Recovery {
             lagging: None,
             origin: Time::ZERO,
             helped_by: None,
+            partial: None,
             after_heal: None,
             disturbed_at: None,
             outage: None,
@@ -268,6 +279,7 @@ impl Recovery {
             lagging: status.lagging.map(|kind| service.name(kind)),
             origin,
             helped_by: None,
+            partial: None,
             after_heal: None,
             disturbed_at: before_heal.map(|(at, _)| at),
             outage: None,
@@ -280,10 +292,22 @@ impl Recovery {
                 |heal| heal <= back && service.was_disturbed(origin, heal),
             )
         });
+        if matches!(result.outcome, RecoveryOutcome::Back { .. }) {
+            let until = heal.filter(|_| before_heal.is_some()).map_or(next, |heal| heal.issued);
+            let [first, whole] = [until, next].map(|to| {
+                PartialOutage::find_late(
+                    service.load,
+                    &service.rule,
+                    [origin, origin + service.within, to],
+                )
+            });
+            result.partial = first.filter(|_| whole.is_some() || result.helped_by.is_some());
+        }
         let has_witness = window.has_witness(service.load);
         let doubt = if has_witness { Code::EndedByHeal } else { Code::NoWitness };
         result.code = claim
             .unbounded(result.helped_by.map(|_| doubt))
+            .unbounded(result.partial.map(|_| Code::TooUncertain))
             .without_witnesses((!has_witness).then_some(Code::NoWitness))
             .judge(violation);
         let after = before_heal.and_then(|(healed, _)| self.after_heal(service, healed, next));
@@ -411,60 +435,6 @@ impl Recovery {
         }
         None
     }
-
-    fn summarize(&self, results: Vec<FaultResult>) -> Finding {
-        let verdict = Verdict::worst(results.iter().map(|o| o.code.verdict()));
-        let within = self.0.within;
-        let worst = results.iter().max_by_key(|result| result.recovery());
-        let deciding =
-            results.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
-        let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
-        let summary = text::summary(deciding, worst, after_heal, within);
-        let code = deciding.map_or(Code::Ok, |result| result.code);
-        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
-        if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
-            finding = finding
-                .with_figure("recovery_ms", millis(elapsed))
-                .with_figure("recovery_resolution_ms", millis(resolution));
-        }
-        if let Some(worst) = after_heal {
-            finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
-        }
-        // The longest outage need not belong to the fault with the largest total.
-        let outages = || results.iter().filter_map(|result| result.outage);
-        let longest = outages().max_by_key(|(_, longest, _)| *longest);
-        if let Some(((sum, _, first), (_, longest, second))) = outages().max().zip(longest) {
-            let resolution = first.max(second);
-            finding = finding
-                .with_figure("outage_ms", millis(sum))
-                .with_figure("longest_outage_ms", millis(longest))
-                .with_figure("outage_resolution_ms", millis(resolution));
-        }
-        for result in results {
-            finding = with_fault_figures(finding, result);
-        }
-        finding
-    }
-}
-
-fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
-    let fault = result.fault.number();
-    let mut figure = |what: &str, value: Duration| {
-        finding.figures.insert(format!("fault{fault}_{what}_ms"), millis(value));
-    };
-    if let Some((elapsed, resolution)) = result.recovery() {
-        figure("recovery", elapsed);
-        figure("recovery_resolution", resolution);
-    }
-    if let Some(elapsed) = result.after_heal() {
-        figure("recovery_after_heal", elapsed);
-    }
-    if let Some((sum, longest, resolution)) = result.outage {
-        figure("outage", sum);
-        figure("longest_outage", longest);
-        figure("outage_resolution", resolution);
-    }
-    finding.with_evidence([text::evidence(&result)])
 }
 
 /// Returns the outages from an injection until `to`: the total duration, the longest one, and the resolution.

@@ -2,12 +2,13 @@
 //!
 //! - *Steady*: from the start of the load to the start of the first injection.
 //! - *Faulted*: from the start of an injection until service was back for one window after the heal, by the default
-//!   rule of `service`. If service does not return, the phase ends with the next fault or the load.
+//!   rule of `service`. If service does not return, the phase ends with its last
+//!   failed or slow operation before the next fault or the end of the load.
 //! - *Recovered*: the remaining time, including later outages.
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
-use super::load::Load;
+use super::load::{Load, Point};
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
 use super::window::Window;
@@ -33,8 +34,16 @@ impl Timeline {
                 let next = load.next_fault(healed.effective);
                 match service::first_back(load, &outages, healed.effective, next, &rule) {
                     ServiceReturn::Back { at, .. } => at,
-                    ServiceReturn::NotBack { .. } | ServiceReturn::NoOperations => next,
-                    ServiceReturn::TooShort => next.max(healed.effective),
+                    ServiceReturn::NoOperations => next,
+                    // The successes after the last sign of an outage would dilute the phase.
+                    ServiceReturn::NotBack { .. } | ServiceReturn::TooShort => {
+                        let points = load.between(healed.effective, next);
+                        let is_prompt = |point: &&Point| {
+                            point.is_ok() && point.returned() < point.at() + rule.window / 2
+                        };
+                        let first = points.iter().rev().take_while(is_prompt).last();
+                        first.map_or(next, Point::at).max(healed.effective)
+                    }
                 }
             });
             spans.push((injected.issued, end));

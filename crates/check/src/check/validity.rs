@@ -216,7 +216,7 @@ pub fn work(record: &Record) -> Finding {
             (Some(fault), _) => {
                 Finding::new(Code::NoWitness, describe::no_witness(fault)).during(Some(fault))
             }
-            (None, Some(counts)) => Finding::new(Code::NotEnoughWork, text::unsent_peak(counts)),
+            (None, Some(reason)) => Finding::new(Code::NotEnoughWork, reason),
             (None, None) => Finding::pass(text::succeeded(ok, load.points.len())),
         },
     };
@@ -225,14 +225,18 @@ pub fn work(record: &Record) -> Finding {
         .with_figure("operations", load.points.len() as f64)
 }
 
-/// Returns the numbers of sent and of planned operations at the peak of a changing rate, if the system never got that
-/// load. Operations during faults do not count, because a fault may keep the workers busy.
-fn unsent_peak(load: &Load) -> Option<[usize; 2]> {
+/// Says why the system never got the peak of a changing rate. Operations during faults do not count, because a fault
+/// may keep the workers busy.
+fn unsent_peak(load: &Load) -> Option<String> {
     let (curve, phases) = (load.curve.as_ref()?, Timeline::from_load(load));
     let peak = load.points.iter().map(|point| curve.at(point.due())).fold(0.0, f64::max);
+    let mut later = curve.corners().filter(|(at, _)| *at >= load.ended_at);
+    if let Some((at, rate)) = later.find(|(_, rate)| PEAK_SHARE * rate > peak) {
+        return Some(text::ended_before_peak(at.since(load.started_at), rate));
+    }
     let at_peak = load.points.iter().filter(|point| {
         curve.at(point.due()) >= PEAK_SHARE * peak && phases.phase(point.at()) != When::Faulted
     });
     let (planned, sent) = (at_peak.clone().count(), at_peak.filter(|p| !p.is_dropped()).count());
-    ((sent as f64) < PEAK_SHARE * planned as f64).then_some([sent, planned])
+    ((sent as f64) < PEAK_SHARE * planned as f64).then(|| text::unsent_peak([sent, planned]))
 }

@@ -3,15 +3,17 @@
 use super::load::Load;
 use crate::history::{Change, FaultSpan, NodeEventKind, Record, Time};
 
+/// The faults that restore a backup.
+const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
+
 /// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
 /// such a fault is no help that a real incident would lack.
 pub fn ends_by_itself(fault: &str, target: &str) -> bool {
     match fault {
         "restart" | "rolling-restart" | "rollout-restart" | "evict" => true,
-        "disaster" | "restore-copy" => true,
         // The cluster replaces a pod at once, and the heal only waits for that.
         "kill" | "stop" | "crash" => target == "kubernetes",
-        _ => false,
+        _ => RESTORES.contains(&fault),
     }
 }
 
@@ -84,9 +86,10 @@ impl<'a> Window<'a> {
         !load.between(from, to).is_empty()
     }
 
-    /// The first fault that no operation of a load has met.
+    /// The first fault that no operation of a load has met. All later operations meet the data of a restore.
     pub fn first_without_witness(load: &Load<'a>) -> Option<&'a FaultSpan> {
-        Window::all(load.record).find(|window| !window.has_witness(load)).map(|window| window.fault)
+        let unmet = Window::all(load.record).filter(|window| !window.has_witness(load));
+        unmet.map(|window| window.fault).find(|fault| !RESTORES.contains(&fault.fault.as_str()))
     }
 }
 

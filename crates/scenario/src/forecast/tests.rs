@@ -39,10 +39,10 @@ fn fault_must_outlast_the_limit_of_recovery() {
 }
 
 #[test]
-fn latency_limit_must_be_below_the_timeout() {
-    let message = messages("50/s", KILL, "latency: {p50: 10ms, max: 1s}", "");
-    assert!(message.contains("`max: 1s`") && message.contains("such as 2s"), "{message}");
-    assert_eq!(messages("50/s", KILL, "latency: {max: 999ms}", ""), "");
+fn latency_limit_must_not_exceed_the_timeout() {
+    let message = messages("50/s", KILL, "latency: {p50: 10ms, max: 2s}", "");
+    assert!(message.contains("`max: 2s`") && message.contains("such as 4s"), "{message}");
+    assert_eq!(messages("50/s", KILL, "latency: {max: 1s}", ""), "");
 }
 
 #[test]

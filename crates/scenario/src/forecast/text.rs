@@ -62,8 +62,11 @@ pub fn no_time_for_window(
         Some(next) => (describe(next), format!("start that fault {missing} later")),
         None => ("the end of the load".into(), format!("add {missing} to `duration` or `recover`")),
     };
+    // The load continues for a service that is not back yet.
+    let condition = if next.is_none() { " if service is back at once" } else { "" };
     format!(
-        "{check} cannot pass: it has {} for {} until {end}, and its `window` is {}; {advice}",
+        "{check} cannot pass{condition}: it has {} for {} until {end}, and its `window` is {}; \
+         {advice}",
         Span(gap),
         describe(fault),
         rule.window

@@ -1,7 +1,8 @@
-//! Systems around a service that answers each request: a message broker, monitoring, an autoscaler, and
+//! Systems around a simple service: a message broker, monitoring, an autoscaler, backups, and
 //! releases. They share their platform and their faults, which never overlap.
 
 pub mod autoscaler;
+pub mod backups;
 pub mod broker;
 pub mod monitoring;
 mod platform;

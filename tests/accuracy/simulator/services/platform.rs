@@ -3,13 +3,17 @@
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use firedrill::agent::folders::Examined;
+use firedrill::agent::plaintext::{Marks, Scan};
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
 use firedrill::history::scaling::GroupSize;
 use firedrill::history::{Call, Key, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, NodeId};
-use firedrill::target::{Notice, Proof, Target, TargetError};
+use firedrill::scenario::Variable;
+use firedrill::target::{Notice, Proof, Storage, Target, TargetError};
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::Subscriber;
 use firedrill::workload::client::{Client, ClientError, Driver};
@@ -38,6 +42,23 @@ pub trait Behavior: Send + Sync {
 
     fn subscriber(self: Arc<Self>, _: &Platform, _: Key) -> Box<dyn Subscriber> {
         panic!("the system has no subscribers")
+    }
+
+    fn is_served_during_faults(&self) -> bool {
+        true
+    }
+
+    /// The duration of a command in a node.
+    fn command_time(&self) -> Millis {
+        0.0
+    }
+
+    /// Completes a command in a node. `name` is its first argument.
+    fn finish_command(&self, _name: &str, _started_at: Millis) {}
+
+    /// Whether the files of a node show the values of the clients.
+    fn has_clear_text(&self) -> bool {
+        false
     }
 
     fn size(&self, _: &Platform) -> Option<GroupSize> {
@@ -123,8 +144,61 @@ impl Target for Platform {
         Box::pin(async { Ok(Vec::from_iter(self.behavior.size(self))) })
     }
 
+    fn execute<'a>(
+        &'a self,
+        _: &'a NodeId,
+        argv: &'a [String],
+        _: Duration,
+    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
+        Some(Box::pin(async {
+            let started_at = self.now();
+            sleep(duration(self.behavior.command_time())).await;
+            self.behavior.finish_command(&argv[1], started_at);
+            Ok(())
+        }))
+    }
+
+    fn storage(&self) -> Option<&dyn Storage> {
+        Some(self)
+    }
+
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async { vec![] })
+    }
+}
+
+impl Storage for Platform {
+    fn placeholder<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a Variable,
+        _: bool,
+    ) -> BoxFuture<'a, Result<Option<String>, TargetError>> {
+        Box::pin(async { Ok(None) })
+    }
+
+    fn examine<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a Marks,
+        _: Option<&'a [String]>,
+    ) -> BoxFuture<'a, Result<Examined, TargetError>> {
+        let found = self.behavior.has_clear_text().then(|| "table".into()).into_iter().collect();
+        let scan = Scan { bytes: 4096, found, ..Scan::default() };
+        Box::pin(async { Ok(Examined { scan, proofs: vec!["simulated".into()] }) })
+    }
+
+    fn search_links<'a>(&'a self, _: &'a Marks) -> BoxFuture<'a, Scan> {
+        Box::pin(async { Scan::default() })
+    }
+
+    fn execute_stopped<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
+        self.execute(node, argv, limit)
     }
 }
 
@@ -133,6 +207,10 @@ impl Client for Platform {
         Box::pin(async move {
             let sent_at = self.now();
             sleep(duration(self.behavior.latency())).await;
+            let is_down = self.faults().last().is_some_and(|fault| fault.end == NEVER);
+            if is_down && !self.behavior.is_served_during_faults() {
+                return Outcome::Fail("connection refused".into());
+            }
             let reply = self.behavior.execute(self, call, sent_at);
             self.changed.notify_waiters();
             Outcome::Ok(reply)

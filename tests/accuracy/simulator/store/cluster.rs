@@ -78,6 +78,10 @@ impl Cluster {
         self.leader().is_some() && member.away_since.is_none() && member.caught_up_at.is_none()
     }
 
+    pub fn has_absent_member(&self) -> bool {
+        self.members.iter().any(|member| member.away_since.is_some())
+    }
+
     /// Returns the time whose data a read gets.
     pub fn snapshot(&self) -> Millis {
         let absences = self.members.iter().filter_map(|member| member.away_since);

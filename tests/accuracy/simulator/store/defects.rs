@@ -1,7 +1,6 @@
 //! The defects of the simulated store, and the checks that must find them.
 
 use firedrill::check::Spec;
-use firedrill::check::protection::ProtectionCheck;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {
@@ -9,6 +8,8 @@ pub enum Defect {
     NeverFailsOver,
     /// A failover takes many seconds.
     SlowFailover,
+    /// While a member is away, the gateways still send every tenth request to it.
+    KeepsDeadBackend,
     /// When a member goes away, the leader answers nothing for a while.
     Stalls,
     /// A new leader lacks the latest acknowledged writes.
@@ -27,7 +28,8 @@ pub enum Defect {
 
 impl Defect {
     /// The defects that a store of any model can have.
-    pub const ALL: [Defect; 8] = [
+    pub const ALL: [Defect; 9] = [
+        Defect::KeepsDeadBackend,
         Defect::NeverFailsOver,
         Defect::SlowFailover,
         Defect::Stalls,
@@ -42,11 +44,13 @@ impl Defect {
 /// Returns the defects that a check of the store exists to find. There is no wildcard, so that a new check needs an
 /// entry.
 pub fn found_by(check: &Spec) -> &'static [Defect] {
-    const NOT_SIMULATED_YET: &[Defect] = &[];
     match check {
-        Spec::Recovery(_) | Spec::Availability(_) => {
-            &[Defect::NeverFailsOver, Defect::SlowFailover, Defect::Stalls]
-        }
+        Spec::Recovery(_) | Spec::Availability(_) => &[
+            Defect::NeverFailsOver,
+            Defect::SlowFailover,
+            Defect::KeepsDeadBackend,
+            Defect::Stalls,
+        ],
         Spec::Latency(_) => &[Defect::Stalls],
         Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
         Spec::Bank => &[Defect::TearsTransfers],
@@ -59,15 +63,7 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
         | Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
         Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Redundancy(_) => &[Defect::NeverRejoins],
-        Spec::Exec(_) => NOT_SIMULATED_YET,
+        Spec::Exec(_) => unreachable!("a program of the user gives this verdict"),
         Spec::Probe(_) | Spec::Alert(_) => unreachable!("the store has no monitoring"),
-    }
-}
-
-/// Like [`found_by`], for the checks of data protection.
-pub fn found_by_protection(check: &ProtectionCheck) -> &'static [Defect] {
-    match check.name() {
-        "data-loss" | "erasure" | "revocation" | "no-plaintext" => &[],
-        name => panic!("{name} needs a defect"),
     }
 }

@@ -37,7 +37,10 @@ pub fn setup(seed: u64) -> Setup {
         true => careful_scenario(&mut dice, &system, model, seed),
         false => arbitrary_scenario(&mut dice, &system, model, seed),
     };
-    if system.defect.is_none() && model != Model::Bank && dice.chance(0.25) {
+    if system.defect.is_none()
+        && ![Model::Bank, Model::Register].contains(&model)
+        && dice.chance(0.25)
+    {
         // Such a store promises only that it loses nothing. About half of the operations are writes.
         system.apply_time = (dice.between(1_500.0, 5_000.0) / scenario.rate).min(200.0).round();
     } else {
@@ -88,6 +91,7 @@ fn system(dice: &mut Dice, model: Model) -> System {
         catch_up: dice.between(50.0, 2_000.0),
         apply_time: 0.0,
         gateway: dice.pick(&[Gateway::Refuses, Gateway::Discards, Gateway::Queues]),
+        refusal_time: dice.pick(&[0.0, 0.0, 0.0, 400.0]),
         defect,
         defect_size: dice.between(500.0, 6_000.0),
     }

@@ -15,7 +15,7 @@ use firedrill::history::{Outcome, Stage};
 use super::drill::{self, Drill};
 use super::truth::Reality;
 use super::{Millis, NEVER, Simulation, duration};
-pub use defects::{Defect, found_by, found_by_protection};
+pub use defects::{Defect, found_by};
 pub use draw::Setup;
 use platform::{Platform, timed_out};
 use scenario::Scenario;

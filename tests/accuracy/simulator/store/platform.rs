@@ -1,5 +1,6 @@
 //! Connects the simulated cluster to a drill: as its target, and as the driver of its clients.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use firedrill::condition::{Condition, Life, Peer};
@@ -35,6 +36,8 @@ pub struct Request {
 pub enum RequestResult {
     Answered,
     Refused,
+    /// It went to a member that is away, and failed at once.
+    Misrouted,
     /// No answer would ever have come.
     Discarded,
     /// The client gave up before the answer.
@@ -53,6 +56,8 @@ struct State {
     notices: OnceLock<mpsc::UnboundedSender<Notice>>,
     conditions: Mutex<Vec<Condition>>,
     requests: Mutex<Vec<Request>>,
+    /// The number of requests that reached a serving store.
+    routed: AtomicUsize,
 }
 
 /// The reason with which a client reports a time-out.
@@ -80,6 +85,7 @@ impl Platform {
             notices: OnceLock::new(),
             conditions: Mutex::new(vec![Condition::default(); setup.system.nodes]),
             requests: Mutex::default(),
+            routed: AtomicUsize::new(0),
         }))
     }
 
@@ -104,10 +110,18 @@ impl Platform {
     /// Passes a request through a gateway. `request.result` is up to date whenever the client may give up.
     async fn serve(&self, process: Process, call: &Call, request: &mut Request) -> Outcome {
         sleep(duration(request.service_time)).await;
-        loop {
+        let (result, delay) = loop {
             let next_transition = {
                 let mut cluster = self.cluster();
                 if cluster.is_serving() {
+                    let is_tenth = self.0.routed.fetch_add(1, Ordering::Relaxed).is_multiple_of(10);
+                    if is_tenth
+                        && cluster.system.has(Defect::KeepsDeadBackend)
+                        && cluster.has_absent_member()
+                    {
+                        request.result = RequestResult::Misrouted;
+                        return Outcome::Fail("connection refused".into());
+                    }
                     request.result = RequestResult::Answered;
                     let access = Access { process, sent_at: request.sent_at, at: self.now() };
                     let snapshot = cluster.snapshot();
@@ -115,18 +129,20 @@ impl Platform {
                 }
                 match (cluster.leader(), cluster.system.gateway) {
                     (None, Gateway::Refuses) => {
-                        request.result = RequestResult::Refused;
-                        return Outcome::Fail("no leader".into());
+                        break (RequestResult::Refused, cluster.system.refusal_time);
                     }
-                    (None, Gateway::Discards) => break,
+                    (None, Gateway::Discards) => {
+                        break (RequestResult::Discarded, 2.0 * self.0.timeout);
+                    }
                     _ => cluster.next_transition(),
                 }
             };
             let wait = (next_transition - self.now()).min(self.0.timeout);
             let _ = timeout(duration(wait), self.0.changed.notified()).await;
-        }
-        request.result = RequestResult::Discarded;
-        std::future::pending().await
+        };
+        request.result = result;
+        sleep(duration(delay)).await;
+        Outcome::Fail("no leader".into())
     }
 
     /// Lets the process of another member crash, if that is the system's defect.

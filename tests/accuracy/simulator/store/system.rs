@@ -17,6 +17,8 @@ pub struct System {
     /// The time that the store needs to apply a write after it has acknowledged it. Writes wait in a backlog.
     pub apply_time: Millis,
     pub gateway: Gateway,
+    /// The time that a gateway needs to refuse a request.
+    pub refusal_time: Millis,
     pub defect: Option<Defect>,
     /// The length of a stall, or the age of the oldest write that a failover loses.
     pub defect_size: Millis,

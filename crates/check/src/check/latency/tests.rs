@@ -30,9 +30,11 @@ fn operation_that_timed_out_took_at_least_that_long() {
 }
 
 #[test]
-fn fast_failure_has_no_latency() {
-    let record = drill(50.0, &Outcome::Fail("refused".into()));
-    assert_eq!(code(&record, "max: 10ms", Timeouts::Count), Code::Ok);
+fn failure_counts_only_if_it_is_slower_than_the_limit() {
+    let record = drill(50.0, &Outcome::Fail("status 504".into()));
+    let codes = ["p99: 40ms", "max: 60ms"].map(|limit| code(&record, limit, Timeouts::Count));
+    assert_eq!(codes, [Code::LatencyTooHigh, Code::Ok]);
+    assert_eq!(code(&record, "max: 10ms", Timeouts::Ignore), Code::Ok);
 }
 
 #[test]
@@ -41,4 +43,13 @@ fn operation_without_a_worker_waits_for_the_next_answer() {
     record.dropped = record.operations.drain(500..550).map(|o| o.intended).collect();
     let codes = ["p99: 100ms", "max: 600ms"].map(|limit| code(&record, limit, Timeouts::Count));
     assert_eq!(codes, [Code::LatencyTooHigh, Code::Ok]);
+}
+
+#[test]
+fn stall_of_the_runner_is_no_latency() {
+    let mut record = drill(2.0, &done());
+    for operation in &mut record.operations[500..530] {
+        (operation.invoked, operation.returned) = (ms(5300.0), Some(ms(5302.0)));
+    }
+    assert_eq!(code(&record, "max: 50ms", Timeouts::Count), Code::RunnerBusy);
 }

@@ -12,6 +12,9 @@ pub const NO_LIMIT: &str = "no bound was given; give p50, p90, p99, p999 or max"
 
 pub const NO_HISTOGRAM: &str = "no histogram could be made";
 
+pub const STALLED: &str = "; longer times are those of a stall of the runner: repeat the drill \
+                           on a machine with less other load";
+
 /// Says that there is no figure.
 pub fn no_success(when: When) -> String {
     format!("no operation succeeded{}", timeline::within(when))
@@ -21,7 +24,11 @@ pub fn no_success(when: When) -> String {
 pub fn summary(all: &[Percentile], when: When) -> String {
     let one = |b: &Percentile| {
         let bound = if b.is_lower_bound { "at least " } else { "" };
-        format!("{} {bound}{}, allowed {}", b.name, millis(b.ms), b.limit)
+        let failures = match b.slow_failures {
+            0 => String::new(),
+            number => format!(" with {}", count(number, "slow failure")),
+        };
+        format!("{} {bound}{}{failures}, allowed {}", b.name, millis(b.ms), b.limit)
     };
     let all: Vec<String> = all.iter().map(one).collect();
     format!("latency {}{}", all.join("; "), timeline::within(when))

@@ -18,7 +18,7 @@ use super::timeline::Timeline;
 use super::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict};
 use crate::history::protection::Observation;
 use crate::history::run::{NodeState, Run};
-use crate::history::{FaultSpan, Time};
+use crate::history::{Call, FaultSpan, Outcome, Time};
 
 /// Something that a drill can leave untested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
@@ -33,6 +33,8 @@ pub enum NotTestedCode {
     RestoreSize,
     /// A single backup does not show how much data the schedule of backups can lose.
     BackupSchedule,
+    /// Operations of unknown outcome can hide a loss from a counter or a queue.
+    UnknownOutcomes,
 }
 
 impl NotTestedCode {
@@ -43,6 +45,7 @@ impl NotTestedCode {
             NotTestedCode::UnsyncedWrites => "unsynced-writes",
             NotTestedCode::RestoreSize => "restore-size",
             NotTestedCode::BackupSchedule => "backup-schedule",
+            NotTestedCode::UnknownOutcomes => "unknown-outcomes",
         }
     }
 }
@@ -72,6 +75,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::UnsyncedWrites, unsynced_writes(run, &passed)),
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
+        (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
     ];
     all.into_iter().filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
 }
@@ -189,6 +193,20 @@ fn backup_schedule(run: &Run, passed: &[Passed]) -> Option<String> {
         .any(|(check, _)| matches!(check, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
     (is_judged && restores(run).next().is_some() && backups(run).count() == 1)
         .then(|| text::BACKUP_SCHEDULE.into())
+}
+
+fn unknown_outcomes(run: &Run, passed: &[Passed]) -> Option<String> {
+    let mut cases = passed.iter().filter(|(check, _)| needs_durability(check)).peekable();
+    cases.peek()?;
+    if run.record.header.workload.model == "queue" {
+        let names = ["excused_elements", "lost_writes_at_most"];
+        let counts = cases.flat_map(|(_, case)| names.map(|name| case.finding.figures.get(name)));
+        let count = counts.flatten().fold(0.0, |a, b| b.max(a)) as usize;
+        return (count > 0).then(|| text::unknown_dequeues(count));
+    }
+    let additions = run.record.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));
+    let count = additions.filter(|o| matches!(o.outcome, Outcome::Unknown(_))).count();
+    (count > 0).then(|| text::unknown_additions(count))
 }
 
 /// The injected faults, each with the start of its injection.

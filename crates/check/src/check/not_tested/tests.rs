@@ -1,7 +1,7 @@
 //! Tests of when each entry applies.
 
 use super::*;
-use crate::check::fixtures::{add, done, kill, ms, record, whole};
+use crate::check::fixtures::{add, done, kill, ms, record, unknown, whole};
 use crate::check::{Finding, Scope};
 use crate::history::Call;
 use crate::history::run::NodeChange;
@@ -110,4 +110,12 @@ fn only_checks_that_applied_in_a_pass_have_entries() {
     for code in [Code::LostWrite, Code::TooShort, Code::NotApplicable] {
         assert_eq!(entries(&run(10, &["kill"]), &["set"], code), []);
     }
+}
+
+#[test]
+fn addition_of_unknown_outcome_can_hide_a_loss() {
+    let mut run = run(100, &[]);
+    assert_eq!(codes(&run, &["counter"]), [""; 0]);
+    add(&mut run.record, 1, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), unknown());
+    assert_eq!(codes(&run, &["counter"]), ["unknown-outcomes"]);
 }

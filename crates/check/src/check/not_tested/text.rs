@@ -1,6 +1,7 @@
 //! The sentences about what a run has not tested.
 
 use super::Shortfall;
+use crate::check::describe::count as count_of;
 use crate::history::FaultSpan;
 
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
@@ -32,4 +33,14 @@ pub fn restore_size(bytes: Option<u64>) -> String {
         "a restore of more data: the recovery time holds only for the data of this drill{}",
         size.unwrap_or_default()
     )
+}
+
+pub fn unknown_additions(count: usize) -> String {
+    let additions = count_of(count, "addition");
+    format!("small losses: {additions} of unknown outcome can make up for lost ones in a total")
+}
+
+pub fn unknown_dequeues(count: usize) -> String {
+    let elements = count_of(count, "missing element");
+    format!("small losses: dequeues of unknown outcome may have taken {elements}")
 }

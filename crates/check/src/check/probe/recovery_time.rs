@@ -149,14 +149,22 @@ impl<'a> Window<'a> {
             (_, None) => return (Code::TooUncertain, Outcome::Coarse(upper_bound)),
         }
         // Readings after the heal cannot show a return, but they can show that the probe stayed good until the heal.
+        let is_stale = last.at < origin + timing.lag;
         let mut still_good = later.iter().take_while(|reading| reading.is_good == Some(true));
-        if last.at < origin + timing.lag && !still_good.any(|r| r.at >= end + timing.lag) {
+        let shows_heal = still_good.position(|r| r.at >= end + timing.lag);
+        if is_stale && shows_heal.is_none() {
             return (Code::TooShort, Outcome::Stale(end.since(origin)));
         }
+        let late = &later[..shows_heal.filter(|_| is_stale).map_or(0, |at| at + 1)];
+        let good: Vec<&Reading> = good.iter().chain(late).collect();
         let gaps = good.windows(2).map(|pair| pair[1].at.since(pair[0].returned));
         let gap = gaps.chain([end.since(last.returned)]).max().unwrap_or_default();
         match timing.resolution(gap) {
-            coarse if coarse > within.max(FINE_RESOLUTION) => {
+            // The whole fault may lie between two late samples.
+            coarse
+                if coarse > within.max(FINE_RESOLUTION)
+                    || is_stale && coarse >= end.since(origin) =>
+            {
                 (Code::TooUncertain, Outcome::Coarse(coarse))
             }
             _ => (Code::Ok, last_not_good.map_or(Outcome::Never, back)),

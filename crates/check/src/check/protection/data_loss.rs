@@ -153,7 +153,11 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Du
     }
     // A backup counts only when it is complete, and its data may be as old as its start.
     let longest = backups().map(|backup| backup.to.since(backup.from)).max()?;
-    Some((interval.0, interval.0.max(longest) + longest))
+    // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
+    let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
+    let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
+    let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
+    Some((interval.0 + least, interval.0.max(longest) + longest + most))
 }
 
 /// A restored system that answers none of the final reads has failed.

@@ -141,6 +141,7 @@ fn worst_moment_of_the_backup_interval_counts() {
     };
     let codes = [20, 30, 60].map(|interval| code(60, interval));
     assert_eq!(codes, [Code::Ok, Code::TooUncertain, Code::DataLossTooHigh]);
+    assert_eq!(code(45, 20), Code::DataLossTooHigh, "the backup was 15 s behind");
     assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
 

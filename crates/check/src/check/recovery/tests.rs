@@ -187,3 +187,10 @@ fn fault_between_two_operations_has_no_witness() {
         assert_eq!(spec.build().check(&record).code, Code::NoWitness, "{check}");
     }
 }
+
+#[test]
+fn partial_outage_needs_enough_successes_before_the_heal() {
+    // The fault is healed at 16 s. One read in ten fails.
+    let code = |end| judge(&drill("register", &Call::Read { key: 0 }, 10, 6000.0..end), 20).code;
+    assert_eq!([12_000.0, 15_900.0].map(code), [Code::Ok, Code::EndedByHeal]);
+}

@@ -56,9 +56,16 @@ pub fn summary(
 
 /// Says why a time within the limit is no pass, and what to change.
 fn doubt(result: &FaultResult, within: Span) -> String {
-    match (result.code, result.helped_by) {
-        (Code::EndedByHeal, Some(healed)) => describe::ended_by_heal(healed, within),
-        (Code::NoWitness, _) => describe::without_witness(result.fault),
+    match (result.code, result.helped_by, result.partial) {
+        (Code::EndedByHeal | Code::TooUncertain, helped_by, Some(outage)) => format!(
+            "; but {:.0}% of the operations still failed until {}, and too few succeeded in time \
+             to show that this has ended: raise `rate`, or {}",
+            100.0 * outage.share,
+            outage.last_failure,
+            if helped_by.is_some() { "let the fault last longer" } else { "`recover`" }
+        ),
+        (Code::EndedByHeal, Some(healed), _) => describe::ended_by_heal(healed, within),
+        (Code::NoWitness, ..) => describe::without_witness(result.fault),
         _ => String::new(),
     }
 }

@@ -40,6 +40,7 @@ impl Recovery {
                 result.recovery().map(|(time, margin)| Figure::new(millis(time), millis(margin)))?
             }
         };
+        let figure = Figure { ended_by_heal: result.helped_by.is_some(), ..figure };
         Some(recovery_time(result, self.0.from, result.origin, figure))
     }
 }

@@ -188,7 +188,8 @@ fn slower_faults(tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) ->
             compare(metric, tolerance, &figures.of_fault(position), &Baseline::new(earlier));
         Comparison { metric, fault: Some(position + 1), tolerance, outcome }
     });
-    all.filter(|c| matches!(c.code(), Code::Regression | Code::TooUncertain)).collect()
+    all.filter(|c| matches!(c.code(), Code::Regression | Code::TooUncertain | Code::EndedByHeal))
+        .collect()
 }
 
 /// Works on values for which larger is worse.
@@ -196,6 +197,7 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
     let sign = metric.direction();
     let earlier = baseline.runs.iter().filter_map(|run| run.figures.get(metric));
     let earlier = earlier.filter(|figure| !figure.at_least);
+    let needed_heal = earlier.clone().any(|figure| figure.ended_by_heal);
     let (values, resolutions): (Vec<f64>, Vec<f64>) =
         earlier.map(|figure| (sign * figure.value, figure.resolution)).unzip();
     let Some((middle, resolution)) = median(&values).zip(median(&resolutions)) else {
@@ -231,6 +233,7 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
     let code = match limit {
         Some(limit) if value > limit => Code::Regression,
         _ if figure.at_least => Code::TooShort,
+        _ if figure.ended_by_heal && !needed_heal => Code::EndedByHeal,
         _ if is_atypical || matches!(noise, Noise::Excessive(_)) => Code::TooUncertain,
         // No noise excuses twice the tolerated time.
         _ if metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin => {

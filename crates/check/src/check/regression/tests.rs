@@ -148,3 +148,12 @@ fn scattered_baseline_passes_nothing() {
         }
     }
 }
+
+#[test]
+fn heal_must_not_end_an_outage_that_ended_by_itself_before() {
+    let healed =
+        |ms| figures(Metric::Recovery, Figure { ended_by_heal: true, ..Figure::new(ms, 10.0) });
+    let times = [990.0, 1_000.0, 1_010.0];
+    assert_eq!(check(times.map(recovery)).check(&healed(1_100.0)).code, Code::EndedByHeal);
+    assert_eq!(check(times.map(healed)).check(&healed(1_100.0)).code, Code::Ok);
+}

@@ -61,6 +61,10 @@ pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Compar
         Code::BaselineUnusable => {
             "; this load was longer, which dilutes an outage: write a new baseline"
         }
+        Code::EndedByHeal => {
+            "; but this outage lasted until firedrill healed the fault, so it may be far worse: \
+             let the fault last longer, and write a new baseline"
+        }
         Code::TooShort => "; the drill ended too early to tell: raise `recover`",
         _ => "",
     };

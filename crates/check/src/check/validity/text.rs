@@ -114,6 +114,15 @@ pub fn unsent_peak([sent, planned]: [usize; 2]) -> String {
     )
 }
 
+/// Says that the load ended before this planned rate, which was due after this time.
+pub fn ended_before_peak(after: std::time::Duration, rate: f64) -> String {
+    format!(
+        "the peak of the rate was never sent: the load ended before the {rate:.0}/s that were due \
+         after {:.1} s; raise `duration`, or leave it out",
+        after.as_secs_f64()
+    )
+}
+
 /// Describes the operations of a phase.
 pub fn work(work: &PhaseCounts) -> String {
     format!("{}: {} of {} succeeded", phase(&work.phase), work.ok, work.invoked)

@@ -176,7 +176,7 @@ fn recovery_is_described() {
     not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
     too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
     no-fault: no fault in the plan: nothing to recover from
-    ended-by-heal: fault 1: kill n1: recovery 3.500 s ± 12 ms, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer
+    ended-by-heal: fault 1: kill n1: recovery 3.500 s ± 12 ms, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
     "#);
 }
 

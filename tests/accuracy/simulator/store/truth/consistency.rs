@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::super::data::{Change, IncompleteRead};
+use super::super::platform::RequestResult;
 use super::super::scenario::Model;
 use super::{Facts, Figure, Truth};
 
@@ -15,9 +16,13 @@ impl Facts<'_> {
         // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
         let certain = match self.setup.scenario.model {
             Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
+            Model::Counter | Model::Queue if self.has_unknown_outcome() => 0,
             Model::Counter => self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0),
             _ => lost,
         };
+        // The last read of an old value of a register looks the same whether the newer one was lost or not.
+        let is_register = self.setup.scenario.model == Model::Register;
+        let lost = lost + if is_register { self.cluster.data.incomplete_reads.len() } else { 0 };
         let (name, resolution) = ("lost_writes".into(), None);
         let figure = Figure { name, resolution, value: lost as f64, tolerance: 0.0 };
         let is_exact = matches!(self.setup.scenario.model, Model::Set | Model::Log) || lost == 0;
@@ -34,6 +39,7 @@ impl Facts<'_> {
         let (lost, reads) = (self.lost().count(), &self.cluster.data.incomplete_reads);
         let stale = reads.iter().filter(|read| self.is_stale(read)).count();
         let certain = match self.setup.scenario.model {
+            Model::Counter | Model::Queue if self.has_unknown_outcome() => 0,
             Model::Register | Model::Counter => stale,
             _ => lost + stale,
         };
@@ -64,6 +70,14 @@ impl Facts<'_> {
         let members = self.cluster.members.iter();
         let different = members.filter(|member| data.differs(model, &member.gaps)).count();
         Truth::of_count(different, different, 0)
+    }
+
+    /// An addition or a dequeue that timed out can explain a missing value. A pass lists that as not tested.
+    fn has_unknown_outcome(&self) -> bool {
+        let is_slow =
+            self.slowest_answer() + self.setup.system.refusal_time >= self.setup.scenario.timeout;
+        let results = [RequestResult::Discarded, RequestResult::Abandoned];
+        is_slow || self.requests.iter().any(|request| results.contains(&request.result))
     }
 
     fn is_stale(&self, read: &IncompleteRead) -> bool {

@@ -1,6 +1,7 @@
 //! The true times until service and redundancy are back.
 
 use super::super::defects::Defect;
+use super::super::platform::RequestResult;
 use super::super::system::Gateway;
 use super::super::{Millis, NEVER};
 use super::{Facts, Fault, Figure, Truth};
@@ -39,6 +40,12 @@ impl Facts<'_> {
         if self.has_too_few_workers() {
             truth.worst = NEVER;
         }
+        if self.setup.system.has(Defect::KeepsDeadBackend) {
+            (truth.worst, truth.figures) = (NEVER, vec![]);
+            if !from_heal && self.faults.iter().any(|fault| self.shows_dead_backend(fault)) {
+                truth.best = NEVER;
+            }
+        }
         truth
     }
 
@@ -54,6 +61,15 @@ impl Facts<'_> {
         let time = times.fold(0.0, f64::max);
         let is_clear = time + 1_000.0 <= limit;
         Truth { best: time - JITTER, worst: time + JITTER, limit, is_clear, figures: vec![] }
+    }
+
+    /// Whether enough requests failed to show a partial outage that only the heal has ended.
+    fn shows_dead_backend(&self, fault: &Fault) -> bool {
+        let period = fault.injection.end..fault.heal.start - self.slowest_answer();
+        let requests = self.requests.iter().filter(|request| period.contains(&request.sent_at));
+        !fault.is_restart
+            && self.overlapping(fault).next().is_none()
+            && requests.filter(|request| request.result == RequestResult::Misrouted).count() > 4
     }
 
     /// A heal that cuts an outage short does not count for the system. The time is the one without that help.

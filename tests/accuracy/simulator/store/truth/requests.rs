@@ -38,14 +38,14 @@ impl Facts<'_> {
     }
 
     pub(super) fn latency(&self, percentile: u32, limit: Millis) -> Truth {
-        let sent: Vec<_> = self.requests.iter().filter_map(|r| self.true_latency(r)).collect();
+        let sent = |slow| self.requests.iter().filter_map(move |r| self.true_latency(r, slow));
         // A dropped operation would have met the system as it was at that time.
         let hung = |due: &Millis| match self.setup.system.gateway {
             Gateway::Refuses => 0.0,
             _ => self.outage_at(*due).map_or(0.0, |outage| outage.period.end - due),
         };
-        let best = sent.iter().copied().chain(self.dropped.iter().map(hung)).collect();
-        let worst = sent.iter().copied().chain(self.dropped.iter().map(|_| NEVER)).collect();
+        let best = sent(limit + 2.0).chain(self.dropped.iter().map(hung)).collect();
+        let worst = sent(limit - 2.0).chain(self.dropped.iter().map(|_| NEVER)).collect();
         // Definitions of percentiles differ by one rank, and histograms and timers round.
         let shift = isize::from(percentile < 100);
         let best = quantile(best, percentile, -shift) * 0.99 - 2.0;
@@ -54,7 +54,10 @@ impl Facts<'_> {
             // The operations that were due during the stall might have met an outage.
             worst = NEVER;
         }
-        let is_clear = worst <= 0.8 * limit && limit < self.setup.scenario.timeout;
+        // A client that gives up cannot know that a refusal was on its way.
+        let refusal = self.slowest_answer() + self.setup.system.refusal_time;
+        let is_clear =
+            worst <= 0.8 * limit && limit.max(refusal / 0.8) < self.setup.scenario.timeout;
         Truth { best, worst, limit, is_clear, figures: vec![] }
     }
 
@@ -69,9 +72,12 @@ impl Facts<'_> {
         let (short, long) = (self.during(&periods), self.during(&[rest]));
         let has_answer = short.requests.iter().any(|r| r.result == RequestResult::Answered);
         let (short, long) = (measure(&short), measure(&long));
+        // Requests that a stalled store answers late need not show that it was down.
+        let faults = self.faults.iter().map(|fault| fault.period());
+        let shortest = measure(&self.during(&Vec::from_iter(faults)));
         Truth {
-            best: short.best.min(long.best),
-            worst: short.worst.max(long.worst),
+            best: short.best.min(long.best).min(shortest.best),
+            worst: short.worst.max(long.worst).max(shortest.worst),
             limit: short.limit,
             is_clear: has_answer && short.is_clear && long.is_clear,
             figures: vec![],
@@ -90,11 +96,14 @@ impl Facts<'_> {
         }
     }
 
-    /// Returns how long the answer would have taken for a patient client. A refusal has no latency.
-    fn true_latency(&self, request: &Request) -> Option<Millis> {
+    /// Returns how long the answer would have taken for a patient client. A refusal counts only if it is `slow`.
+    fn true_latency(&self, request: &Request, slow: Millis) -> Option<Millis> {
         let arrived_at = request.sent_at + request.service_time;
         match request.result {
-            RequestResult::Refused => None,
+            RequestResult::Refused => {
+                Some(request.service_time + self.setup.system.refusal_time).filter(|t| *t > slow)
+            }
+            RequestResult::Misrouted => Some(request.service_time).filter(|time| *time > slow),
             RequestResult::Discarded => Some(NEVER),
             RequestResult::Answered | RequestResult::Abandoned => {
                 let answered_at = self.outage_at(arrived_at).map_or(arrived_at, |o| o.period.end);

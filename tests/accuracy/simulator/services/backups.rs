@@ -1,0 +1,230 @@
+//! A database that is destroyed and restored from a backup, with rules about its data.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use firedrill::history::protection::AccessCall;
+use firedrill::history::run::Run;
+use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+
+use super::platform::{Behavior, Platform};
+use super::stricter;
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::{self, Drill};
+use crate::simulator::truth::{Reality, Truth};
+use crate::simulator::{self, Millis, Simulation};
+
+/// The limit of `erasure` and `revocation`.
+const WITHIN: Millis = 1_000.0;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Defect {
+    /// Backups are made of a replica that is many seconds behind.
+    LaggingBackup,
+    /// A restore brings back what was erased or revoked after the backup.
+    ForgetsRemovals,
+    /// The data files are not encrypted.
+    ClearText,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Check {
+    DataLoss,
+    Erasure,
+    Revocation,
+    NoPlaintext,
+}
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    seed: u64,
+    check: Check,
+    defect: Option<Defect>,
+    /// The age of the data in a backup when it starts.
+    lag: Millis,
+    backup_time: Millis,
+    /// Operations per second.
+    rate: f64,
+    every: Millis,
+    disaster_at: Millis,
+    at_most: Millis,
+}
+
+/// An element of a set, or a credential.
+type Item = (Key, i64);
+
+#[derive(Default)]
+struct Data {
+    /// When an item was added (`true`) or removed.
+    journal: Vec<(Millis, Item, bool)>,
+    items: BTreeSet<Item>,
+    /// The time whose data the latest complete backup has.
+    backup: Option<Millis>,
+    /// How many removed items a restore has brought back.
+    revived: usize,
+}
+
+struct Database(Setup, Mutex<Data>);
+
+impl Behavior for Database {
+    fn is_served_during_faults(&self) -> bool {
+        false
+    }
+
+    fn execute(&self, platform: &Platform, call: &Call, _: Millis) -> Reply {
+        let mut data = self.1.lock().unwrap();
+        let (item, is_added) = match (call, AccessCall::of(call)) {
+            (_, Some(AccessCall::Use(key))) => {
+                return Reply::Value(Some(data.items.contains(&(key, 0)).into()));
+            }
+            (_, Some(call)) => ((call.credential(), 0), matches!(call, AccessCall::Grant(_))),
+            (Call::Insert { key, element }, _) => ((*key, element.abs()), *element >= 0),
+            (Call::Elements { key }, _) => {
+                let items = data.items.iter().filter(|item| item.0 == *key);
+                return Reply::Values(items.map(|item| item.1).collect());
+            }
+            _ => panic!("unexpected {call:?}"),
+        };
+        data.journal.push((platform.now(), item, is_added));
+        let _ = if is_added { data.items.insert(item) } else { data.items.remove(&item) };
+        Reply::Done
+    }
+
+    fn command_time(&self) -> Millis {
+        self.0.backup_time
+    }
+
+    fn finish_command(&self, name: &str, started_at: Millis) {
+        let (setup, data) = (&self.0, &mut *self.1.lock().unwrap());
+        if name == "backup" {
+            return data.backup = Some(started_at - setup.lag);
+        }
+        let before = std::mem::take(&mut data.items);
+        for (at, item, is_added) in &data.journal {
+            // A correct restore repeats the later removals and grants.
+            let is_kept = data.backup.is_some_and(|backup| *at <= backup);
+            if *is_added && (is_kept || setup.check == Check::Revocation) {
+                data.items.insert(*item);
+            } else if !is_added && (is_kept || setup.defect != Some(Defect::ForgetsRemovals)) {
+                data.items.remove(item);
+            }
+        }
+        let is_in_backup = |item: &&Item| {
+            data.journal.iter().any(|(at, other, _)| other == *item && Some(*at) <= data.backup)
+        };
+        let revived: BTreeSet<Item> = data.items.difference(&before).copied().collect();
+        data.items.retain(|item| !revived.contains(item) || is_in_backup(&item));
+        data.revived += data.items.difference(&before).count();
+    }
+
+    fn has_clear_text(&self) -> bool {
+        self.0.defect == Some(Defect::ClearText)
+    }
+}
+
+impl Setup {
+    fn truth(&self, data: &Data) -> (&'static str, Truth) {
+        let count = |count| Truth::of_count(count, count, 0);
+        // Only a restore that could have brought something back tests a removal.
+        let was_tested = data.journal.iter().any(|(at, item, is_added)| {
+            let added = data.journal.iter().find(|other| other.1 == *item).map(|other| other.0);
+            !is_added
+                && data.backup.is_some_and(|backup| {
+                    added < Some(backup)
+                        && (backup + self.backup_time..self.disaster_at).contains(at)
+                })
+        });
+        let of_removals =
+            Truth { is_clear: data.revived == 0 && was_tested, ..count(data.revived) };
+        match self.check {
+            Check::DataLoss => {
+                // The lag shows only in the writes that a backup lacks, and a backup counts when it is complete.
+                let gap = 1_000.0 / self.rate * 8.0;
+                let loss = self.every.max(self.backup_time) + self.backup_time + self.lag;
+                let (best, worst, limit) = (self.every + self.lag, loss + 10.0, self.at_most);
+                let is_clear = worst + gap <= limit;
+                ("data-loss", Truth { best, worst, limit, is_clear, figures: vec![] })
+            }
+            Check::Erasure => ("erasure", of_removals),
+            Check::Revocation => ("revocation", of_removals),
+            Check::NoPlaintext => ("no-plaintext", count(self.defect.iter().len())),
+        }
+    }
+}
+
+impl Simulation for Setup {
+    fn draw(seed: u64) -> Setup {
+        let dice = &mut Dice::new(seed);
+        let (check, defect) = dice.pick(&[
+            (Check::DataLoss, Defect::LaggingBackup),
+            (Check::DataLoss, Defect::LaggingBackup),
+            (Check::Erasure, Defect::ForgetsRemovals),
+            (Check::Revocation, Defect::ForgetsRemovals),
+            (Check::NoPlaintext, Defect::ClearText),
+        ]);
+        let (defect, every) = (dice.chance(0.5).then_some(defect), dice.between(2_000.0, 8_000.0));
+        let lag = match defect {
+            Some(Defect::LaggingBackup) => dice.between(500.0, 6_000.0),
+            _ => 0.0,
+        };
+        Setup {
+            seed,
+            check,
+            defect,
+            lag,
+            backup_time: dice.between(10.0, 1_500.0),
+            rate: dice.between(10.0, 40.0),
+            every,
+            disaster_at: 8_000.0 + every + dice.between(1.0, every),
+            at_most: dice.between(2_000.0, 20_000.0),
+        }
+    }
+
+    fn yaml(&self) -> String {
+        let Setup { seed, rate, every, disaster_at, at_most, .. } = self;
+        let (load, check) = match self.check {
+            Check::DataLoss => {
+                ("store, model: set", format!("data-loss: {{at_most: {at_most}ms}}"))
+            }
+            Check::Erasure => ("redis, model: set", format!("erasure: {{within: {WITHIN}ms}}")),
+            Check::Revocation => {
+                ("redis, model: access", format!("revocation: {{within: {WITHIN}ms}}"))
+            }
+            Check::NoPlaintext => ("redis, model: set", "no-plaintext: {in: [data]}".into()),
+        };
+        format!(
+            "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 1}}, command: [sh, '{{data}}']}}}}\n\
+             workload: {{client: {load}, rate: {rate}/s, keys: 3}}\nrecover: 5s\n\
+             backup: {{run: [sh, backup], in: all, every: {every}ms}}\n\
+             faults:\n  - at: {disaster_at}ms\n    \
+             inject: {{disaster: {{nodes: all, restore: [{{run: [sh, restore], in: all}}]}}}}\n\
+             checks:\n  - {check}\n"
+        )
+    }
+
+    fn defect(&self) -> Option<simulator::Defect> {
+        self.defect.map(simulator::Defect::Backups)
+    }
+
+    fn run(&self) -> (Drill, Reality) {
+        let database = Arc::new(Database(self.clone(), Mutex::default()));
+        let start = |options: &mut _| Platform::new(options, database.clone());
+        let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
+        let data = database.1.lock().unwrap();
+        let (truth, description) =
+            (self.truth(&data), format!("{self:?}, backup {:?}", data.backup));
+        let is_well_designed = !drill.has_warning;
+        (drill, Reality { truths: vec![truth], is_well_designed, description })
+    }
+
+    fn stricter(&self) -> Setup {
+        Setup { at_most: stricter(self.at_most), ..self.clone() }
+    }
+
+    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
+        for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+            read.outcome = Outcome::Fail("no route to host".into());
+        }
+        "failed final reads"
+    }
+}
