@@ -148,6 +148,15 @@ fn weighted_requests_of_users_reach_the_service() {
 }
 
 #[test]
+fn path_is_appended_to_the_url() {
+    let (start, end) =
+        (SCENARIO.find("      requests:").unwrap(), SCENARIO.find("  model:").unwrap());
+    let home = home(&SCENARIO.replace(&SCENARIO[start..end], "      path: /cart/{key}\n"));
+    run(&home, "run s.yaml", &[]).expect(0, &["PASS"]);
+    assert!(answered(&home).contains_key("GET /cart/ 200"), "{:?}", answered(&home));
+}
+
+#[test]
 fn report_counts_unexpected_answers_by_request() {
     let requests = "requests:
         - {get: /timeline, weight: 20}

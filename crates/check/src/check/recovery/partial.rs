@@ -9,8 +9,8 @@ use crate::history::Time;
 const GAPS_MIN: usize = 3;
 /// So many failures in a row are a full outage.
 const FULL_OUTAGE: usize = 5;
-/// Fewer separate bursts of failures are usual after a full outage.
-const BURSTS_MIN: usize = 3;
+/// So many separate bursts of failures are usual after a full outage.
+const STRAGGLERS_MAX: usize = 2;
 /// An outage has ended if it would have spared the later operations with at most this probability.
 const CHANCE_MAX: f64 = 0.005;
 
@@ -40,8 +40,9 @@ impl PartialOutage {
         };
         let points: Vec<&Point> = load.between(from, to).iter().filter(is_settled).collect();
         let failed: Vec<usize> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
-        let bursts = failed.chunk_by(|a, b| a + 1 == *b);
-        if bursts.skip_while(|burst| burst.len() >= FULL_OUTAGE).count() < BURSTS_MIN {
+        let mut bursts = failed.chunk_by(|a, b| a + 1 == *b).peekable();
+        let was_full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).is_some();
+        if bursts.count() <= if was_full { STRAGGLERS_MAX } else { 1 } {
             return None;
         }
         let (last, earlier) = failed.split_last()?;
