@@ -32,8 +32,8 @@ fn providers() -> runner::Providers {
 /// The drill, with its events and its means to heal.
 #[doc(hidden)]
 pub mod drill {
-    pub use firedrill_check::history::run::HISTORY_FILE;
     pub use firedrill_core::event;
+    pub use firedrill_record::history::run::HISTORY_FILE;
     pub use firedrill_runner::drill::*;
     pub use firedrill_runner::{journal, watchdog};
 }

@@ -7,7 +7,7 @@ use std::process::ExitStatus;
 
 use super::display::terminal::{self, OutputError};
 use super::exit::Exit;
-use firedrill_check::quantity::Bytes;
+use firedrill_record::quantity::Bytes;
 use firedrill_runner::error::Cause;
 use firedrill_scenario::TargetKind;
 

@@ -12,7 +12,9 @@ const SUMMARIES: &[(&str, &str)] = &[
 ];
 
 fn violations(source: &Source) -> Vec<Violation> {
-    let is_check = source.path.starts_with("crates/check/src/check/");
+    let is_check = ["crates/consistency/src/", "crates/judge/src/"]
+        .iter()
+        .any(|folder| source.path.starts_with(folder));
     let is_text = source.path.ends_with("/text.rs");
     if !is_check || source.only_tests || is_text {
         return vec![];
@@ -69,11 +71,11 @@ fn sentence_outside_of_a_text_module_is_reported() {
         let found = violations(&Source { path, text, only_tests: false });
         found.iter().map(|violation| violation.line).collect::<Vec<_>>()
     };
-    let check = "crates/check/src/check/a.rs";
+    let check = "crates/judge/src/a.rs";
     let long = "fn f() {\n    Finding::new(\n        Code::Ok,\n        format!(\"x\"),\n    )\n}";
     assert_eq!(lines(check, long), [2]);
     assert_eq!(lines(check, "finding.summary += &format!(\"; {n} more\");"), [1]);
     assert_eq!(lines(check, "Finding::new(code(a), text::all(n)).about(\"k0\")"), [0; 0]);
-    assert_eq!(lines("crates/check/src/check/a/text.rs", long), [0; 0]);
+    assert_eq!(lines("crates/judge/src/a/text.rs", long), [0; 0]);
     assert_eq!(lines("src/cli/a.rs", long), [0; 0]);
 }

@@ -56,12 +56,12 @@
 //!
 //! # Compatibility
 //!
+//! This package is a facade: it names the released parts of firedrill's internal crates.
+//!
 //! The public API is released. Programs build and match its structs and enums, so those without `#[non_exhaustive]` get
 //! no new field or variant. A renamed item keeps a deprecated alias, and `tests/released_api.rs` uses each alias.
 
-pub mod catalogue;
 pub mod check;
-pub mod history;
-pub mod inventory;
-pub mod parallel;
-pub mod quantity;
+
+#[doc(inline)]
+pub use firedrill_record::{catalogue, history, inventory, parallel, quantity};

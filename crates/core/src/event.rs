@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 
 use crate::condition::Condition;
 use crate::status::Status;
-use firedrill_check::history::action::Action;
-use firedrill_check::history::deliveries;
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::protection::Observation;
-use firedrill_check::history::run::{GroupOperation, GroupRecord, Stage, Step};
-use firedrill_check::history::scaling::SizeSample;
-use firedrill_check::history::{
+use firedrill_record::history::action::Action;
+use firedrill_record::history::deliveries;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::protection::Observation;
+use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
+use firedrill_record::history::scaling::SizeSample;
+use firedrill_record::history::{
     End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
 };
-use firedrill_check::inventory::{Inventory, NodeId};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::inventory::{Inventory, NodeId};
+use firedrill_record::quantity::Ratio;
 
 /// Something that happened during a drill.
 ///

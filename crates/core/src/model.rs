@@ -34,7 +34,7 @@ pub enum Model {
 
 impl Model {
     /// The balance of each bank account before the load. The workload's driver opens the accounts with it.
-    pub const OPENING_BALANCE: i64 = firedrill_check::history::OPENING_BALANCE;
+    pub const OPENING_BALANCE: i64 = firedrill_record::history::OPENING_BALANCE;
 
     /// All models that work on data, which are all except requests, messages and access.
     pub const fn with_data() -> &'static [Model] {

@@ -15,8 +15,8 @@ use super::discover::Binding;
 use super::host::is_loopback;
 use firedrill_agent::control::Agent;
 use firedrill_agent::network::protocol::{Done, Order, Watched};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
+use firedrill_record::inventory::NodeId;
 
 /// The part of a node's state that decides which traffic bypasses its links.
 #[derive(Debug, Clone, Default)]

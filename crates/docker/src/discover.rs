@@ -18,7 +18,7 @@ use super::engine::{self, containers};
 use crate::PlannedNode;
 use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 pub(super) use firedrill_target::restore_docker::PROJECT;
 pub(super) use resources::{names, resources};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::Error;
 use crate::{PlannedNode, PortNumber};
-use firedrill_check::inventory::{Groups, NodeId};
+use firedrill_record::inventory::{Groups, NodeId};
 use firedrill_scenario::{ContainerGroup, ContainerPort, Docker, GroupPort};
 
 impl PlannedNode {

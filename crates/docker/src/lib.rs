@@ -90,7 +90,7 @@ pub use scaling::Scaling;
 pub use target::Docker;
 
 use discover::{ContainerState, DiscoveredNode};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// How long a container without a limit of its own may take to stop, as with `docker stop`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

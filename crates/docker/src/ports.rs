@@ -5,8 +5,8 @@ use std::num::NonZeroU16;
 
 use super::discover::DiscoveredNode;
 use crate::error::Error;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Links, Peer, Port};
+use firedrill_record::inventory::NodeId;
 
 /// The number of a named port.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,8 +14,8 @@ use super::running::{PORT_NAMES, RunningTarget};
 use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
 use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Life, Peer};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::Proof;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.

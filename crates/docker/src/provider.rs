@@ -16,8 +16,8 @@ use crate::{
     project_of, supported_faults,
 };
 use firedrill_agent::control;
-use firedrill_check::inventory::{Inventory, Node, NodeId};
 use firedrill_core::condition::Condition;
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
@@ -176,7 +176,7 @@ fn target(
         has_backups: prepared.scenario.has_backups(),
         searches_links: prepared
             .scenario
-            .searches(firedrill_check::history::protection::Place::Links),
+            .searches(firedrill_record::history::protection::Place::Links),
         scaling: docker::Scaling::of(&prepared.scenario, spec),
         engine: spec.engine.clone(),
         compose: compose.map(|compose| (compose, spec.keep)),

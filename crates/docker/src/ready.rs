@@ -19,9 +19,9 @@ use crate::error::{NodeError, NotReady};
 use firedrill_agent::control::Agent;
 use firedrill_agent::mysql;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::inventory::Endpoints;
 use firedrill_core::runtime;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::inventory::Endpoints;
 use firedrill_target::TargetError;
 use firedrill_target::managed::ready_within;
 

@@ -27,8 +27,8 @@ use crate::error::NodeError;
 use firedrill_agent::control::{NodeAddresses, ProcessFaults, Wiring};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::{Done, Order};
-use firedrill_check::inventory::{AddressBook, Inventory, Location, Node, NodeId};
 use firedrill_core::condition::{Condition, Life, Links};
+use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
 use firedrill_target::{self as target, TargetError};
 
 /// Empty, because conditions contain port numbers here: a port name may mean a different number on each node.

@@ -15,9 +15,9 @@ use crate::member::Member;
 use crate::ready::{PortState, accepted};
 use crate::running::RunningTarget;
 use firedrill_agent::mysql;
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::history::scaling::{ALL_NODES, GroupSize};
-use firedrill_check::inventory::{Backend, NodeId};
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize};
+use firedrill_record::inventory::{Backend, NodeId};
 use firedrill_scenario::{ContainerGroup, Docker, Scenario};
 use firedrill_target::{Notice, TargetError};
 

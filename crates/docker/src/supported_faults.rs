@@ -61,8 +61,8 @@ pub async fn shaping(engine: Option<&str>, binary: &Path) -> Result<Shaping, Err
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Bytes;
     use firedrill_core::condition::Resources;
+    use firedrill_record::quantity::Bytes;
 
     #[test]
     fn held_memory_must_fit_the_memory_limit() {

@@ -13,8 +13,8 @@ use super::discover::{self, Selector, Zones};
 use super::engine;
 use super::external_changes::{other_containers, shared_storage};
 use crate::error::{Error, NodeError};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Condition, Life};
+use firedrill_record::inventory::NodeId;
 
 /// Symbolic links in most images, and their targets.
 const SYMLINKS: [(&str, &str); 2] = [("/var/run", "/run"), ("/var/lock", "/run/lock")];

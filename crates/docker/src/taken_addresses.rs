@@ -12,8 +12,8 @@ use tokio::time::{sleep, timeout};
 use super::discover;
 use super::member::Member;
 use super::running::RunningTarget;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::managed;
 
 /// How long a connection that a client was already opening may still reach the other container.

@@ -26,9 +26,9 @@ use crate::{
 use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Shaping;
-use firedrill_check::history::scaling::GroupSize;
-use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 

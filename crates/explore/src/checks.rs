@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use firedrill_check::check::Spec;
-use firedrill_check::check::delivery::MessageCheck;
-use firedrill_check::check::spec::{Since, When};
+use firedrill_judge::Spec;
+use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::spec::{Since, When};
 use firedrill_scenario::{CheckSpec, Scenario};
 
 /// The time that a check allows for a recovery, and from when it counts.

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use crate::error::MergeError;
 use crate::schedule::Matrix;
 use crate::{Doubt, Finding, Outcome, Shard, Space, Stage, Trial, checks};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 use firedrill_report::Status;
 use firedrill_scenario::Scenario;
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::schedule::{Schedule, Step};
 use crate::{Proposal, Space, Stage};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::SeededRng;
 
 /// How many pairs are tried for each single fault. All pairs would leave no time for mixes.

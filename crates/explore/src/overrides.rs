@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::checks::{after_outage, limit};
 use crate::{Schedule, Space};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 use firedrill_scenario::{Scenario, flow_yaml};
 
 /// The time for the clients to start, before the window of the steady state.

@@ -5,7 +5,7 @@
 use crate::order::rounded;
 use crate::trial::Failure;
 use crate::{Proposal, Schedule, Space, Stage, Trial};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 
 /// The most runs of one schedule.
 const RUNS_MAX: usize = 10;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::error::{Exclusion, SettingError};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::{Diagnostic, Scenario, Target, name_hint};
 
 /// How many nodes of a group without a known leader are tried one by one.

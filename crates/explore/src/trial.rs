@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::{Schedule, Space};
-use firedrill_check::check::key_figures::{Figure, Metric};
-use firedrill_check::check::{CaseKind, Code};
+use firedrill_judge::key_figures::{Figure, Metric};
+use firedrill_judge::{CaseKind, Code};
 use firedrill_report::{CaseReport, RunReport, Status};
 
 /// Codes of checks that do not apply to a trial's faults.

@@ -12,9 +12,9 @@ use super::pod::{PodState, has_ended};
 use super::pod_watch::Retries;
 use super::running_target::RunningTarget;
 use firedrill_agent::control::judge::Finding;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Condition, Links, Peer};
 use firedrill_core::runtime;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::{TargetError, managed};
 
 impl RunningTarget {

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::member::Member;
 use super::pod::PodState;
 use firedrill_agent::control::NodeNetwork;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// The current added pods, by pod uid.
 #[derive(Debug, Default)]

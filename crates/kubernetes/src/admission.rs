@@ -70,7 +70,7 @@ mod tests {
     use super::*;
     use crate::error::AGENTLESS_FAULTS;
     use crate::needs_agent;
-    use firedrill_check::inventory::{Inventory, Node};
+    use firedrill_record::inventory::{Inventory, Node};
     use firedrill_scenario::Scenario;
     use firedrill_scenario::plan::possible_faults;
 

@@ -9,7 +9,7 @@ use super::cluster::{Cluster, is_forbidden};
 use super::controller::Kind;
 use super::objects::Workload;
 use super::permissions::Permission;
-use firedrill_check::history::scaling::Obstacle;
+use firedrill_record::history::scaling::Obstacle;
 
 fn plural((kind, _): &Workload) -> Option<&'static str> {
     match kind.as_str() {

@@ -16,7 +16,7 @@ use super::pod::PodState;
 use super::ports::PortNumbers;
 use super::routing::Candidate;
 use super::running_target::{RunningTarget, pod_endpoints};
-use firedrill_check::inventory::{Backend, Endpoints, NodeId};
+use firedrill_record::inventory::{Backend, Endpoints, NodeId};
 
 impl RunningTarget {
     fn candidates(&self) -> MutexGuard<'_, BTreeMap<String, Candidate>> {

@@ -22,8 +22,8 @@ use super::restore::{Restore, What};
 use super::running_target::RunningTarget;
 use super::shared_change::Turn;
 use firedrill_agent::control::judge::{Finding, confirmed, refuted};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::{self as target, TargetError};
 
 /// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.

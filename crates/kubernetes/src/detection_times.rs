@@ -18,7 +18,7 @@ use super::objects::{EndpointSlice, Node};
 use super::pod::PodState;
 use super::routing::Slice;
 use super::running_target::RunningTarget;
-use firedrill_check::history::{NodeEventKind, Noticed};
+use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// The changes between two states of a node's pod.
 pub(super) fn changes_between(before: &PodState, current: &PodState) -> Vec<Noticed> {

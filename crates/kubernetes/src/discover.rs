@@ -15,7 +15,7 @@ use super::pod::{PodState, is_terminating, pending_reason};
 use super::pod_identity::{deployment, is_firedrill_pod, label, runner_pod_name};
 use super::selection::{Origin, PodSelection, PodSelector, PodSource};
 use super::zones::{self, MachineZones, ZoneLabels};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::restore_kubernetes::Kind;
 
 /// The maximum number of objects in one response.

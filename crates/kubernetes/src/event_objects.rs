@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::events::Object;
 use super::running_target::RunningTarget;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Closed, Condition};
 use firedrill_core::event::{Event, EventKind};
+use firedrill_record::inventory::NodeId;
 
 /// Writes an Event on each object: on the affected pod when the fault starts, on the current pod when it is healed.
 pub(super) fn announce(target: &RunningTarget, event: &Event) {

@@ -19,8 +19,8 @@ use super::cluster::Cluster;
 use super::controller::{self, Kind};
 use super::error::ApiError;
 use super::objects::Event;
-use firedrill_check::history::FaultSpan;
 use firedrill_core::runtime;
+use firedrill_record::history::FaultSpan;
 
 /// The maximum number of Events in the queue. More are dropped.
 const QUEUE_CAPACITY: usize = 256;

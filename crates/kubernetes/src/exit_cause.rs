@@ -6,7 +6,7 @@
 use tokio::time::Instant;
 
 use super::pod::PodState;
-use firedrill_check::history::{NodeEventKind, Noticed};
+use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// The faults that may end a node's process.
 #[derive(Debug, Default)]

@@ -29,8 +29,8 @@ use tokio_util::sync::CancellationToken;
 use super::objects::Pod;
 use super::pod::PodState;
 use firedrill_agent::mysql;
-use firedrill_check::inventory::Endpoints;
 use firedrill_core::runtime;
+use firedrill_record::inventory::Endpoints;
 
 /// How clients reach the nodes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -8,9 +8,9 @@ use super::error::ApiError;
 use super::objects::Workload;
 use super::pod_counts::CountedPod;
 use super::running_target::RunningTarget;
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::history::scaling::{ALL_NODES, GroupSize, Obstacle};
 use firedrill_core::runtime;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
 use firedrill_target::{Notice, TargetError};
 
 impl RunningTarget {

@@ -130,8 +130,8 @@ pub use survey::{Needs, Survey, survey};
 pub use sweep::{Swept, sweep};
 pub use target::Kubernetes;
 
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Closed, Condition, Life};
+use firedrill_record::inventory::NodeId;
 
 /// The settings of a drill on this target.
 #[derive(Debug, Clone)]

@@ -22,8 +22,8 @@ use super::ownership::{self, MachineSettings};
 use super::setting::{Lapses, Setting};
 use super::shared_change::{SharedChange, Turn};
 use firedrill_agent::command::{self, CommandEnv};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{self, Closed, Power};
+use firedrill_record::inventory::NodeId;
 
 /// How long a command for a Kubernetes node may take.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);

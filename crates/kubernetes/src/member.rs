@@ -19,8 +19,8 @@ use super::error::NodeError;
 use super::exit_cause::ExitCauses;
 use super::pod::PodState;
 use firedrill_agent::control::{self, InjectedFaults, NodeNetwork, ProcessAgent, ProcessFaults};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 
 /// How long the cluster may take to complete an accepted request, in addition to the pod's grace period.

@@ -25,9 +25,9 @@ use super::running_drills::has_stop_request;
 use super::running_target::RunningTarget;
 use super::selection::workload;
 use super::surge_pods::{StartupTimes, SurgePod};
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::managed::{self, NewAgent};
 use firedrill_target::{Exit, Notice, TargetError};
 

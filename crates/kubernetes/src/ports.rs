@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_check::inventory::{Groups, NodeId};
+use firedrill_record::inventory::{Groups, NodeId};
 
 /// Port numbers by name.
 pub type PortNumbers = BTreeMap<String, u16>;

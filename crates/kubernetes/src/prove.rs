@@ -19,8 +19,8 @@ use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Connect;
 use firedrill_agent::node_process::protocol::{Done, Order};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Life;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::Proof;
 
 /// How long a running node may take to accept connections before its heal counts as unproven.

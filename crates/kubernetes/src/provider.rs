@@ -18,9 +18,9 @@ use crate::{
     Which, cordons_zone, needs_process_agent, resource_faults,
 };
 use firedrill_agent::control::{self, is_networked, is_shaped};
-use firedrill_check::inventory::{Inventory, Node, NodeId};
 use firedrill_core::condition::{Closed, Condition, Power};
 use firedrill_core::runtime::Runtime;
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::fault::Argv;
 use firedrill_scenario::{self as scenario, Diagnostic, PullPolicy, Scenario, TargetKind, plan};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};

@@ -17,7 +17,7 @@ use super::objects::{Endpoint, EndpointSlice};
 use super::pod::PodState;
 use super::ports::PortNumbers;
 use super::service_endpoints::{EndpointStatus, HEADLESS_LABEL, ServiceEndpoints};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// The label that names an EndpointSlice's Service.
 pub(super) const SERVICE_LABEL: &str = "kubernetes.io/service-name";

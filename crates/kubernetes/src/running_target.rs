@@ -32,8 +32,8 @@ use super::shared_change::SharedChange;
 use super::zones::MachineZones;
 use firedrill_agent::control::{NodeAddresses, ProcessFaults, Wiring};
 use firedrill_agent::network::probe::Prober;
-use firedrill_check::inventory::{AddressBook, Endpoints, Inventory, Location, Node, NodeId};
 use firedrill_core::condition::{Condition, Controller, Life, Power};
+use firedrill_record::inventory::{AddressBook, Endpoints, Inventory, Location, Node, NodeId};
 use firedrill_target::{self as target, TargetError};
 
 /// The state of a target while its nodes are up.

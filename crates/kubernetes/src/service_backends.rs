@@ -18,7 +18,7 @@ use super::pod::PodState;
 use super::pod_watch::spawn_watch;
 use super::running_target::RunningTarget;
 use super::service_endpoints::{ServiceEndpoint, ServiceEndpoints, endpoints};
-use firedrill_check::inventory::{Backend, Endpoints};
+use firedrill_record::inventory::{Backend, Endpoints};
 
 impl RunningTarget {
     /// Reads the endpoints of the scenario's Service, if it names one, and follows them until the drill ends.

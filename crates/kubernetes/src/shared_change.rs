@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{MappedMutexGuard, MutexGuard};
 
 use super::error::ChangeError;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// `Request`: the request of one node; the default requests nothing. `Changes`: a record of the changes, to revert them
 /// later.

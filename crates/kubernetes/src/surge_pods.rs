@@ -4,7 +4,7 @@ use tokio::time::Instant;
 
 use super::objects::Pod;
 use super::pod::PodState;
-use firedrill_check::history::{NodeEventKind, Noticed};
+use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// A pod that is not a node yet.
 pub(super) struct SurgePod {

@@ -25,8 +25,8 @@ use super::termination::SIGTERM_FIRST;
 use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
-use firedrill_check::inventory::{Groups, NodeId};
 use firedrill_core::condition::{Condition, Peer};
+use firedrill_record::inventory::{Groups, NodeId};
 use firedrill_target::{Refused, TargetError};
 
 /// The maximum number of concurrent requests.

@@ -22,10 +22,10 @@ use super::{
 };
 use firedrill_agent::control::{NodeAddresses, cannot_shape};
 use firedrill_agent::network::probe::Prober;
-use firedrill_check::history::scaling::GroupSize;
-use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
 use firedrill_target::{Notice, Proof, Target, TargetError, managed};
 

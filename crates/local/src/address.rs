@@ -11,7 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use super::{Group, Options};
 use crate::error::Error;
 use firedrill_agent::proxy::{Front, Fronts, Listening};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// The maximum number of nodes.
 pub(super) const NODES_MAX: usize = 250;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use firedrill_agent::AgentError;
 use firedrill_agent::process::ProcessExit;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 
 /// Why the target cannot start.

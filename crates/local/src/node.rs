@@ -20,10 +20,10 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{IN_BACKGROUND, NodeError, NotReady};
 use firedrill_agent::AgentError;
 use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Life;
 use firedrill_core::runtime;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::{Exit, Notice, TargetError};
 
 /// The number of lines from the end of a log that an error shows.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::address::Addresses;
 use crate::{Group, Options};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Template, TemplateError, Variable};
 use firedrill_target::provider::backups_in;
 

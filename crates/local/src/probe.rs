@@ -15,9 +15,9 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
 use firedrill_agent::proxy::{Claim, Dialers};
-use firedrill_check::quantity::Bandwidth;
 use firedrill_core::condition::finding::Finding;
 use firedrill_core::condition::{Delivery, Link, Peer};
+use firedrill_record::quantity::Bandwidth;
 
 /// A link counts as cut if no data arrives within this time.
 const SILENCE: Duration = Duration::from_millis(60);

@@ -18,9 +18,9 @@ use super::RunningTarget;
 use super::node::{LocalNode, State};
 use super::probe::{self, LinkRequest, ms};
 use firedrill_agent::process::{Member, stopped_threads};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Life, Link, Links, Peer, Replaced};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::{Proof, TargetError};
 
 /// How long a connection on the loopback interface may take before it counts as unanswered.
@@ -180,8 +180,8 @@ async fn port_closed(node: &LocalNode) -> Finding {
 mod tests {
     use super::*;
     use crate::{Local, Options};
-    use firedrill_check::quantity::{Bandwidth, Span};
     use firedrill_core::condition::Delivery;
+    use firedrill_record::quantity::{Bandwidth, Span};
 
     /// Proxies, links and probes of two nodes that are never started.
     fn target(folder: &std::path::Path) -> RunningTarget {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::error::Error;
 use crate::{Group, Local, Options};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Condition;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{self as scenario, EnvValue, TargetKind, Template};
 use firedrill_target::provider::{Inspection, Platform, Prepared, Provider, Request, RunPaths};
 use firedrill_target::{Refused, Target, TargetError};

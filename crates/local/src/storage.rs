@@ -6,7 +6,7 @@ use crate::Local;
 use crate::placeholders::Values;
 use firedrill_agent::folders::{self, Examined};
 use firedrill_agent::plaintext::{Marks, Scan};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 use firedrill_target::{Storage, TargetError};
 

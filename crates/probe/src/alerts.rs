@@ -12,9 +12,9 @@ use super::diagnosis;
 use super::instances::{Instances, Selector};
 use super::responses::{Alert, Config};
 use super::{Error, Probe, Reading};
-use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_record::history::SampleValue;
 
 /// What a probe of alerts samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

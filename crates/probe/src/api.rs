@@ -10,10 +10,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{Error, Reading};
-use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
 use firedrill_http::tls;
+use firedrill_record::history::SampleValue;
 
 /// How often a request is sent if the server closes the connection without a reason. With TLS 1.3, a server rejects
 /// the client's certificate only after the handshake, and the HTTP library loses about one in 150 of these alerts.

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 
 use super::{Error, Probe, Reading};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
-use firedrill_check::history::SampleValue;
+use firedrill_record::history::SampleValue;
 
 /// A program that prints a number, or whose exit code tells whether a condition holds.
 #[derive(Debug)]

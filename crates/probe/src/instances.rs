@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::Reading;
 use super::responses::Labels;
-use firedrill_check::history::SampleValue;
+use firedrill_record::history::SampleValue;
 
 /// Which alerts a probe looks at.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::api::{Api, Failure};
 use super::promql::{self, Selection};
 use super::responses::{QueryResult, Rule};
-use firedrill_check::history::Timing;
+use firedrill_record::history::Timing;
 
 /// The scrape interval of a server that does not report one.
 const ASSUMED_INTERVAL: Duration = Duration::from_secs(15);

@@ -48,7 +48,7 @@ pub use command::Program;
 pub use error::Error;
 pub use tcp::Port;
 
-use firedrill_check::history::{SampleValue, Timing};
+use firedrill_record::history::{SampleValue, Timing};
 
 /// The result of a probe at one time.
 #[derive(Debug, Clone, PartialEq)]

@@ -8,10 +8,10 @@ use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, Url};
 
 use super::{Error, Probe, Reading};
-use firedrill_check::history::SampleValue;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
 use firedrill_http::tls;
+use firedrill_record::history::SampleValue;
 
 /// The maximum number of redirects of one sample.
 const REDIRECTS_MAX: usize = 10;

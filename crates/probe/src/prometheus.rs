@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use super::api::{Api, Failure};
 use super::responses::QueryResult;
 use super::{Error, Probe, Reading, lag};
-use firedrill_check::history::{SampleValue, Timing};
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_record::history::{SampleValue, Timing};
 
 /// Parameters of each query. By default, VictoriaMetrics answers with data that is 30 s old. Other servers ignore them.
 const NO_CACHE_PARAMETERS: [(&str, &str); 2] = [("nocache", "1"), ("latency_offset", "1ms")];
@@ -162,7 +162,7 @@ fn to_reading(query: &str, data: QueryResult) -> Result<Reading, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Level;
+    use firedrill_record::quantity::Level;
 
     fn values_of(query: &str, kind: &str, result: &str) -> Result<Vec<SampleValue>, String> {
         let data = serde_json::from_str(&format!(r#"{{"resultType":"{kind}","result":{result}}}"#));

@@ -111,7 +111,7 @@ impl Listener for RetryingListener {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::history::SampleValue;
+    use firedrill_record::history::SampleValue;
 
     #[tokio::test]
     async fn notifications_up_to_the_limit_are_received_until_the_channel_closes() {

@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout};
 
 use super::{Error, Probe, Reading};
 use firedrill_agent::mysql;
-use firedrill_check::history::SampleValue;
 use firedrill_core::runtime;
+use firedrill_record::history::SampleValue;
 
 /// A TCP port.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! Describes what people did during a drill.
 
-use firedrill_check::check::actions::response;
-use firedrill_check::history::action::{Action, ActionKind};
-use firedrill_check::history::run::Run;
+use firedrill_judge::actions::response;
+use firedrill_record::history::action::{Action, ActionKind};
+use firedrill_record::history::run::Run;
 
 use crate::run::EventReport;
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_check::history::FaultSpan;
-use firedrill_check::history::run::{NodeChange, NodeState};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Power};
+use firedrill_record::history::FaultSpan;
+use firedrill_record::history::run::{NodeChange, NodeState};
+use firedrill_record::inventory::NodeId;
 
 /// How many peers a description names.
 const PEERS_MAX: usize = 8;

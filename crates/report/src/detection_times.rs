@@ -1,6 +1,6 @@
 //! How long the orchestrator (such as Kubernetes) took to detect each fault. Pure functions.
 
-use firedrill_check::history::{FaultSpan, NodeEventKind, Record, Time};
+use firedrill_record::history::{FaultSpan, NodeEventKind, Record, Time};
 
 /// What the orchestrator detected on the fault's nodes, with the delay since injection or heal. Each observation is
 /// listed once.
@@ -38,8 +38,8 @@ fn describe_one(
     at: Time,
     since: Time,
     reference: &str,
-    node: &firedrill_check::inventory::NodeId,
-    noticed: &firedrill_check::history::Noticed,
+    node: &firedrill_record::inventory::NodeId,
+    noticed: &firedrill_record::history::Noticed,
 ) -> String {
     let seconds = at.since(since).as_secs_f64();
     format!("{node} {}: {seconds:.3} s {reference}", noticed.describe())
@@ -49,7 +49,7 @@ fn describe_one(
 mod tests {
     use super::super::fixtures;
     use super::*;
-    use firedrill_check::history::{Change, NodeEvent, Noticed};
+    use firedrill_record::history::{Change, NodeEvent, Noticed};
 
     fn change(at: u64) -> Change {
         let at = Time(at * 1_000_000);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use firedrill_check::check::{Case, CaseKind, Code, Finding, Judgement};
-use firedrill_check::history::{
+use firedrill_judge::{Case, CaseKind, Code, Finding, Judgement};
+use firedrill_record::history::{
     Call, Change, End, Evidence, FaultSpan, Header, LoadSpan, NodeEvent, NodeEventKind, Operation,
     Outcome, Record, Reply, Stage, Time, WorkloadFacts,
 };
-use firedrill_check::inventory::{Inventory, Node};
-use firedrill_check::quantity::{Rate, Span};
+use firedrill_record::inventory::{Inventory, Node};
+use firedrill_record::quantity::{Rate, Span};
 
 use super::run::{CaseReport, RunReport, Status};
 

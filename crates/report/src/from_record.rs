@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_check::check::{Case, CaseKind, Finding, Judgement};
-use firedrill_check::history::run::Run;
-use firedrill_check::history::{
+use firedrill_judge::{Case, CaseKind, Finding, Judgement};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, RateCurve,
     Record, Stage, Time,
 };
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 use super::detection_times;
 use super::run::{
@@ -263,7 +263,7 @@ fn events(all: &[NodeEvent]) -> Vec<EventReport> {
     for event in all {
         let node = &event.node;
         let what = match &event.kind {
-            kind if firedrill_check::history::Membership::of_event(kind).is_some() => continue,
+            kind if firedrill_record::history::Membership::of_event(kind).is_some() => continue,
             NodeEventKind::Died(how) => format!("{node} died unexpectedly: {how}"),
             NodeEventKind::Leads => format!("{node} leads"),
             NodeEventKind::Started

@@ -4,13 +4,13 @@
 use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
-use firedrill_check::check::delivery::{DeliveryGuarantee, MessageCheck};
-use firedrill_check::check::key_figures::{self, Figure, KeyFigures, Metric};
-use firedrill_check::check::protection::ProtectionCheck;
-use firedrill_check::check::spec::{self, Delivery, Since, When};
-use firedrill_check::check::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
-use firedrill_check::history::Record;
-use firedrill_check::quantity::{Ratio, Span};
+use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
+use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric};
+use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::spec::{self, Delivery, Since, When};
+use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
+use firedrill_record::history::Record;
+use firedrill_record::quantity::{Ratio, Span};
 
 /// A check with its result.
 type Judged<'a> = (&'a RunCheck, &'a Case);

@@ -1,8 +1,8 @@
 //! What a run that passed has not tested, and the verdict of `run --strict`.
 
 use super::run::{CaseReport, NotTestedReport, RunReport, Status};
-use firedrill_check::check::Code;
-use firedrill_check::check::not_tested::{NotTested, NotTestedCode};
+use firedrill_judge::Code;
+use firedrill_judge::not_tested::{NotTested, NotTestedCode};
 
 impl NotTestedReport {
     /// The sentence, followed by the code.

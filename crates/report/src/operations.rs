@@ -49,8 +49,8 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::{RunReport, fixtures};
-    use firedrill_check::check::Judgement;
-    use firedrill_check::history::{Operation, Outcome, Time};
+    use firedrill_judge::Judgement;
+    use firedrill_record::history::{Operation, Outcome, Time};
 
     #[test]
     fn most_frequent_errors_are_counted() {

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::context::{Headline, Link, Origin};
 pub use super::status::Status;
-use firedrill_check::check::explanation::Explanation;
-use firedrill_check::check::key_figures::{KeyFigures, RecoveryTime};
-use firedrill_check::check::{CaseKind, Code};
+use firedrill_consistency::explanation::Explanation;
+use firedrill_judge::key_figures::{KeyFigures, RecoveryTime};
+use firedrill_judge::{CaseKind, Code};
 
 /// One run of one scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

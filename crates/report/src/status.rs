@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_check::check::Verdict;
+use firedrill_judge::Verdict;
 
 /// The result of a case or a run, from best to worst. The worst one wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 
 use anstyle::Style;
 
-use firedrill_check::check::CaseKind;
+use firedrill_judge::CaseKind;
 
 use super::commands::{next_steps, shell_quote};
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{BaselineError, InvalidScenario};
-use firedrill_check::check::regression::{Baseline, FORMAT, RegressionCheck};
-use firedrill_check::history::encoding;
+use firedrill_judge::regression::{Baseline, FORMAT, RegressionCheck};
+use firedrill_record::history::encoding;
 use firedrill_scenario::fault::Place;
 use firedrill_scenario::{CheckSpec, Scenario};
 

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use crate::error::{Cause, ConfigError, UnknownRules, UnreadRules};
 use crate::folder::CONFIG_FILE;
-use firedrill_check::history::encoding;
+use firedrill_record::history::encoding;
 use firedrill_scenario::ConfigFile;
 
 /// Reads the configuration for a scenario. `named`: the file of `--config`, which must exist.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::folder::{CONFIG_FILE, OVERRIDES_FILE, SCENARIO_FILE};
 use crate::journal;
 use crate::journal::origin::is_owned_by_user;
-use firedrill_check::check;
+use firedrill_judge as check;
 use firedrill_scenario as scenario;
 use firedrill_target::Refused;
 use firedrill_target::provider::LoginPolicy;

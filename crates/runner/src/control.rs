@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::error::{Abort, Rejection};
-use firedrill_check::history::action::ActionKind;
+use firedrill_record::history::action::ActionKind;
 use firedrill_scenario::fault::Spec;
 
 /// A request to the drill.

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use firedrill_agent::command::CommandError;
-use firedrill_check::history::MemberStatus;
-use firedrill_check::history::file::HistoryError;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::MemberStatus;
+use firedrill_record::history::file::HistoryError;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Diagnostic;
 use firedrill_scenario::fault::FaultError;
 use firedrill_scenario::plan::NotAdmitted;

@@ -9,9 +9,9 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 
 use crate::record::Recorder;
-use firedrill_check::history::Time;
-use firedrill_check::history::file::Invocation;
 use firedrill_core::event::{Event, EventKind};
+use firedrill_record::history::Time;
+use firedrill_record::history::file::Invocation;
 use firedrill_workload::Clock;
 
 /// Receives each event while the drill waits, so it must return at once. [`subscribe`] creates one for slower work.
@@ -97,9 +97,9 @@ pub(crate) mod tests {
     use std::path::Path;
 
     use super::*;
-    use firedrill_check::history::run::{HISTORY_FILE, Run, Stage};
-    use firedrill_check::history::{End, Record};
     use firedrill_core::event::Start;
+    use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
+    use firedrill_record::history::{End, Record};
 
     /// A bus that records in this folder.
     pub fn bus(folder: &Path, subscribers: Vec<Subscriber>) -> Bus {

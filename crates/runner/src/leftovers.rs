@@ -14,11 +14,11 @@ use crate::journal::Undo;
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble, folder, prepare, secrets};
 use firedrill_agent::command::{self, CommandEnv};
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::run::{Run, find_history};
-use firedrill_check::history::{Key, Outcome};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::files;
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::{Key, Outcome};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Spec;
 use firedrill_target::provider::{Prepared, RunPaths};
@@ -75,7 +75,7 @@ impl Job {
     fn scenario(&self, run: &Path) -> Result<Scenario, Cause> {
         let read = |path: &Path| -> Result<Scenario, Cause> {
             let (source, set) =
-                (firedrill_check::history::encoding::read(path)?, folder::overrides(run));
+                (firedrill_record::history::encoding::read(path)?, folder::overrides(run));
             let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
             let kinds = scenario.targets.iter().map(|target| target.kind());
             if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {

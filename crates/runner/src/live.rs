@@ -3,11 +3,11 @@
 use std::path::Path;
 
 use crate::{assemble, reports};
-use firedrill_check::check::{self, Budget, CaseKind, Code, RunCheck, Spec, Verdict};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::history::run::{Run, find_history};
-use firedrill_check::history::{End, Time};
-use firedrill_check::inventory::Inventory;
+use firedrill_judge::{self as check, Budget, CaseKind, Code, RunCheck, Spec, Verdict};
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::{End, Time};
+use firedrill_record::inventory::Inventory;
 use firedrill_report::RunReport;
 use firedrill_report::html::{self, Page};
 use firedrill_scenario::Scenario;

@@ -13,9 +13,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::events::{self, Subscriber};
-use firedrill_check::history::{FaultSpan, Record};
 use firedrill_core::event::EventKind;
 use firedrill_core::secret::files;
+use firedrill_record::history::{FaultSpan, Record};
 use firedrill_report::html::LogExcerpt;
 
 /// The file with a [`Mark`] in each line.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::Runner;
 use crate::consent::Programs;
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{self as scenario, Scenario, plan};
 use firedrill_target::provider::{Inspection, Prepared, Request, RunPaths};

@@ -1,7 +1,7 @@
 //! Finds the external programs that a scenario needs. Images that `firedrill image` builds contain only firedrill,
 //! not even a shell.
 
-use firedrill_check::check;
+use firedrill_judge as check;
 use firedrill_scenario::fault::{At, Place, Spec};
 use firedrill_scenario::{ClientSpec, LeaderQuery, NodeCommands, Scenario, Target};
 

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use firedrill_check::history::deliveries::{self, SubscriberEvent};
-use firedrill_check::history::file::{self, HistoryError};
-use firedrill_check::history::run::{self, Entry, HISTORY_FILE};
 use firedrill_core::event::{Event, EventKind, Start};
 use firedrill_core::secret::{scrub, scrub_bytes};
+use firedrill_record::history::deliveries::{self, SubscriberEvent};
+use firedrill_record::history::file::{self, HistoryError};
+use firedrill_record::history::run::{self, Entry, HISTORY_FILE};
 use firedrill_report::changes;
 
 /// Writes the record of one drill, with secrets redacted.

@@ -16,8 +16,8 @@ use crate::folder::{OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE};
 use crate::journal::{self, Runner};
 use crate::judge::CheckOptions;
 use crate::reports::{self, HTML_FILE, JSON_FILE};
-use firedrill_check::check::Code;
-use firedrill_check::history::run::find_history;
+use firedrill_judge::Code;
+use firedrill_record::history::run::find_history;
 use firedrill_report::runs::{RunSummary, by_scenario};
 use firedrill_report::{Link, Status};
 

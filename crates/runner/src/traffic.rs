@@ -3,8 +3,8 @@
 
 use std::num::NonZeroU64;
 
-use firedrill_check::quantity::Span;
 use firedrill_core::model::Model;
+use firedrill_record::quantity::Span;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 use firedrill_target::provider::Prepared;
 

@@ -4,9 +4,9 @@ use serde::de::{Deserialize, Deserializer, Error};
 
 use crate::error::{MessageError, ValueError};
 use crate::fault::At;
-use firedrill_check::history::deliveries::MAX_SUBSCRIBERS;
-use firedrill_check::quantity::Span;
 use firedrill_core::secret::{self, REDACTED, Secret};
+use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
+use firedrill_record::quantity::Span;
 
 /// An integer from `LOW` to `HIGH`.
 pub fn integer<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<u32, D::Error>

@@ -8,8 +8,8 @@ use super::bounds;
 use super::tls::TlsOptions;
 use crate::error::MessageError;
 use crate::fault::At;
-use firedrill_check::quantity::Span;
 use firedrill_core::secret::Secret;
+use firedrill_record::quantity::Span;
 
 /// MQTT brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

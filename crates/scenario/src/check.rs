@@ -15,11 +15,11 @@ use serde_json::{Value as Json, json};
 
 use crate::fault::{At, Place};
 use crate::tree::{Entry, Node, Value};
-use firedrill_check::check::delivery::MessageCheck;
-use firedrill_check::check::protection::ProtectionCheck;
-use firedrill_check::check::regression::RegressionCheck;
-use firedrill_check::check::scaling::ScalingCheck;
-use firedrill_check::check::{Scope, Spec, Timeouts, spec};
+use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::regression::RegressionCheck;
+use firedrill_judge::scaling::ScalingCheck;
+use firedrill_judge::{Scope, Spec, Timeouts, spec};
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
 const OF: &str =

@@ -11,8 +11,8 @@ use serde::Deserialize;
 use super::tls::TlsOptions;
 use super::{ClientSpec, ContainerPort, Scenario, Target};
 use crate::fault::{Argv, At};
-use firedrill_check::inventory::Groups;
 use firedrill_core::condition::Port;
+use firedrill_record::inventory::Groups;
 
 /// The port to which clients connect by default.
 const CLIENT: &str = "client";

@@ -15,8 +15,8 @@ use super::status::StatusCodes;
 use super::tls::TlsOptions;
 use crate::error::{HeaderError, OperationError, RuleError, ValueError};
 use crate::fault::{At, Place};
-use firedrill_check::quantity::Span;
 use firedrill_core::secret::Secret;
+use firedrill_record::quantity::Span;
 
 pub use messages::{Condition, Frames, JsonPath, Receive, Reply, WebsocketClient};
 pub(crate) use operations::is_only_placeholder;

@@ -9,8 +9,8 @@ use serde::Deserialize;
 use super::bounds;
 use crate::fault::{Argv, At, Nodes};
 use crate::placeholders::Part;
-use firedrill_check::inventory::{Inventory, NodeId};
-use firedrill_check::quantity::Span;
+use firedrill_record::inventory::{Inventory, NodeId};
+use firedrill_record::quantity::Span;
 
 /// A command to run after the nodes have started, and before the load.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -90,7 +90,7 @@ impl NodeReference {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::inventory::Node;
+    use firedrill_record::inventory::Node;
 
     #[test]
     fn only_nodes_and_leaders_are_placeholders() {

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::Scenario;
 use crate::fault::{NODE_KEYWORDS, ZONE_KEYWORDS};
-use firedrill_check::inventory::Inventory;
+use firedrill_record::inventory::Inventory;
 
 impl Scenario {
     /// Returns the scenario with the names of nodes and zones, and words such as `leader`, in their own letter case.

@@ -119,14 +119,14 @@ pub use workload::{
 };
 
 use crate::fault::At;
-use firedrill_check::catalogue::{Entry, entries};
-use firedrill_check::check::delivery::MessageCheck;
-use firedrill_check::check::not_tested::NotTestedCode;
-use firedrill_check::check::{Scope, Spec};
-use firedrill_check::inventory::Groups;
-use firedrill_check::quantity::Span;
 use firedrill_core::model::Model;
 use firedrill_core::secret;
+use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::not_tested::NotTestedCode;
+use firedrill_judge::{Scope, Spec};
+use firedrill_record::catalogue::{Entry, entries};
+use firedrill_record::inventory::Groups;
+use firedrill_record::quantity::Span;
 
 /// A failover drill: the system, the workload, the faults and the checks.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

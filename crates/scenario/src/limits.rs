@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::bounds;
 use super::probes::SteadyProbe;
 use crate::fault::{Argv, At};
-use firedrill_check::quantity::{Level, Ratio, Span};
+use firedrill_record::quantity::{Level, Ratio, Span};
 
 /// A command to run before or after the drill.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

@@ -10,8 +10,8 @@ use super::status::StatusCodes;
 use super::tls::TlsOptions;
 use crate::error::RuleError;
 use crate::fault::{Argv, At, Place};
-use firedrill_check::quantity::{Level, Span};
 use firedrill_core::secret::Secret;
+use firedrill_record::quantity::{Level, Span};
 
 /// A figure or a condition of the system that the drill samples from the start of the load until its end. Needs one of
 /// `prometheus`, `http`, `command`, `tcp` and `tls`.

@@ -7,9 +7,9 @@ use crate::fault::restore::timeout_default;
 use crate::fault::{Argv, At, Nodes, RestoreStep, Spec};
 use crate::placeholders::Variable;
 use crate::{CheckSpec, Initialize, Scenario, Target, bounds};
-use firedrill_check::check::protection::ProtectionCheck;
-use firedrill_check::history::protection::Place;
-use firedrill_check::quantity::Span;
+use firedrill_judge::protection::ProtectionCheck;
+use firedrill_record::history::protection::Place;
+use firedrill_record::quantity::Span;
 
 /// Your own command that makes a backup while the clients write.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]

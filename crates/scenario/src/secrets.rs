@@ -8,9 +8,9 @@ use super::http::{Frames, HttpClient, HttpRequest, validate_header_value};
 use super::{ClientSpec, EnvValue, NatsClient, Scenario, Target, clients_mut};
 use crate::error::SecretError;
 use crate::fault::{At, Place};
-use firedrill_check::check::Spec;
 use firedrill_core::secret::Secret;
 use firedrill_core::secret::url::{self, Tokens};
+use firedrill_judge::Spec;
 
 /// A secret that a drill needs.
 #[derive(Debug)]

@@ -14,8 +14,8 @@ use crate::bounds;
 use crate::fault::{At, Spec};
 use crate::probes::{Auth, SteadyProbe};
 use crate::tls::TlsOptions;
-use firedrill_check::quantity::{Level, Span};
 use firedrill_core::secret::Secret;
+use firedrill_record::quantity::{Level, Span};
 
 /// A fault that is injected only if a person or a program asks for it.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

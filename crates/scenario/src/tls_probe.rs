@@ -8,7 +8,7 @@ use serde::Deserialize;
 use crate::error::ProtectionError;
 use crate::fault::Nodes;
 use crate::{ClientSpec, Scenario, TlsOptions, bounds};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 
 /// The encryption of nodes. The condition holds if each node meets all requirements.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

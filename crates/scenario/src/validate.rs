@@ -19,7 +19,7 @@ use super::{ClientSpec, Scenario, Template};
 use crate::error::RateError;
 use crate::error::RuleError;
 use crate::fault::{At, NODE_KEYWORDS, Place};
-use firedrill_check::check::Spec;
+use firedrill_judge::Spec;
 
 /// Validates a decoded scenario. Returns the errors sorted by position.
 pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {

@@ -11,10 +11,10 @@ use super::http::{HttpClient, WebsocketClient};
 use super::tls::TlsOptions;
 use crate::error::RuleError;
 use crate::fault::{Argv, At};
-use firedrill_check::quantity::{Ratio, Span};
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_core::ssl_mode::SslMode;
+use firedrill_record::quantity::{Ratio, Span};
 
 /// The operations that clients perform during the drill, as an open loop with a planned arrival rate.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

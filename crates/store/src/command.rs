@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_check::history::{Call, Key, Reply};
+use firedrill_record::history::{Call, Key, Reply};
 
 use crate::error::Refusal;
 

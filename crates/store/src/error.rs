@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use firedrill_check::history::Key;
+use firedrill_record::history::Key;
 
 /// The reason why a node could not start or continue.
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use firedrill_check::history::{Call, Key, Message};
+use firedrill_record::history::{Call, Key, Message};
 
 use super::command::{Answer, Command, Origin};
 use super::objects::Objects;
@@ -76,7 +76,7 @@ impl Machine {
 mod tests {
     use super::super::command::Op;
     use super::*;
-    use firedrill_check::history::{Reply, Step};
+    use firedrill_record::history::{Reply, Step};
 
     fn command(seq: u64, part: u32, op: Op) -> Command {
         Command { drill: 0, from: Some(Origin { client: 1, seq, part }), op }

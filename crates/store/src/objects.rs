@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-use firedrill_check::history::{Call, Key, Message, Reply, Step};
+use firedrill_record::history::{Call, Key, Message, Reply, Step};
 
 use super::command::{Answer, Op};
 use super::error::Refusal;

@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use firedrill_check::history::{Call, Key, Message, Reply};
+use firedrill_record::history::{Call, Key, Message, Reply};
 
 use crate::error::{Refusal, UnknownOutcome};
 

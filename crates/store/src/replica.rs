@@ -11,7 +11,7 @@ use openraft::{
     Snapshot, SnapshotMeta, StorageIOError, StoredMembership,
 };
 
-use firedrill_check::history::{Call, Key, Message};
+use firedrill_record::history::{Call, Key, Message};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 
-use firedrill_check::history::{Call, Reply};
+use firedrill_record::history::{Call, Reply};
 
 use super::Bug;
 use super::command::{Answer, Command, Op, Origin};
@@ -308,7 +308,7 @@ fn join(replies: Vec<Reply>) -> Reply {
 mod tests {
     use super::super::machine::Machine;
     use super::*;
-    use firedrill_check::history::Step;
+    use firedrill_record::history::Step;
 
     fn apply(machine: &mut Machine, op: &Op) -> Reply {
         match machine.apply(&Command { drill: 0, from: None, op: op.clone() }) {

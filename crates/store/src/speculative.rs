@@ -8,7 +8,7 @@ use openraft::ServerState;
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{Mutex, oneshot};
 
-use firedrill_check::history::Call;
+use firedrill_record::history::Call;
 
 use super::command::{Answer, Batch, Command};
 use super::error::UnknownOutcome;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind};
 
 /// An error of a target.

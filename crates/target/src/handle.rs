@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::{Notice, TargetError};
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::inventory::AddressBook;
 
 /// `Up` is the state of the target while its nodes run.
 #[derive(Debug)]

@@ -27,12 +27,12 @@ use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use firedrill_check::history::NodeEventKind;
-use firedrill_check::history::scaling::GroupSize;
-use firedrill_check::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
 use firedrill_core::event::Event;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 
 pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use restore::{PlatformChange, Restore};

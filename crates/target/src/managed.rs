@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::TargetError;
 use firedrill_agent::network::protocol::Shaping;
-use firedrill_check::inventory::{Inventory, Node, NodeId};
+use firedrill_record::inventory::{Inventory, Node, NodeId};
 
 /// How long to wait for a node to become ready while its links have faults. It may not be able to.
 const READY_WHILE_CUT: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use crate::state_store::{Scope, StateStore};
 use crate::{PlatformChange, Refused, Target, TargetError};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Port};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{Diagnostic, Kubernetes, Scenario, TargetKind};
 

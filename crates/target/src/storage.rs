@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use crate::TargetError;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 
 /// The data and the traffic of nodes.

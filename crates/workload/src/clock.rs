@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use firedrill_check::history::Time;
+use firedrill_record::history::Time;
 
 /// Counts time from the start of the drill.
 #[derive(Debug, Clone, Copy)]

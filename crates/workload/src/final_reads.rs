@@ -17,10 +17,10 @@ use tokio::task::JoinSet;
 use super::client::Driver;
 use super::session::{Session, Sessions};
 use super::{Clock, Sink};
-use firedrill_check::check::backlog;
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Call, Outcome, Process, Reply, Stage, Time};
-use firedrill_check::inventory::NodeId;
+use firedrill_consistency::backlog;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::{Call, Outcome, Process, Reply, Stage, Time};
+use firedrill_record::inventory::NodeId;
 
 pub use acknowledged::Acknowledged;
 

@@ -15,10 +15,10 @@ use tokio_util::sync::CancellationToken;
 use crate::client::{Driver, removal};
 use crate::session::{Session, Sessions};
 use crate::{Clock, Sink};
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::protection::{Observation, Source};
-use firedrill_check::history::{Call, Key, Outcome, Process, Reply, Step, Time};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::protection::{Observation, Source};
+use firedrill_record::history::{Call, Key, Outcome, Process, Reply, Step, Time};
+use firedrill_record::inventory::NodeId;
 
 /// The first process number of these clients. The load never reaches it.
 const FIRST_PROCESS: Process = 1 << 30;

@@ -32,10 +32,10 @@ pub use clock::Clock;
 pub use error::Error;
 pub use firedrill_core::model::Model;
 
-use firedrill_check::history::Outcome;
-use firedrill_check::history::Time;
-use firedrill_check::history::deliveries;
-use firedrill_check::history::file::Invocation;
+use firedrill_record::history::Outcome;
+use firedrill_record::history::Time;
+use firedrill_record::history::deliveries;
+use firedrill_record::history::file::Invocation;
 
 /// Records operations as they happen.
 pub trait Sink: Send + Sync {

@@ -17,9 +17,9 @@ use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::client::{Client, Driver};
-use firedrill_check::history::{Call, Outcome, Process};
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::Span;
+use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 
 /// How much longer than its time-out a client may take before it counts as hung.
 pub(super) const HANG_GRACE: Duration = Duration::from_millis(250);

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 
 use crate::cli::commands::check::limits::{self, Bounds};
-use firedrill_check::check::Budget;
-use firedrill_check::parallel;
-use firedrill_check::quantity::{Bytes, Span};
+use firedrill_judge::Budget;
+use firedrill_record::parallel;
+use firedrill_record::quantity::{Bytes, Span};
 
 /// Arguments of `check`.
 #[derive(Debug, Clone, Args)]

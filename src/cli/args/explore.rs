@@ -6,8 +6,8 @@ use clap::Args;
 
 use super::Variation;
 use super::steering::PermitArgs;
-use firedrill_check::quantity::Span;
 use firedrill_explore::Shard;
+use firedrill_record::quantity::Span;
 
 /// Arguments of `explore`.
 #[derive(Debug, Clone, Args)]

@@ -14,8 +14,8 @@ use crate::cli::with_name;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_agent::conversation::{ExitReason, SessionOptions};
 use firedrill_agent::{self as agent, AgentError};
-use firedrill_check::quantity::Span;
 use firedrill_core::runtime::Runtime;
+use firedrill_record::quantity::Span;
 
 pub fn run(command: OfAgent) -> Result<Exit, CliError> {
     match command {

@@ -3,7 +3,7 @@
 use crate::cli::args::{Catalogue, ListArgs};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
-use firedrill_check::catalogue::{Entry, Parameter};
+use firedrill_record::catalogue::{Entry, Parameter};
 use firedrill_scenario::{self as scenario, fault};
 
 /// Prints each entry with its summary, followed by its parameters.

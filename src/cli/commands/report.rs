@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use crate::cli::args::runs::ReportArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_check::history::run::find_history;
+use firedrill_record::history::run::find_history;
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::judge::CheckOptions;
 use firedrill_runner::reports::{self, HTML_FILE, JSON_FILE};

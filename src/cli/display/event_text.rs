@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use firedrill_check::history::protection::Observation;
-use firedrill_check::history::run::Stage;
-use firedrill_check::history::{
-    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
-};
-use firedrill_check::quantity::Level;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::secret::scrub;
+use firedrill_record::history::protection::Observation;
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{
+    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
+};
+use firedrill_record::quantity::Level;
 use firedrill_report::{plain, plural};
 
 /// How important an event is to the user.

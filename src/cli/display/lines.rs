@@ -77,8 +77,8 @@ pub(super) fn figures(p: &Progress) -> String {
 mod tests {
     use super::super::state::tests::{LOAD, at, in_the_middle, injected, progress, started};
     use super::*;
-    use firedrill_check::history::{SampleValue, Steady, Time};
-    use firedrill_check::quantity::Ratio;
+    use firedrill_record::history::{SampleValue, Steady, Time};
+    use firedrill_record::quantity::Ratio;
 
     fn printed(events: &[Event]) -> String {
         let mut out = vec![];
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn drills_on_real_traffic_show_probes_instead_of_operations() {
         let EventKind::Started(mut start) = started() else { panic!() };
-        start.header.workload = firedrill_check::history::WorkloadFacts::none();
+        start.header.workload = firedrill_record::history::WorkloadFacts::none();
         let failed = SampleValue::Fails("status 503".into());
         let latest = vec![("login".into(), failed), ("replicas".into(), SampleValue::Number(3.0))];
         let missed = Some("probe login: status 503".into());

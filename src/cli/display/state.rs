@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::event_text::{hook_name, one_line, samples};
-use firedrill_check::history::action::{Action, ActionKind};
-use firedrill_check::history::run::Stage;
-use firedrill_check::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::event::{Event, EventKind, Progress, Start};
 use firedrill_core::status::Status;
+use firedrill_record::history::action::{Action, ActionKind};
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
+use firedrill_record::inventory::NodeId;
 
 /// The phase in which faults wait for the steady state.
 const GETTING_READY: &str = "getting ready";
@@ -228,9 +228,9 @@ impl State {
 pub(super) mod tests {
     use super::super::event_text::{Severity, describe};
     use super::*;
-    use firedrill_check::history::{Change, End, Header, LoadSpan, Record};
-    use firedrill_check::inventory::{Inventory, Node as Member};
-    use firedrill_check::quantity::Ratio;
+    use firedrill_record::history::{Change, End, Header, LoadSpan, Record};
+    use firedrill_record::inventory::{Inventory, Node as Member};
+    use firedrill_record::quantity::Ratio;
 
     pub fn at(ms: u64, kind: EventKind) -> Event {
         Event { at: Time(ms * 1_000_000), kind }

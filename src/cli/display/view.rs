@@ -166,7 +166,7 @@ fn sparkline(state: &State, width: usize) -> String {
 
 /// Nodes grouped by zone, the leader with a star: `dc1: n1* n2 down | dc2: n3`.
 fn nodes(
-    nodes: &BTreeMap<firedrill_check::inventory::NodeId, Node>,
+    nodes: &BTreeMap<firedrill_record::inventory::NodeId, Node>,
     width: usize,
     colour: bool,
 ) -> Line<'static> {
@@ -235,8 +235,8 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
 mod tests {
     use super::super::state::tests::{LOAD, at, in_the_middle, injected, started};
     use super::*;
-    use firedrill_check::history::SampleValue;
     use firedrill_core::event::EventKind;
+    use firedrill_record::history::SampleValue;
 
     fn state() -> State {
         let mut state = State::default();
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn view_shows_probes_if_there_is_no_workload() {
         let EventKind::Started(mut start) = started() else { panic!() };
-        start.header.workload = firedrill_check::history::WorkloadFacts::none();
+        start.header.workload = firedrill_record::history::WorkloadFacts::none();
         let mut state = State::default();
         state.update(&at(0, EventKind::Started(start)));
         assert!(picture(&state, 80).contains("no sample yet"));

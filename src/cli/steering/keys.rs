@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use super::session::{RequestError, Session};
 use super::state::FaultState;
 use crate::cli::terminal;
-use firedrill_check::history::action::ActionKind;
+use firedrill_record::history::action::ActionKind;
 use firedrill_runner::operator;
 use firedrill_scenario::FaultRequest;
 

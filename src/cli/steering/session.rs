@@ -8,9 +8,9 @@ use serde_json::Value;
 use tokio::sync::{Mutex, watch};
 
 use super::state::{Fault, FaultState, State};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::quantity::Span;
 use firedrill_core::runtime;
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::quantity::Span;
 use firedrill_report::plain;
 use firedrill_runner::{Controller, Demand, Prepared, Rejection, Subscriber, subscribe};
 use firedrill_scenario::fault::Spec;

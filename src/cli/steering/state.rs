@@ -7,13 +7,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::cli::display::event_text;
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::history::run::{NodeState, Stage};
-use firedrill_check::history::{Change, FaultSpan, NodeEventKind, Time};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Delivery, Peer};
 use firedrill_core::event::{Event, EventKind, Progress};
 use firedrill_core::status::Status;
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::{NodeState, Stage};
+use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Time};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_report::changes;
 use firedrill_runner::live;
 

@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::session::Session;
 use super::state::{Fault, FaultState, State};
 use crate::cli::display::event_text::{clock, millis};
-use firedrill_check::check::Verdict;
-use firedrill_check::history::Time;
-use firedrill_check::history::run::Stage;
-use firedrill_check::quantity::Span;
 use firedrill_core::runtime;
+use firedrill_judge::Verdict;
+use firedrill_record::history::Time;
+use firedrill_record::history::run::Stage;
+use firedrill_record::quantity::Span;
 use firedrill_report::{ReportError, html};
 use firedrill_runner::live::{self, LiveCheck, Snapshot};
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use crate::network::probe::Datagram;
 use crate::network::protocol::Connect;
-use firedrill_check::quantity::Bandwidth;
 pub use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Delivery, Link};
+use firedrill_record::quantity::Bandwidth;
 
 /// Number of datagrams to test whether a link passes traffic.
 const DATAGRAMS: u32 = 3;
@@ -229,7 +229,7 @@ pub fn ms(time: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::{Ratio, Span};
+    use firedrill_record::quantity::{Ratio, Span};
 
     fn millis(ms: u64) -> Duration {
         Duration::from_millis(ms)

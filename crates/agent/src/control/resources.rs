@@ -8,8 +8,8 @@ use super::node_process::ProcessAgent;
 use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
 use crate::node_process::{Limits, files_of};
-use firedrill_check::quantity::Bytes;
 use firedrill_core::condition::{ClockSkew, Condition, Disk, Limit, Replaced, Resources};
+use firedrill_record::quantity::Bytes;
 
 /// Faults that an agent injects among a node's processes.
 #[derive(Debug, Default, Clone, PartialEq)]

@@ -61,7 +61,7 @@ pub(super) fn sent(links: &Links) -> BTreeMap<&Peer, Link> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::{Bandwidth, Span};
+    use firedrill_record::quantity::{Bandwidth, Span};
 
     fn jitters(links: &[(&str, Peer, u64)]) -> Condition {
         let mut all = Links::default();

@@ -14,8 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use super::cgroup::Cgroup;
 use crate::error::StressError;
-use firedrill_check::quantity::Ratio;
 use firedrill_core::condition::Resources;
+use firedrill_record::quantity::Ratio;
 
 /// Timeout for the stress process to allocate its memory.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(60);

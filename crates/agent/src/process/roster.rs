@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::mark::Mark;
 use super::{NODE, RUN};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// Fields of `/proc/PID/stat` for a process or thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

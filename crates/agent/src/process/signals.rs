@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::roster::{Member, Roster, Stat};
 use crate::{AgentError, StuckState};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// Timeout for signals that a process cannot block. Only a process stuck in the kernel takes longer.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);

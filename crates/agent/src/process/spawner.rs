@@ -15,8 +15,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::{NODE, RUN, guard::guarded, stat};
 use crate::{AgentError, LaunchError};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::secret::files;
+use firedrill_record::inventory::NodeId;
 
 /// A process to start.
 #[derive(Debug, Clone)]

@@ -10,8 +10,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use firedrill_check::quantity::Bandwidth;
 use firedrill_core::condition::{Delivery, Link};
+use firedrill_record::quantity::Bandwidth;
 
 /// Maximum number of buffered bytes per direction.
 const BYTES_MAX: usize = 1 << 20;
@@ -194,7 +194,7 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Span;
+    use firedrill_record::quantity::Span;
 
     fn delayed(ms: u64) -> Link {
         Link { latency: Span::millis(ms), ..Link::default() }

@@ -15,8 +15,8 @@ use super::connection::{Path, serve};
 use super::dialer::Dialers;
 use super::switchboard::Switchboard;
 use crate::AgentError;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::Peer;
+use firedrill_record::inventory::NodeId;
 
 /// Length of the accept queue. If it overflows, a client retries only after a second, and the delay would be
 /// attributed to the node.

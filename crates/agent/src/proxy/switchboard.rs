@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use super::delay::Bucket;
 use crate::plaintext::Tap;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Link, Links, Peer};
+use firedrill_record::inventory::NodeId;
 
 /// All directed links between the nodes of a run, and between each node and the clients.
 #[derive(Debug)]
@@ -117,7 +117,7 @@ fn effective(requested: &BTreeMap<NodeId, Links>, from: &Peer, to: &Peer) -> Lin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Span;
+    use firedrill_record::quantity::Span;
 
     fn node(name: &str) -> Peer {
         Peer::Node(name.into())

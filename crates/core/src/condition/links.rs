@@ -11,8 +11,8 @@ use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::resources::smaller;
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::{Bandwidth, Ratio, Span};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::{Bandwidth, Ratio, Span};
 
 /// The peer of a link.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

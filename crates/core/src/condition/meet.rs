@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::links::{Link, Links, Peer, Port};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 impl Link {
     /// Returns the faults that both links have. In each field the weaker one applies.
@@ -97,7 +97,7 @@ fn toward<T: Meet>(links: &BTreeMap<Peer, T>, nodes: &[&NodeId], peer: &Peer) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Span;
+    use firedrill_record::quantity::Span;
 
     fn links(toward: &[(&str, Link)]) -> Links {
         let mut links = Links::default();

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
-use firedrill_check::check::Spec;
 use firedrill_core::secret::Secret;
+use firedrill_judge::Spec;
 use firedrill_scenario::fault::{Argv, Place};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
 use firedrill_target::provider::Prepared;

@@ -9,7 +9,7 @@ pub use sentences::{drill_file, drill_header, drill_name};
 pub use text::{preview, result, trial_line};
 
 use crate::Exploration;
-use firedrill_check::check::CaseKind;
+use firedrill_judge::CaseKind;
 use firedrill_report::{CaseReport, RunReport, Status};
 
 /// The name under which CI and receivers know the searches of a scenario.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::{Exploration, Finding, Outcome, Stage, Trial};
-use firedrill_check::check::key_figures::Metric;
-use firedrill_check::quantity::Span;
+use firedrill_judge::key_figures::Metric;
+use firedrill_record::quantity::Span;
 use firedrill_report::{Status, plural};
 
 /// How many inconclusive trials the summary names.

@@ -12,8 +12,8 @@ use super::{ApiError, IMAGE_HELP, JobStartError};
 use crate::container_status::StatusReason;
 use crate::permissions::Permission;
 use crate::selection::PodSelector;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime::StartError;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::restore_kubernetes::Kind;
 use firedrill_target::{Refused, TargetError, api};
 

@@ -6,7 +6,7 @@ use super::super::fake;
 use super::super::pod::read_state;
 use super::super::selection::PodSelector;
 use super::*;
-use firedrill_check::history::Noticed;
+use firedrill_record::history::Noticed;
 
 fn pod(number: usize) -> Pod {
     serde_json::from_value(json!({

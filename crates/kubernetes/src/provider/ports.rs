@@ -2,8 +2,8 @@
 
 use crate::Ports;
 use crate::error::{SetupError, UnsupportedFault};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::{Condition, Port};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::{ClientSpec, ContainerPort, GroupPort, Kubernetes, Scenario};
 
 const CLIENT: &str = "client";

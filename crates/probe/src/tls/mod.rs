@@ -26,9 +26,9 @@ use tokio_rustls::rustls::{self, ClientConfig};
 use crate::error::{Error, TlsFlaw};
 use crate::{Probe, Reading};
 use firedrill_agent::mysql;
-use firedrill_check::history::SampleValue;
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::runtime;
+use firedrill_record::history::SampleValue;
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 pub use rustls::client::Resumption;
 

@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::layout::number;
-use firedrill_check::history::Time;
+use firedrill_record::history::Time;
 
 /// The maximum number of intervals. It bounds the size of a chart.
 const INTERVALS_MAX: f64 = 1_500.0;

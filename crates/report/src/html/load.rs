@@ -8,10 +8,10 @@ use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use crate::from_record::generalize_reason;
 use crate::layout::{count, millis, number};
-use firedrill_check::history::deliveries::{SubscriberEvent, Subscriptions};
-use firedrill_check::history::run::Run;
-use firedrill_check::history::{Outcome, RateCurve, Record, Stage, Time};
-use firedrill_check::quantity::Level;
+use firedrill_record::history::deliveries::{SubscriberEvent, Subscriptions};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Outcome, RateCurve, Record, Stage, Time};
+use firedrill_record::quantity::Level;
 
 /// The colours of the most frequent kinds of errors. The other kinds share one series.
 const ERROR_COLOURS: [&str; 4] = ["red", "orange", "purple", "teal"];

@@ -39,8 +39,8 @@ use serde_json::json;
 use crate::layout::date;
 use crate::{ReportError, RunReport, plain};
 pub use audit::LogExcerpt;
-use firedrill_check::history::run::Run;
 use firedrill_core::secret::scrub;
+use firedrill_record::history::run::Run;
 pub use probes::Threshold;
 pub(crate) use summary::sentence;
 

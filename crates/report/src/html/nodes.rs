@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
 use super::row::{Row, active_time};
-use firedrill_check::history::run::{NodeState, Run};
-use firedrill_check::history::{FaultSpan, NodeEvent, NodeEventKind};
-use firedrill_check::inventory::{Node, NodeId};
+use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind};
+use firedrill_record::inventory::{Node, NodeId};
 
 /// The maximum number of lanes. Nodes that a fault affects come first.
 const LANES_MAX: usize = 120;

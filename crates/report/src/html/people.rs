@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::axis::Axis;
 use super::lane::Bar;
 use crate::actions::describe;
-use firedrill_check::check::actions::{hypothesis_mark, response};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::history::run::Run;
+use firedrill_judge::actions::{hypothesis_mark, response};
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::Run;
 
 /// A row for each injected fault that has a hypothesis or a mark.
 pub(super) fn responses(run: &Run) -> Vec<Value> {

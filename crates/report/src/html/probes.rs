@@ -7,9 +7,11 @@ use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
-use firedrill_check::history::run::Run;
-use firedrill_check::history::{Detail, END_OF_PLAN, RateCurve, Record, Sample, SampleValue, Time};
-use firedrill_check::quantity::Level;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{
+    Detail, END_OF_PLAN, RateCurve, Record, Sample, SampleValue, Time,
+};
+use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
 const ALERTS: [&str; 3] = ["alert ", "alerts other than ", "notification of "];

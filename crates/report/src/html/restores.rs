@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::layout::millis;
-use firedrill_check::check::protection::restores::{describe_backup, steps};
-use firedrill_check::history::run::Run;
+use firedrill_judge::protection::restores::{describe_backup, steps};
+use firedrill_record::history::run::Run;
 
 /// An entry for each fault that has restored a backup.
 pub(super) fn restores(run: &Run) -> Vec<Value> {

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::chart::Chart;
 use super::lane::Lane;
-use firedrill_check::history::FaultSpan;
+use firedrill_record::history::FaultSpan;
 
 /// A row of the timeline.
 #[derive(Debug, Serialize)]

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
 use super::row::Row;
-use firedrill_check::history::run::Run;
-use firedrill_check::history::scaling::{ALL_NODES, GroupSize, SizeSample};
-use firedrill_check::quantity::Level;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize, SizeSample};
+use firedrill_record::quantity::Level;
 
 pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
     let mut groups: BTreeMap<&str, Vec<&SizeSample>> = BTreeMap::new();

@@ -8,9 +8,9 @@ use super::Page;
 use super::axis::instant;
 use crate::layout::plural;
 use crate::{CaseReport, RunReport, Status};
-use firedrill_check::check::{CaseKind, Code};
-use firedrill_check::history::run::Run;
 use firedrill_core::secret::scrub;
+use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::run::Run;
 
 /// How many drawings of a check a page has.
 const DRAWINGS_MAX: usize = 3;
@@ -60,7 +60,7 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) 
     let injected = fault.and_then(|fault| fault.injected.as_ref()).map(|change| change.effective_s);
     let times = case.operations.iter().filter_map(|id| {
         let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
-        let is_load = operation.stage == firedrill_check::history::Stage::Load;
+        let is_load = operation.stage == firedrill_record::history::Stage::Load;
         is_load.then(|| operation.invoked.as_secs_f64())
     });
     if is_loss(case) {

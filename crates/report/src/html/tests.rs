@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures;
-use firedrill_check::history::{Operation, Outcome, Sample, SampleValue, Time};
+use firedrill_record::history::{Operation, Outcome, Sample, SampleValue, Time};
 
 fn render_run(report: &RunReport, run: &Run, logs: &[LogExcerpt]) -> String {
     page(Page { report, run: Some(run), thresholds: &[], logs, warnings: &[] }).unwrap()

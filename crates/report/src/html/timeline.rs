@@ -7,10 +7,10 @@ use super::lane::{Bar, Lane};
 use super::row::{Row, active_time};
 use super::{Page, load, nodes, people, probes, summary};
 use crate::Status;
-use firedrill_check::check::key_figures::{Metric, RecoveryTime};
-use firedrill_check::check::spec::Since;
-use firedrill_check::history::run::Run;
-use firedrill_check::history::{FaultSpan, Stage};
+use firedrill_judge::key_figures::{Metric, RecoveryTime};
+use firedrill_judge::spec::Since;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;

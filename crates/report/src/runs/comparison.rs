@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::layout::{plural, table, wrap};
 use crate::plain::one_line;
-use firedrill_check::check::key_figures::{Figure, KeyFigures, Metric};
-use firedrill_check::check::statistics::{median, shift_interval};
+use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
+use firedrill_judge::statistics::{median, shift_interval};
 
 /// How many runs of a set are compared, because the work grows with the number of pairs.
 pub const RUNS_MAX: usize = 500;

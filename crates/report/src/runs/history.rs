@@ -12,7 +12,7 @@ use super::{RunSummary, by_scenario, cell};
 use crate::layout::{date, plural, table};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
-use firedrill_check::check::key_figures::{KeyFigures, Metric};
+use firedrill_judge::key_figures::{KeyFigures, Metric};
 
 /// The figures with a trend.
 const TRENDS: [Metric; 3] = [Metric::Recovery, Metric::Loss, Metric::Availability];

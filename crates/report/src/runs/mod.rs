@@ -8,7 +8,7 @@ pub mod verdicts;
 use serde::{Deserialize, Serialize};
 
 use super::run::{RunReport, Status};
-use firedrill_check::check::key_figures::{Figure, KeyFigures, Metric};
+use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
 
 /// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

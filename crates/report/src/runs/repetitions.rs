@@ -7,8 +7,8 @@ use super::{RunSummary, by_scenario};
 use crate::RunReport;
 use crate::layout::{plural, table};
 use crate::plain::one_line;
-use firedrill_check::check::key_figures::Metric;
-use firedrill_check::check::statistics::median;
+use firedrill_judge::key_figures::Metric;
+use firedrill_judge::statistics::median;
 
 /// The runs of one scenario on one target.
 #[derive(Debug, Clone, PartialEq, Serialize)]

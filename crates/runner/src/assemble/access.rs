@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use firedrill_check::quantity::Span;
 use firedrill_core::secret::Secret;
 use firedrill_http::client as web;
+use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::At;
 use firedrill_scenario::{Auth, TlsOptions};
 

@@ -8,12 +8,12 @@ use super::access::access;
 use crate::drill::observation::Awaited;
 use crate::drill::probing::{Probing, Receiver};
 use crate::error::Error;
-use firedrill_check::check::{Spec, spec};
-use firedrill_check::history::Detail;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_judge::{Spec, spec};
 use firedrill_probe::alerts::{Alerts, Subject};
 use firedrill_probe::instances::Selector;
+use firedrill_record::history::Detail;
 use firedrill_scenario::Scenario;
 
 /// How often the state of an alert is asked for.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{DriverOptions, make_driver, tls_config};
 use crate::drill::groups::{Group, GroupClient, LeaderQuery};
-use firedrill_check::check::{Scope, Spec};
+use firedrill_judge::{Scope, Spec};
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_workload::Model;
@@ -81,7 +81,7 @@ pub(super) fn scaling(scenario: &Scenario) -> crate::drill::scaling::Options {
     let named = scenario.members.keys().chain(checks.iter().map(|check| &check.group));
     let mut groups = Vec::from_iter(std::collections::BTreeSet::from_iter(named.cloned()));
     if groups.is_empty() {
-        groups.push(firedrill_check::history::scaling::ALL_NODES.into());
+        groups.push(firedrill_record::history::scaling::ALL_NODES.into());
     }
     groups.retain(|_| scenario.observes_sizes());
     crate::drill::scaling::Options { groups, checks }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::drill::subscribers::Messaging;
-use firedrill_check::check::delivery::{DeliveryCheck, MessageCheck};
+use firedrill_judge::delivery::{DeliveryCheck, MessageCheck};
 use firedrill_scenario::{self as scenario, Scenario, Target};
 use firedrill_workload::{Model, messages};
 

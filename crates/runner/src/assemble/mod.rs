@@ -21,12 +21,12 @@ use crate::drill::guard::Guard;
 use crate::drill::live_checker::LiveChecker;
 use crate::drill::{self, MakeDriver, SteadyState};
 use crate::error::Error;
-use firedrill_check::check::protection::ProtectionCheck;
-use firedrill_check::check::streaming::Streaming;
-use firedrill_check::check::{RunCheck, Scope, ScopedCheck, Spec, spec};
-use firedrill_check::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
-use firedrill_check::inventory::AddressBook;
+use firedrill_consistency::streaming::Streaming;
 use firedrill_http::tls::Tls;
+use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::{RunCheck, Scope, ScopedCheck, Spec, spec};
+use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
+use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::{self as scenario, CheckSpec, ClientSpec, Hook, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
@@ -329,7 +329,7 @@ fn mix(workload: &scenario::Workload) -> Mix {
         let (takes_amount, takes_offset) = (client.sends_amount(), client.reads_from_offset());
         mix.application = Some(Application { takes_amount, takes_offset });
         if !client.operations.contains_key("cas") {
-            mix.cas = firedrill_check::quantity::Ratio::new(0.0);
+            mix.cas = firedrill_record::quantity::Ratio::new(0.0);
         }
     }
     mix

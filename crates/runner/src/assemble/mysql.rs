@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::MysqlClient;
 use firedrill_workload::Model;
 use firedrill_workload::client::ClientError;

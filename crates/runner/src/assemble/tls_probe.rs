@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::error::Cause;
-use firedrill_check::inventory::AddressBook;
 use firedrill_http::tls::Trust;
 use firedrill_probe::Probe;
 use firedrill_probe::tls::{Encryption, Options, Protocol};
+use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{ClientSpec, Scenario, TlsProbe, TlsProtocol, TlsVersion};

@@ -3,8 +3,8 @@
 use super::Drill;
 use super::timeline::Timeline;
 use crate::error::Rejection;
-use firedrill_check::history::Time;
-use firedrill_check::history::action::ActionKind;
+use firedrill_record::history::Time;
+use firedrill_record::history::action::ActionKind;
 use firedrill_scenario::plan::{NotAdmitted, PlannedFault};
 
 impl Drill {

@@ -12,10 +12,10 @@ use tokio::time::timeout;
 use super::Drill;
 use super::groups::Systems;
 use crate::error::{Abort, CleanupError};
-use firedrill_check::check::{self, Budget, Verdict};
-use firedrill_check::history::End;
-use firedrill_check::history::run::{HISTORY_FILE, Run, Stage};
 use firedrill_core::event::EventKind;
+use firedrill_judge::{self as check, Budget, Verdict};
+use firedrill_record::history::End;
+use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
 use firedrill_workload::client::Driver;
 
 /// Time limit of the removal.

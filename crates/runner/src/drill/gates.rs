@@ -7,10 +7,10 @@ use super::Drill;
 use super::timeline::Timeline;
 use crate::error::{Abort, Refusal};
 use crate::shared::preflight;
-use firedrill_check::check::spec::{Spec, When};
-use firedrill_check::history::Time;
-use firedrill_check::history::action::ActionKind;
 use firedrill_core::event::EventKind;
+use firedrill_judge::spec::{Spec, When};
+use firedrill_record::history::Time;
+use firedrill_record::history::action::ActionKind;
 use firedrill_scenario::plan::{self, GateCondition, PlanError, PlannedFault};
 
 const PREFLIGHT_AGE_MAX: Duration = Duration::from_secs(5);

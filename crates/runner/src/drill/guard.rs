@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::monitor::Monitor;
-use firedrill_check::history::Time;
-use firedrill_check::quantity::Ratio;
+use firedrill_record::history::Time;
+use firedrill_record::quantity::Ratio;
 
 /// Aborts the drill if availability stays below a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use super::{Drill, Hook};
 use crate::error::Abort;
 use crate::journal::Undo;
 use firedrill_agent::command::{self, CommandEnv, CommandError};
-use firedrill_check::history::run::{Stage, Step};
 use firedrill_core::event::EventKind;
+use firedrill_record::history::run::{Stage, Step};
 
 impl Drill {
     /// Adds the teardown commands to the journal in reverse order, because a replay starts with the latest entry.

@@ -11,8 +11,8 @@ use std::time::Duration;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio_util::sync::CancellationToken;
 
-use firedrill_check::history::{Call, Outcome, Process, Time};
 use firedrill_core::runtime;
+use firedrill_record::history::{Call, Outcome, Process, Time};
 use firedrill_workload::Clock;
 
 /// Checks operations during the drill.
@@ -137,7 +137,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use firedrill_check::history::Reply;
+    use firedrill_record::history::Reply;
 
     /// Records all events, and reports the value 9 as a violation.
     #[derive(Debug, Clone, Default)]

@@ -17,10 +17,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::Bus;
-use firedrill_check::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Time};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_record::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Time};
+use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::{Driver, MEMBER_STATUS_TIMEOUT};
 pub(super) use roster::Roster;
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use super::live_checker::Sender;
 use crate::events::Bus;
-use firedrill_check::history::deliveries;
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Call, Outcome, Reply, Sample, SampleValue, Stage, Steady, Time};
-use firedrill_check::quantity::Ratio;
 use firedrill_core::event::{EventKind, Progress};
+use firedrill_record::history::deliveries;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::{Call, Outcome, Reply, Sample, SampleValue, Stage, Steady, Time};
+use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
 use firedrill_workload::{Clock, Sink};
 
@@ -289,7 +289,7 @@ impl Sink for Monitor {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use firedrill_check::history::{Call, Reply};
+    use firedrill_record::history::{Call, Reply};
 
     /// A monitor that writes to a temporary folder.
     pub(in crate::drill) fn monitor() -> (tempfile::TempDir, Monitor) {

@@ -6,10 +6,10 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::Drill;
 use super::groups::System;
-use firedrill_check::history::{NodeEvent, NodeEventKind};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_record::history::{NodeEvent, NodeEventKind};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::Exit;
 
 /// Whether a command may have ended a node in this way. A crash has another exit code or signal. `is_named`: the fault

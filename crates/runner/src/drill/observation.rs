@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::samples::{Samples, Series};
-use firedrill_check::check::spec::{self, Since, When};
-use firedrill_check::history::{FaultSpan, SampleValue, Time};
+use firedrill_judge::spec::{self, Since, When};
+use firedrill_record::history::{FaultSpan, SampleValue, Time};
 
 /// How much longer than its limit the drill waits for an alert, so that a sample shows that the limit has passed.
 const MARGIN: Duration = Duration::from_millis(1500);

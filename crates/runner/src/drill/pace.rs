@@ -8,10 +8,10 @@ use parking_lot::Mutex;
 
 use super::Drill;
 use crate::error::Abort;
-use firedrill_check::check::scaling::Demand;
-use firedrill_check::history::{Change, Evidence, RateCurve, Sample, SampleValue, Time};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
+use firedrill_judge::scaling::Demand;
+use firedrill_record::history::{Change, Evidence, RateCurve, Sample, SampleValue, Time};
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::plan::PlannedFault;
 use firedrill_workload::engine::{Pace, Retries};
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use humantime::format_duration;
 
 use super::samples::{Series, describe};
-use firedrill_check::check::spec;
-use firedrill_check::history::Time;
+use firedrill_judge::spec;
+use firedrill_record::history::Time;
 
 /// Aborts the drill if a probe is beyond its limits, or has no result, for too long.
 #[derive(Debug, Clone)]
@@ -75,8 +75,8 @@ impl ProbeGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::history::SampleValue;
-    use firedrill_check::quantity::Level;
+    use firedrill_record::history::SampleValue;
+    use firedrill_record::quantity::Level;
 
     const NONE: f64 = f64::NAN;
 

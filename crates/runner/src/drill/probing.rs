@@ -11,11 +11,11 @@ use super::samples::Samples;
 use super::{Drill, Options};
 use crate::error::Abort;
 use crate::events::Bus;
-use firedrill_check::history::{Detail, Sample, SampleValue, Time, Timing};
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_probe::instances::{Instances, Selector};
 use firedrill_probe::{Probe, Reading};
+use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
 use firedrill_workload::Clock;
 
 /// A probe with its schedule.

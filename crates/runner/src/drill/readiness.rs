@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{Drill, guard};
-use firedrill_check::check::spec;
-use firedrill_check::history::{Steady, Time};
-use firedrill_check::quantity::Ratio;
+use firedrill_judge::spec;
+use firedrill_record::history::{Steady, Time};
+use firedrill_record::quantity::Ratio;
 
 /// How much longer than a guard's `for` a fault waits, so that the guard itself can end the drill.
 const MARGIN: Duration = Duration::from_secs(1);

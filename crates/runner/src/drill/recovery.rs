@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::SteadyState;
 use super::monitor::Monitor;
-use firedrill_check::check::spec;
-use firedrill_check::history::{FaultSpan, Time};
-use firedrill_check::quantity::{Ratio, Span};
+use firedrill_judge::spec;
+use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::quantity::{Ratio, Span};
 
 /// How much longer than its limit a check waits, so that the limit has certainly passed.
 const MARGIN: Duration = Duration::from_millis(500);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 
-use firedrill_check::check::spec;
-use firedrill_check::history::{Detail, SampleValue, Time, Timing};
-use firedrill_check::quantity::Level;
+use firedrill_judge::spec;
+use firedrill_record::history::{Detail, SampleValue, Time, Timing};
+use firedrill_record::quantity::Level;
 
 /// A sample that takes longer than this suggests that the previous one is out of date.
 const SLOW: Duration = Duration::from_secs(1);

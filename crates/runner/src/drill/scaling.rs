@@ -6,10 +6,10 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::Drill;
-use firedrill_check::check::scaling::{Demand, ScalingCheck};
-use firedrill_check::history::scaling::SizeSample;
-use firedrill_check::history::{FaultSpan, Time};
 use firedrill_core::event::EventKind;
+use firedrill_judge::scaling::{Demand, ScalingCheck};
+use firedrill_record::history::scaling::SizeSample;
+use firedrill_record::history::{FaultSpan, Time};
 
 /// The pause between two counts.
 const PERIOD: Duration = Duration::from_millis(500);

@@ -15,10 +15,10 @@ use super::timeline::Timeline;
 use super::{Drill, Options, observation, recovery};
 use crate::control::{Commands, Injection, Request, Steering};
 use crate::error::{Abort, GroupError};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::history::{Change, END_OF_PLAN, LoadSpan, Sample, SampleValue, Time};
-use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::event::EventKind;
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::{Change, END_OF_PLAN, LoadSpan, Sample, SampleValue, Time};
+use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::{Effect, Leaders, Spec};
 use firedrill_scenario::plan::PlannedFault;
 

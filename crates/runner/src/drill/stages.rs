@@ -14,11 +14,11 @@ use super::reconcile::Reconciler;
 use super::{Drill, MakeDriver};
 use crate::control::Commands;
 use crate::error::Abort;
-use firedrill_check::history::run::Stage;
-use firedrill_check::history::{Header, LoadSpan, Membership, Time};
-use firedrill_check::inventory::Inventory;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{Header, LoadSpan, Membership, Time};
+use firedrill_record::inventory::Inventory;
 use firedrill_workload::{Sink, engine, final_reads};
 
 /// How long to wait for a leader before the final reads start without one.

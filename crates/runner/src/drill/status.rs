@@ -7,8 +7,8 @@ use humantime::format_duration;
 use super::Drill;
 use super::samples::describe;
 use super::timeline::Timeline;
-use firedrill_check::history::Time;
 use firedrill_core::status::{GuardStatus, Next, Status};
+use firedrill_record::history::Time;
 
 /// A time without success is an outage if it is longer than this, and than three operations take to become due.
 const OUTAGE_MIN: Duration = Duration::from_millis(500);

@@ -8,8 +8,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::Drill;
 use crate::error::Abort;
-use firedrill_check::history::run::Stage;
 use firedrill_core::event::EventKind;
+use firedrill_record::history::run::Stage;
 use firedrill_workload::client::Driver;
 use firedrill_workload::messages::{self, Subscribers};
 

@@ -7,11 +7,11 @@ use serde_json::{Value, json};
 
 use crate::assemble;
 use crate::error::Cause;
-use firedrill_check::check::spec;
-use firedrill_check::history::SampleValue;
-use firedrill_check::quantity::{Level, Span};
 use firedrill_core::secret::scrub;
 use firedrill_http::{client as web, root_cause};
+use firedrill_judge::spec;
+use firedrill_record::history::SampleValue;
+use firedrill_record::quantity::{Level, Span};
 use firedrill_scenario::{Preflight, PreflightWebhook};
 use firedrill_target::provider::Prepared;
 

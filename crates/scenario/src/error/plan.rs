@@ -8,8 +8,8 @@ use std::time::Duration;
 use super::group::GroupError;
 use crate::place::Place;
 use crate::suggest::name_hint;
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::Span;
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 
 /// A fault that cannot be applied to these nodes. `selection` describes the nodes as the scenario selects them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

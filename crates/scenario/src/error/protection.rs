@@ -1,6 +1,6 @@
 //! Errors in backups, restores, and the checks of data protection.
 
-use firedrill_check::history::protection::Place;
+use firedrill_record::history::protection::Place;
 
 /// A part of a disaster recovery drill that cannot work.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -136,7 +136,7 @@ pub enum RuleError {
     InvalidHeaderValue { name: String, error: HeaderError },
 
     // Checks, probes and guards
-    /// The message of `firedrill_check`.
+    /// The message of `firedrill_judge`.
     #[error("{0}")]
     InvalidCheck(String),
     #[error("`sessions` has no guarantees to check")]
@@ -163,7 +163,7 @@ pub enum RuleError {
     DuplicateOnDemand(String),
     #[error("expected either `probe` with its limits, or `webhook`")]
     ProbeOrWebhook,
-    /// The message of `firedrill_check`.
+    /// The message of `firedrill_judge`.
     #[error("{0}")]
     CheckWithoutWorkload(String),
     #[error("`fail_fast` {NO_WORKLOAD}")]

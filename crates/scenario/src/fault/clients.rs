@@ -3,8 +3,8 @@
 //! does not affect them.
 
 use super::Effect;
-use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::{Condition, Peer};
+use firedrill_record::inventory::{Inventory, NodeId};
 
 /// Adds the clients' link faults to an effect.
 pub(super) fn add_client_faults(zone: &str, inventory: &Inventory, effect: &mut Effect) {
@@ -23,8 +23,8 @@ pub(super) fn add_client_faults(zone: &str, inventory: &Inventory, effect: &mut 
 mod tests {
     use super::super::{SeededRng, Selector, Spec};
     use super::*;
-    use firedrill_check::inventory::Node;
     use firedrill_core::condition::{Link, Links};
+    use firedrill_record::inventory::Node;
 
     /// The nodes that clients in dc1 cannot reach. Nodes: n1, n2 (dc1), n3 (dc2), n4 (dc3).
     fn unreachable(fault: &str) -> Vec<String> {

@@ -10,8 +10,8 @@ use super::partition::without;
 use super::process::life_effect;
 use super::selection::Selector;
 use crate::error::FaultError;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Closed, Life, Link, Machine, Power};
+use firedrill_record::inventory::NodeId;
 
 /// Take down a whole datacenter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

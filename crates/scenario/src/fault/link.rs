@@ -8,9 +8,9 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::{Bandwidth, Span};
 use firedrill_core::condition::{Delivery, Link};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::{Bandwidth, Span};
 
 /// Delay network traffic. Set either `nodes` (all their links, including those to clients) or `between` (the links
 /// between two sides).

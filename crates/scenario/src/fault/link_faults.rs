@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Condition, Link, Links, Peer, Port};
+use firedrill_record::inventory::NodeId;
 
 /// The direction of the affected traffic, as seen from the fault's nodes, or from the first of two sides.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

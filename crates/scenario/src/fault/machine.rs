@@ -9,10 +9,10 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{At, Effect, Spec, names};
 use crate::error::FaultError;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{
     Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
 };
+use firedrill_record::inventory::NodeId;
 
 /// Add a taint to Kubernetes nodes, which repels pods that do not tolerate it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -57,9 +57,9 @@ pub use rng::SeededRng;
 pub use selection::{Leader, Leaders, Selector};
 pub use surge::Surge;
 
-use firedrill_check::catalogue::{Entry, entries};
-use firedrill_check::inventory::{Inventory, NodeId};
 use firedrill_core::condition::{Condition, Delivery, Life};
+use firedrill_record::catalogue::{Entry, entries};
+use firedrill_record::inventory::{Inventory, NodeId};
 use machine::MachineAction;
 use resources::PerNodeFault;
 

@@ -12,7 +12,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::place::{At, Place};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::quantity::Ratio;
 
 /// The nodes that a fault affects.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -11,8 +11,8 @@ use super::link_faults::Direction;
 use super::nodes::Nodes;
 use super::selection::Selector;
 use crate::error::{FaultError, ValueError};
-use firedrill_check::quantity::{Ratio, Span};
 use firedrill_core::condition::Link;
+use firedrill_record::quantity::{Ratio, Span};
 
 /// A fault that affects random packets on some links.
 #[derive(Debug, Clone, PartialEq, Eq)]

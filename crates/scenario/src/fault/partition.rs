@@ -14,8 +14,8 @@ use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
 use crate::place::At;
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Link, Peer, Port};
+use firedrill_record::inventory::NodeId;
 
 /// Isolate nodes from each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -7,9 +7,9 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::FaultError;
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::Span;
 use firedrill_core::condition::{Condition, Life};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 
 /// A fault that affects the processes of nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

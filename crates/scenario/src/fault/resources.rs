@@ -13,8 +13,8 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
-use firedrill_check::quantity::{Bytes, Cpus, Ratio, Throughput};
 use firedrill_core::condition::{Condition, Disk, Resources};
+use firedrill_record::quantity::{Bytes, Cpus, Ratio, Throughput};
 
 /// Consume CPU time within a node's own limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

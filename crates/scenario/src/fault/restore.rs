@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::{Argv, At, Effect, Nodes, Spec};
 use crate::bounds;
 use crate::error::ProtectionError;
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 
 /// Kill nodes, destroy their data, restore it, and start them again. `for` delays the restore, and is optional.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

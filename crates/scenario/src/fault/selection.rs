@@ -8,8 +8,8 @@ use super::nodes::{Nodes, Zone};
 use super::rng::SeededRng;
 use crate::error::FaultError;
 use crate::place::At;
-use firedrill_check::inventory::{Groups, Inventory, Node, NodeId};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
+use firedrill_record::quantity::Ratio;
 
 /// The error for a name of a node or zone (`kind`) that does not exist.
 fn unknown_name(kind: &'static str, name: &At<String>, known: Vec<String>) -> FaultError {

@@ -1,8 +1,8 @@
 //! Tests of the catalogue: the nodes that each fault affects, and its effect on them.
 
 use super::*;
-use firedrill_check::inventory::Node;
 use firedrill_core::condition::{Closed, Delivery, Link, Peer};
+use firedrill_record::inventory::Node;
 
 fn five_nodes() -> Inventory {
     let zones = [("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc2"), ("n5", "dc3")];

@@ -10,11 +10,11 @@ use std::time::Duration;
 use crate::fault::{self, Place};
 use crate::plan::{Plan, PlannedFault};
 use crate::{Before, CheckSpec, Scenario, Workload};
-use firedrill_check::check::delivery::MessageCheck;
-use firedrill_check::check::spec::{Latency, Recovery, Since};
-use firedrill_check::check::{Spec, Timeouts, ends_by_itself};
-use firedrill_check::history::{RateCurve, Time};
-use firedrill_check::quantity::Span;
+use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::spec::{Latency, Recovery, Since};
+use firedrill_judge::{Spec, Timeouts, ends_by_itself};
+use firedrill_record::history::{RateCurve, Time};
+use firedrill_record::quantity::Span;
 
 /// The faults whose own work takes an unknown time in addition to their `for`.
 const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];

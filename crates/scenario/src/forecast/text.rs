@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::plan::PlannedFault;
-use firedrill_check::check::spec::Recovery;
-use firedrill_check::quantity::Span;
+use firedrill_judge::spec::Recovery;
+use firedrill_record::quantity::Span;
 
 /// `kill at 5s`.
 fn describe(fault: &PlannedFault) -> String {

@@ -4,8 +4,8 @@ use super::{Errors, HttpClient, HttpRequest, NextPage, literal_text};
 use crate::error::{OperationError as Invalid, RuleError};
 use crate::fault::{At, Place};
 use crate::json::Json;
-use firedrill_check::check::Spec;
 use firedrill_core::model::Model;
+use firedrill_judge::Spec;
 
 /// The placeholders that firedrill fills in itself.
 const BUILT_IN: &[&str] = &["id", "key", "run", "value", "from", "after"];

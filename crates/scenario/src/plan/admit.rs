@@ -11,7 +11,7 @@ use super::footprint::footprint;
 use crate::Scenario;
 use crate::error::{NotAdmitted, PlanError};
 use crate::fault::Spec;
-use firedrill_check::inventory::Inventory;
+use firedrill_record::inventory::Inventory;
 
 const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);
 

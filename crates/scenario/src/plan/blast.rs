@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::BlastRadius;
 use crate::error::PlanError;
 use crate::fault::At;
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 /// The nodes that a fault can affect, and when.
 #[derive(Debug, Clone)]

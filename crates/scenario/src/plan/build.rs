@@ -11,9 +11,9 @@ use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec};
 use crate::error::PlanError;
 use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Selector, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
-use firedrill_check::inventory::{Inventory, Node, NodeId};
-use firedrill_check::quantity::{Span, SpanRange};
 use firedrill_core::condition::Condition;
+use firedrill_record::inventory::{Inventory, Node, NodeId};
+use firedrill_record::quantity::{Span, SpanRange};
 
 /// Maximum number of planned injections, including those omitted because of the blast radius.
 pub const FAULTS_MAX: usize = 2_000;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::After;
-use firedrill_check::check::spec;
-use firedrill_check::quantity::Span;
+use firedrill_judge::spec;
+use firedrill_record::quantity::Span;
 
 /// A fault's wait. It starts when the faults that were planned to end before it are healed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

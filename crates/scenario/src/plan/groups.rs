@@ -4,8 +4,8 @@ use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
 use crate::fault::{Argv, At, Nodes, Place, SeededRng, Selector};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
-use firedrill_check::check::Scope;
-use firedrill_check::inventory::Inventory;
+use firedrill_judge::Scope;
+use firedrill_record::inventory::Inventory;
 
 /// Returns why nothing can find the leader that `user` needs.
 pub(super) fn missing_leader_query(

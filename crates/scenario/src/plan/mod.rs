@@ -28,8 +28,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::{Effect, Leaders, SeededRng, Selector, Spec};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::Condition;
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 pub use crate::error::{BindError, NotAdmitted, PlanError};
 pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};

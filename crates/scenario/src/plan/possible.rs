@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::Scenario;
 use crate::fault::{Effect, FaultError, Leaders, SeededRng, Selector, Spec};
-use firedrill_check::inventory::{Groups, Inventory, NodeId};
 use firedrill_core::condition::Condition;
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 /// A fault as written in the scenario.
 #[derive(Debug, Clone, PartialEq, Eq)]

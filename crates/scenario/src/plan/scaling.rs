@@ -3,9 +3,9 @@
 use crate::error::{GroupError, PlanError, RateError};
 use crate::fault::Place;
 use crate::{CheckSpec, Scenario, Target};
-use firedrill_check::check::scaling::{Demand, ScalingCheck};
-use firedrill_check::history::scaling::ALL_NODES;
-use firedrill_check::history::{RateCurve, Time};
+use firedrill_judge::scaling::{Demand, ScalingCheck};
+use firedrill_record::history::scaling::ALL_NODES;
+use firedrill_record::history::{RateCurve, Time};
 
 impl Scenario {
     /// The checks of autoscalers, each with its position.

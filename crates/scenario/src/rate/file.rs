@@ -9,7 +9,7 @@ use serde::Deserialize;
 use super::RatePlan;
 use crate::error::RateError;
 use crate::fault::At;
-use firedrill_check::quantity::Rate;
+use firedrill_record::quantity::Rate;
 
 const ROWS_MAX: usize = 100_000;
 /// A load needs some operations at all times, to show whether the system works.

@@ -13,7 +13,7 @@ use serde::de::{Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::bounds;
 use crate::error::RateError;
-use firedrill_check::quantity::{Rate, Span};
+use firedrill_record::quantity::{Rate, Span};
 
 pub use file::RateFile;
 

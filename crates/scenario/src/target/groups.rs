@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer};
 use super::{EnvValue, LOCAL_NODES_MAX, Local, Ready};
 use crate::fault::{At, Place};
 use crate::placeholders::{Part, Template, Variable};
-use firedrill_check::inventory::Groups;
-use firedrill_check::quantity::Span;
+use firedrill_record::inventory::Groups;
+use firedrill_record::quantity::Span;
 use firedrill_store::Bug;
 
 /// The zone of local nodes whose group names none.

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::*;
-use firedrill_check::quantity::{Bandwidth, Bytes, Cpus, Rate, Ratio, SpanRange, Throughput};
 use firedrill_core::condition::ClockSkew;
+use firedrill_record::quantity::{Bandwidth, Bytes, Cpus, Rate, Ratio, SpanRange, Throughput};
 
 /// Whether a scenario can contain this value where it expects a `T`.
 fn reads<T: DeserializeOwned>(yaml: &str) -> bool {

@@ -7,8 +7,8 @@ use crate::error::{GroupError, RuleError, ValueError};
 use crate::fault::{At, Place};
 use crate::placeholders::Variable;
 use crate::{ClientSpec, Local, Target, Template};
-use firedrill_check::check::{Scope, Spec};
 use firedrill_core::condition::Port;
+use firedrill_judge::{Scope, Spec};
 
 impl Rules<'_> {
     fn refuse_group(&mut self, place: Place, error: GroupError) {

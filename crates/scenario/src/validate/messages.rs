@@ -4,10 +4,10 @@ use super::Rules;
 use crate::error::{MessageError, OperationError, RuleError};
 use crate::fault::{At, Place};
 use crate::{CheckSpec, ClientSpec, Workload};
-use firedrill_check::check::delivery::{MessageCheck, Order};
-use firedrill_check::check::{Scope, Spec};
-use firedrill_check::history::deliveries::MAX_SUBSCRIBERS;
 use firedrill_core::model::Model;
+use firedrill_judge::delivery::{MessageCheck, Order};
+use firedrill_judge::{Scope, Spec};
+use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
 
 impl Rules<'_> {
     fn refuse_message(&mut self, place: Place, error: MessageError) {

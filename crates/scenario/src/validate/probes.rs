@@ -5,7 +5,7 @@ use crate::bounds::{is_address, validate_url};
 use crate::error::RuleError;
 use crate::fault::{At, Place};
 use crate::{Auth, ProbeSpec, TlsOptions};
-use firedrill_check::check::Spec;
+use firedrill_judge::Spec;
 
 impl Rules<'_> {
     pub(super) fn probes(&mut self) {

@@ -5,10 +5,10 @@ use crate::error::{ProtectionError as Invalid, RuleError};
 use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec};
 use crate::placeholders::Variable;
 use crate::{ClientSpec, EnvValue, Initialize, Target, TlsProtocol, placeholders_in};
-use firedrill_check::check::Spec as Check;
-use firedrill_check::check::protection::ProtectionCheck;
-use firedrill_check::history::protection::Place as Searched;
 use firedrill_core::model::Model;
+use firedrill_judge::Spec as Check;
+use firedrill_judge::protection::ProtectionCheck;
+use firedrill_record::history::protection::Place as Searched;
 
 const OF_COPIES: &[&str] = &["set", "log", "list-append"];
 

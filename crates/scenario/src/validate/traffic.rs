@@ -3,7 +3,7 @@
 use super::Rules;
 use crate::error::RuleError;
 use crate::fault::Place;
-use firedrill_check::check::Spec;
+use firedrill_judge::Spec;
 
 impl Rules<'_> {
     /// Reports everything that needs clients if there are none.

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::health::Health;
 use super::{Client, ClientError, Driver};
 use crate::error::Error;
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// The number of the credential that is tried before the load.
 const TRIAL: Key = 999_999;

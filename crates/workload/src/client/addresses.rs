@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 use tokio::net::lookup_host;
 
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// The name of the port for clients.
 const CLIENT: &str = "client";
@@ -119,7 +119,7 @@ pub fn server_behind(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::inventory::Location;
+    use firedrill_record::inventory::Location;
 
     /// `db` publishes its ports 6379 and 6380, `proxy` publishes 6379, and `worker` has no port.
     fn book() -> AddressBook {

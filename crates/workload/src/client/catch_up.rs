@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-use firedrill_check::history::MemberStatus;
+use firedrill_record::history::MemberStatus;
 
 /// How far behind a member may be and still count as caught up. A healthy replica may learn only from the next
 /// heartbeat which entries are committed.

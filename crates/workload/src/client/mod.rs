@@ -75,9 +75,9 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// The connection of one process to the system. It handles one call at a time.
 pub trait Client: Send {

@@ -4,8 +4,8 @@ use futures::future::BoxFuture;
 
 use super::{Client, ClientError, Driver};
 use crate::Error;
-use firedrill_check::history::{Call, Outcome, Process};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::inventory::NodeId;
 
 /// A driver that creates no clients.
 #[derive(Debug, Clone, Copy)]

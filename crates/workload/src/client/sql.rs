@@ -16,9 +16,9 @@ use super::hedging::first_success;
 use super::ssl_mode::SslMode;
 use super::tls::{Tls, Trust};
 use crate::error::{Error, SqlError};
-use firedrill_check::history::{Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::runtime;
+use firedrill_record::history::{Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// How long `prepare` waits for a server that accepts writes.
 pub(super) const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);

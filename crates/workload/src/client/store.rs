@@ -20,8 +20,8 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use firedrill_check::history::{Call, Key, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status, Subscription};
 
 use super::membership::{self, Identity};

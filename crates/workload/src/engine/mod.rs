@@ -40,9 +40,9 @@ use super::client::Driver;
 use super::generate::{Generator, Mix};
 use super::session::{Session, Sessions};
 use super::{Clock, Model, Sink};
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Call, Outcome, Process, Stage, Time};
-use firedrill_check::quantity::Rate;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
+use firedrill_record::quantity::Rate;
 use schedule::{Claim, Schedule};
 
 pub use pace::{Pace, Retries};

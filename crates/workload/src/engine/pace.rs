@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use firedrill_check::history::{RateCurve, Time};
+use firedrill_record::history::{RateCurve, Time};
 
 /// Workers claim no start that is further ahead, so the rate after that time can still change.
 pub(super) const HORIZON: Duration = Duration::from_millis(50);

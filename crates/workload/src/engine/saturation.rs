@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use super::Shared;
 use super::schedule::STALL;
-use firedrill_check::history::Time;
+use firedrill_record::history::Time;
 
 /// The time between two measurements.
 const PERIOD: Duration = Duration::from_millis(10);

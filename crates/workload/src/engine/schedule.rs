@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::pace::Pace;
-use firedrill_check::history::Time;
-use firedrill_check::quantity::Rate;
+use firedrill_record::history::Time;
+use firedrill_record::quantity::Rate;
 
 /// How long a start waits for a worker if all are busy, before it is dropped. Latency is measured from the intended
 /// start, so it includes this wait.

@@ -7,8 +7,8 @@ use futures::future::BoxFuture;
 use super::*;
 use crate::Error;
 use crate::client::{Client, ClientError};
-use firedrill_check::history::Reply;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::Reply;
+use firedrill_record::inventory::NodeId;
 
 /// The events that the sink received.
 #[derive(Debug, Default)]

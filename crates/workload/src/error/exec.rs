@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// An error that only the `exec` client has.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Error;
-use firedrill_check::history::Key;
-use firedrill_check::inventory::NodeId;
-use firedrill_check::quantity::Span;
+use firedrill_record::history::Key;
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
 
 /// An error that only the `http` client has.
 #[derive(Debug, Clone, thiserror::Error)]

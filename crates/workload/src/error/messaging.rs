@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::Error;
-use firedrill_check::history::Key;
-use firedrill_check::quantity::Span;
+use firedrill_record::history::Key;
+use firedrill_record::quantity::Span;
 
 /// An error of a client of the model `messages`.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -17,7 +17,7 @@ mod store;
 use std::sync::Arc;
 use std::time::Duration;
 
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 #[cfg(feature = "http")]
 pub(crate) use self::http::{AnswerError, MappingError};

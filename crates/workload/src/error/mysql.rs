@@ -1,7 +1,7 @@
 //! The errors of the `mysql` client.
 
-use firedrill_check::history::Call;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::Call;
+use firedrill_record::inventory::NodeId;
 
 /// An error that only the `mysql` client has.
 #[derive(Debug, Clone, thiserror::Error)]

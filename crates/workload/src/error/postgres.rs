@@ -1,6 +1,6 @@
 //! The errors of the `postgres` client.
 
-use firedrill_check::history::Call;
+use firedrill_record::history::Call;
 
 /// An error that only the `postgres` client has.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! The errors of the `redis` client.
 
 use super::{Error, list_or_none};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::inventory::NodeId;
 
 /// An error that only the `redis` client has.
 #[derive(Debug, Clone, thiserror::Error)]

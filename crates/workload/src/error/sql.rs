@@ -1,8 +1,8 @@
 //! The errors that the clients of SQL databases share.
 
 use super::Error;
-use firedrill_check::history::Key;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::Key;
+use firedrill_record::inventory::NodeId;
 
 /// An error of the `mysql` or the `postgres` client.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use firedrill_check::history::{Call, Key, Message, Reply, Step};
+use firedrill_record::history::{Call, Key, Message, Reply, Step};
 
 /// The amount and the latest value of the acknowledged writes of each set, log, list, counter and queue.
 #[derive(Debug, Clone, Default)]

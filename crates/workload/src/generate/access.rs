@@ -4,8 +4,8 @@
 //! reads try them.
 
 use super::{ModelGenerator, Random};
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{Call, Key, Outcome, Process};
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Call, Key, Outcome, Process};
 
 /// The maximum number of credentials that are never revoked.
 const PERMANENT_MAX: usize = 100;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::{ModelGenerator, Random, for_each_key};
-use firedrill_check::history::{Call, Key, Message, Process};
+use firedrill_record::history::{Call, Key, Message, Process};
 
 /// The minimum number of operations from one read to the next.
 const READ_INTERVAL: u64 = 10;

@@ -1,7 +1,7 @@
 //! Banks: small transfers between two different accounts, and atomic reads of all balances.
 
 use super::{ModelGenerator, Random};
-use firedrill_check::history::{Call, Process};
+use firedrill_record::history::{Call, Process};
 
 pub(super) struct Bank {
     /// The number of accounts, at least two.

@@ -1,8 +1,8 @@
 //! Counters: additions, mostly of positive numbers, and reads of the total.
 
 use super::{ModelGenerator, Random, for_each_key};
-use firedrill_check::history::{Call, Process};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::history::{Call, Process};
+use firedrill_record::quantity::Ratio;
 
 pub(super) struct Counters {
     pub(super) keys: u32,

@@ -3,7 +3,7 @@
 
 use super::rolling::RollingKeys;
 use super::{ModelGenerator, Random};
-use firedrill_check::history::{Call, Process, Step};
+use firedrill_record::history::{Call, Process, Step};
 
 /// The maximum number of values that are appended to one list.
 pub(super) const CAPACITY: u32 = 32;

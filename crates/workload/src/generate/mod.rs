@@ -28,8 +28,8 @@ use rand_chacha::ChaCha8Rng;
 
 use super::Model;
 use application::{GrowingCounters, GrowingLists};
-use firedrill_check::history::{Call, Key, Outcome, Process};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::history::{Call, Key, Outcome, Process};
+use firedrill_record::quantity::Ratio;
 
 /// The share of each kind of call.
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -1,8 +1,8 @@
 //! Queues: as many enqueues as dequeues, so that queues stay short. Each element is unique within the drill.
 
 use super::{ModelGenerator, Random, for_each_key};
-use firedrill_check::history::{Call, Process};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::history::{Call, Process};
+use firedrill_record::quantity::Ratio;
 
 pub(super) struct Queues {
     pub(super) keys: u32,

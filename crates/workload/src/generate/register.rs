@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use super::{ModelGenerator, Random, for_each_key};
-use firedrill_check::history::{Call, Key, Outcome, Process, Reply};
-use firedrill_check::quantity::Ratio;
+use firedrill_record::history::{Call, Key, Outcome, Process, Reply};
+use firedrill_record::quantity::Ratio;
 
 /// The number of recent values that are remembered for each register.
 const RECENT: usize = 3;

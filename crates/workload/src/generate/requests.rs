@@ -1,7 +1,7 @@
 //! Requests: each call requests a page, independently of all others.
 
 use super::{ModelGenerator, Random};
-use firedrill_check::history::{Call, Process};
+use firedrill_record::history::{Call, Process};
 
 pub(super) struct Requests {
     pub(super) keys: u32,

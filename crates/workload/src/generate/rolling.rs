@@ -2,7 +2,7 @@
 //! additions. (Jepsen and Elle do the same, so that reads stay short and histories can be checked.)
 
 use super::Random;
-use firedrill_check::history::Key;
+use firedrill_record::history::Key;
 
 pub(super) struct RollingKeys {
     in_use: Vec<Object>,

@@ -3,7 +3,7 @@
 
 use super::rolling::RollingKeys;
 use super::{ModelGenerator, Random};
-use firedrill_check::history::{Call, Process};
+use firedrill_record::history::{Call, Process};
 
 /// The maximum number of elements that are inserted into one set.
 pub(super) const CAPACITY: u32 = 128;

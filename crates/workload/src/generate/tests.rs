@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
-use firedrill_check::history::{Reply, Step};
+use firedrill_record::history::{Reply, Step};
 
 fn calls(model: Model, keys: u32, seed: u64, n: usize) -> Vec<Call> {
     let mut generator = Generator::new(model, keys, seed, Mix::for_model(model));

@@ -11,7 +11,7 @@ mod tests;
 
 use std::time::Duration;
 
-use firedrill_check::quantity::Ratio;
+use firedrill_record::quantity::Ratio;
 pub use subscribers::Subscribers;
 
 /// How subscribers behave.

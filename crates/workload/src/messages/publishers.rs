@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 
 use crate::Clock;
 use crate::client::{Client, ClientError, Driver};
-use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply, Time};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply, Time};
+use firedrill_record::inventory::NodeId;
 
 /// The publishers of a drill. As a driver, it creates the workers' clients, which are only handles to it.
 #[derive(Clone)]

@@ -8,8 +8,8 @@ use tokio::runtime::Handle;
 
 use crate::client::subscriber::Observations;
 use crate::{Clock, Sink};
-use firedrill_check::history::Time;
-use firedrill_check::history::deliveries::Entry;
+use firedrill_record::history::Time;
+use firedrill_record::history::deliveries::Entry;
 
 /// The time between two batches.
 const PERIOD: Duration = Duration::from_millis(50);

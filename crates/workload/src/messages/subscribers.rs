@@ -15,8 +15,8 @@ use crate::client::Driver;
 use crate::client::subscriber::{Inbox, Status, Subscriber};
 use crate::error::MessagingError;
 use crate::{Clock, Error, Sink};
-use firedrill_check::history::deliveries::Entry;
-use firedrill_check::history::{Key, Time};
+use firedrill_record::history::deliveries::Entry;
+use firedrill_record::history::{Key, Time};
 
 /// The time between the first attempts of two subscribers, so that the start is not a reconnect storm.
 const START_INTERVAL: Duration = Duration::from_micros(500);

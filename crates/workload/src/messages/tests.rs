@@ -12,10 +12,10 @@ use crate::client::subscriber::{Inbox, Subscriber};
 use crate::client::{Client, ClientError, Driver};
 use crate::generate::{Generator, Mix};
 use crate::{Clock, Error, Model, Sink};
-use firedrill_check::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply, Time};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply, Time};
+use firedrill_record::inventory::NodeId;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MESSAGE: Message = Message { sender: 0, sequence: 0 };

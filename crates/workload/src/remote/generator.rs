@@ -12,10 +12,10 @@ use super::GeneratorError;
 use super::protocol::{self, Answer, Hello, Order, SILENCE_LIMIT, Sender};
 use crate::client::Driver;
 use crate::session::{Session, Sessions};
-use firedrill_check::history::{Call, Outcome, Process};
-use firedrill_check::inventory::AddressBook;
 use firedrill_core::runtime;
 use firedrill_core::secret::scrub;
+use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::inventory::AddressBook;
 
 /// How long the runner may take to listen.
 const CONNECT_LIMIT: Duration = Duration::from_secs(120);

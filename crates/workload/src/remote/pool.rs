@@ -17,9 +17,9 @@ use super::GeneratorError;
 use super::link::Link;
 use super::protocol::{self, Answer, Hello, Order};
 use crate::client::{Client, ClientError, Driver};
-use firedrill_check::history::{Call, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::runtime;
+use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// How long the generators may take to connect.
 const CONNECT_LIMIT: Duration = Duration::from_secs(180);

@@ -13,9 +13,9 @@ use tokio::sync::mpsc;
 use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::GeneratorError;
-use firedrill_check::history::{Call, Outcome, Process};
-use firedrill_check::inventory::Snapshot;
 use firedrill_core::runtime;
+use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::inventory::Snapshot;
 
 /// After this time without a message, the other end counts as lost. Pings are much more frequent.
 pub(super) const SILENCE_LIMIT: Duration = Duration::from_secs(10);

@@ -8,7 +8,7 @@ use tokio::net::TcpListener;
 use super::*;
 use crate::client::Driver;
 use crate::client::none::NoClients;
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::inventory::AddressBook;
 
 fn factory(run: &str, _: &AddressBook) -> Result<Arc<dyn Driver>, String> {
     Err(format!("no driver for {run}"))

@@ -7,17 +7,18 @@ use super::hints;
 use super::requirements::from_args;
 use crate::cli::args::check::{CheckArgs, HistoryFormat, HistoryModel};
 use crate::cli::terminal;
-use firedrill_check::check::isolation::{self, IsolationRequirement};
-use firedrill_check::check::messages;
-use firedrill_check::check::objects::recorded::Recorded;
-use firedrill_check::check::objects::{self, Kind};
-use firedrill_check::check::sessions::{Guarantee, Sessions};
-use firedrill_check::check::{
-    Bank, Budget, Check, Code, Fifo, Finding, Linearizable, Names, Spec, Total, Verdict,
+use firedrill_consistency::isolation::{self, IsolationRequirement};
+use firedrill_consistency::messages;
+use firedrill_consistency::objects::recorded::Recorded;
+use firedrill_consistency::objects::{self, Kind};
+use firedrill_consistency::sessions::{Guarantee, Sessions};
+use firedrill_consistency::{
+    Bank, Budget, Check, Code, Fifo, Finding, Linearizable, Names, Total, Verdict,
 };
-use firedrill_check::history::foreign::{Foreign, ForeignError, Format, Source, Unused};
-use firedrill_check::history::{Call, Outcome, Record, Reply, file, transactions};
-use firedrill_check::parallel;
+use firedrill_judge::Spec;
+use firedrill_record::history::foreign::{Foreign, ForeignError, Format, Source, Unused};
+use firedrill_record::history::{Call, Outcome, Record, Reply, file, transactions};
+use firedrill_record::parallel;
 use firedrill_report::RunReport;
 use firedrill_runner::InvalidScenario;
 

@@ -12,8 +12,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use std::{fmt, fs, panic};
 
-use firedrill_check::parallel;
-use firedrill_check::quantity::Bytes;
+use firedrill_record::parallel;
+use firedrill_record::quantity::Bytes;
 
 /// The limits.
 #[derive(Debug, Clone, Copy)]

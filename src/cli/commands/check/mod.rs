@@ -14,7 +14,7 @@ use crate::cli::args::check::CheckArgs;
 use crate::cli::display::{output, terminal};
 use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
-use firedrill_check::check::{Code, Finding};
+use firedrill_judge::{Code, Finding};
 use firedrill_report::RunReport;
 use firedrill_runner::InvalidScenario;
 use firedrill_runner::judge::{CheckOptions, recorded_run};

@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use crate::cli::args::check::{Assumption, CheckArgs, HistoryModel};
-use firedrill_check::check::isolation::{
+use firedrill_consistency::isolation::{
     Anomalies, Anomaly, Assumptions, IsolationRequirement, Level, Model, Models, Options, Workload,
 };
-use firedrill_check::check::sessions::Guarantee;
+use firedrill_consistency::sessions::Guarantee;
 use firedrill_runner::InvalidScenario;
 
 /// The requirements to check transactions against, one after another. `None`: the model has no transactions.

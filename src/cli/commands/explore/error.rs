@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::cli::CliError;
-use firedrill_check::quantity::Span;
 use firedrill_explore::{Exclusion, MergeError};
+use firedrill_record::quantity::Span;
 
 /// An error in the user's input.
 #[derive(Debug, thiserror::Error)]

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use firedrill_check::check::Spec;
-use firedrill_check::check::delivery::MessageCheck;
-use firedrill_check::quantity::Span;
 use firedrill_explore::{Finding, Space, report};
+use firedrill_judge::Spec;
+use firedrill_judge::delivery::MessageCheck;
+use firedrill_record::quantity::Span;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast::{self, Cause};
 use firedrill_scenario::{CheckSpec, Rewrite, flow_yaml};

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use crate::cli::args::runs::HistoryArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_check::history::encoding;
+use firedrill_record::history::encoding;
 use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::history::{self, Options};
 use firedrill_runner::folder::replace_file;

@@ -6,7 +6,7 @@ use std::path::Path;
 use crate::cli::args::Verbosity;
 use crate::cli::args::steering::PermitArgs;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::{CliError, terminal};
-use firedrill_check::history::action::ActionKind;
 use firedrill_core::runtime;
+use firedrill_record::history::action::ActionKind;
 use firedrill_runner::{Command, Controller, operator};
 
 const FINISH_LIMIT: Duration = Duration::from_secs(1);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::cli::args::steering::{ScheduleArgs, Scheduler};
-use firedrill_check::quantity::Span;
+use firedrill_record::quantity::Span;
 use firedrill_scenario::{Scenario, When};
 
 /// A warning for each scenario that would not run within a year.

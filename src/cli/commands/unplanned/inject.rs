@@ -13,8 +13,8 @@ use crate::cli::display::terminal::Show;
 use crate::cli::exit::Exit;
 use crate::cli::steering::Session;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::quantity::Span;
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::quantity::Span;
 use firedrill_runner::{Event, EventKind, operator};
 use firedrill_scenario::{Diagnostic, FaultRequest};
 

@@ -16,8 +16,8 @@ use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_agent::process::{Roster, stat};
-use firedrill_check::history::action::ActionKind;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::inventory::NodeId;
 
 /// How long the command may take to end after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(10);

@@ -150,8 +150,7 @@ pub(super) fn exit(report: &RunReport) -> Exit {
 
 /// The whole result if it has checks or problems, and otherwise only where it is.
 pub(super) fn result(report: &RunReport, verbosity: Verbosity) -> String {
-    let has_checks =
-        report.cases.iter().any(|case| case.kind == firedrill_check::check::CaseKind::Check);
+    let has_checks = report.cases.iter().any(|case| case.kind == firedrill_judge::CaseKind::Check);
     match (&report.page, exit(report)) {
         (Some(page), Exit::Pass) if !has_checks => {
             format!("restored; report: {}\n", firedrill_report::plain(page))

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use super::network::Agent;
 use crate::network::protocol::LinkFault;
 use dns::DnsState;
-use firedrill_check::quantity::Span;
 use firedrill_core::condition::{Condition, Dns, Links, Replaced, Revision};
+use firedrill_record::quantity::Span;
 use partial_cuts::Host;
 
 /// Network location of a node.

@@ -21,8 +21,8 @@ use crate::control::network::Agent;
 use crate::error::ControlError;
 use crate::network::connect::connect;
 use crate::network::protocol::{Connect, Done, Order};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Revision};
+use firedrill_record::inventory::NodeId;
 
 /// Cut ports by peer. For an outside host, an empty set means all ports.
 type Cuts = BTreeMap<Peer, BTreeSet<u16>>;

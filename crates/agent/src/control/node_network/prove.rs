@@ -22,8 +22,8 @@ use crate::control::network::Agent;
 use crate::error::ControlError;
 use crate::network::probe::Prober;
 use crate::network::protocol::{Connect, Done, Order, Probe};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Delivery, Link, Links, Peer};
+use firedrill_record::inventory::NodeId;
 
 /// Minimum time without any arrival before a link counts as cut.
 pub(super) const SILENCE: Duration = Duration::from_millis(300);
@@ -396,7 +396,7 @@ fn check_client_connect(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Span;
+    use firedrill_record::quantity::Span;
 
     #[test]
     fn client_results_are_compared_with_the_request() {

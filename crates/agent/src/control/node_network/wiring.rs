@@ -11,8 +11,8 @@ use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;
 use crate::network::protocol::{Direction, LinkFault, Mac, Order, Segment};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
+use firedrill_record::inventory::NodeId;
 
 /// The last known addresses of each node. Link faults apply to traffic from and to them.
 #[derive(Debug, Default)]
@@ -247,7 +247,7 @@ pub(super) fn numbers(ports: &BTreeSet<Port>, names: &BTreeMap<String, u16>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use firedrill_check::quantity::Span;
+    use firedrill_record::quantity::Span;
 
     const DELAYED: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
 

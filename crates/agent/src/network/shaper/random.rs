@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use rand::{Rng, RngExt};
 
-use firedrill_check::quantity::{Ratio, Span};
 use firedrill_core::condition::Link;
+use firedrill_record::quantity::{Ratio, Span};
 
 /// What happens to a packet.
 #[derive(Debug, Clone, Copy, PartialEq)]

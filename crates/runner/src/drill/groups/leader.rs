@@ -11,9 +11,9 @@ use super::placeholders::Placeholders;
 use crate::drill::Drill;
 use crate::error::GroupError;
 use firedrill_agent::command::{self, CommandEnv};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_http::tls::Tls;
 use firedrill_http::{DirectClient, root_cause};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);

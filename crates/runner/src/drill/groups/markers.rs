@@ -14,12 +14,12 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::System;
 use crate::drill::Drill;
-use firedrill_check::history::file::Invocation;
-use firedrill_check::history::run::GroupOperation;
-use firedrill_check::history::{Call, Membership, Outcome, Reply, Stage, Time};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_record::history::file::Invocation;
+use firedrill_record::history::run::GroupOperation;
+use firedrill_record::history::{Call, Membership, Outcome, Reply, Stage, Time};
+use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 use firedrill_workload::{Sink, final_reads};
 

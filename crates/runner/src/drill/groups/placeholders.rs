@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Group;
 use crate::drill::Drill;
 use crate::error::GroupError;
-use firedrill_check::inventory::{AddressBook, Inventory};
+use firedrill_record::inventory::{AddressBook, Inventory};
 use firedrill_scenario::fault::Leaders;
 use firedrill_scenario::{NodeReference, Part, ReferencedNode};
 use firedrill_target::Target;

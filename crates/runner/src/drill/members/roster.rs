@@ -11,9 +11,9 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use crate::events::Bus;
-use firedrill_check::history::{Members, Membership, NodeEvent};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_record::history::{Members, Membership, NodeEvent};
+use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 
 /// Pause between two polls. Replicas and proxies may still be starting when the load begins.

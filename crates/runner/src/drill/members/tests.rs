@@ -6,8 +6,8 @@ use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use super::*;
-use firedrill_check::history::file;
-use firedrill_check::history::{Call, Outcome, Process};
+use firedrill_record::history::file;
+use firedrill_record::history::{Call, Outcome, Process};
 use firedrill_workload::client::{Client, ClientError};
 
 /// The state of all members, each starting at a time in milliseconds. `None`: the client does not support the query.

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use crate::drill::Drill;
 use crate::drill::commands::Purpose;
 use crate::drill::groups::Systems;
-use firedrill_check::history::Time;
-use firedrill_check::history::protection::Observation;
-use firedrill_check::history::run::Stage;
+use firedrill_record::history::Time;
+use firedrill_record::history::protection::Observation;
+use firedrill_record::history::run::Stage;
 use firedrill_target::provider::backups_in;
 
 /// How many changed entries of the backup folder are recorded.

@@ -21,13 +21,13 @@ use crate::journal::Undo;
 use crate::leftovers::{self, Leftover};
 use crate::other_target::{self, OtherTarget};
 use crate::{Runner, assemble};
-use firedrill_check::check::spec;
-use firedrill_check::history::protection::{Observation, Source};
-use firedrill_check::history::run::Stage;
-use firedrill_check::history::{Call, Change, Evidence, Reply};
-use firedrill_check::inventory::{AddressBook, NodeId};
-use firedrill_check::quantity::Span;
 use firedrill_core::secret::files;
+use firedrill_judge::spec;
+use firedrill_record::history::protection::{Observation, Source};
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{Call, Change, Evidence, Reply};
+use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec};
 use firedrill_scenario::{Initialize, Variable, replace_placeholders};
 use firedrill_target::Target;
@@ -219,12 +219,11 @@ impl Restored<'_> {
         if !drill.run_steps(systems, id, &spec.run.0, RestorePhase::BeforeStart, purpose).await {
             return Ok(None);
         }
-        let limits = self.options.prepared.scenario.record_checks().filter_map(|check| match check
-            .value
-        {
-            firedrill_check::check::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
-            _ => None,
-        });
+        let limits =
+            self.options.prepared.scenario.record_checks().filter_map(|check| match check.value {
+                firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
+                _ => None,
+            });
         let (limit, from) = (limits.fold(READY_LIMIT, Duration::max), drill.clock.now());
         self.check_resources().await?;
         let started = drill.unless_stopped(self.start_in_time(limit)).await?;

@@ -9,10 +9,10 @@ use crate::drill::groups::Systems;
 use crate::drill::reconcile::Reconciler;
 use crate::error::Abort;
 use firedrill_agent::plaintext::Scan;
-use firedrill_check::history::protection::{Observation, Place};
-use firedrill_check::history::run::Stage;
-use firedrill_check::history::{Change, Evidence, Time};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::protection::{Observation, Place};
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{Change, Evidence, Time};
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Disaster, Effect, RestorePhase, RestoreStep, Spec};
 
 /// A fault whose restore has not begun.

@@ -7,8 +7,8 @@ use futures::future::join_all;
 
 use crate::drill::Drill;
 use firedrill_agent::plaintext::Scan;
-use firedrill_check::history::protection::{Observation, Place};
 use firedrill_core::condition::{Condition, Life};
+use firedrill_record::history::protection::{Observation, Place};
 use firedrill_target::provider::backups_in;
 
 /// How often the results of links are collected. An agent loses its own when its node ends.

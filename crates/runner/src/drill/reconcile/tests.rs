@@ -4,8 +4,8 @@ use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
 
 use super::*;
-use firedrill_check::inventory::Node;
 use firedrill_core::condition::{Closed, Life};
+use firedrill_record::inventory::Node;
 use firedrill_target::{Notice, TargetError};
 
 /// A target that injects only a part of a pause, and reports an error.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use firedrill_check::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Time};
 use firedrill_scenario::plan::{Binding, Plan, PlannedFault};
 
 /// The remaining part of the plan.

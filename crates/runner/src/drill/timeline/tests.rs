@@ -1,7 +1,7 @@
 //! Tests of the times of faults, heals and the end.
 
 use super::*;
-use firedrill_check::history::Change;
+use firedrill_record::history::Change;
 
 fn second(at: u64) -> Time {
     Time(at * 1_000_000_000)

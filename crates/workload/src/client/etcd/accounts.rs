@@ -11,8 +11,8 @@ use super::exchange::RequestError;
 use super::gateway::{Access, Gateway, Members};
 use crate::client::access::{Accounts, Credential};
 use crate::error::Error;
-use firedrill_check::history::{Outcome, Reply};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Outcome, Reply};
+use firedrill_record::inventory::NodeId;
 
 /// etcd's messages for a wrong user, and for a request without one.
 const REFUSALS: [&str; 2] = ["authentication failed", "user name is empty"];

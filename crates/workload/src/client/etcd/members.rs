@@ -17,8 +17,8 @@ use super::Etcd;
 use super::gateway::Gateway;
 use crate::Error;
 use crate::client::catch_up::await_catch_up;
-use firedrill_check::history::MemberStatus;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::MemberStatus;
+use firedrill_record::inventory::NodeId;
 
 /// The timeout for a member's status. It allows for a busy machine.
 pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(1);

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::exchange::RequestError;
 use super::gateway::{Gateway, VersionedValue, revision_equals, value_equals};
 use crate::error::EtcdError;
-use firedrill_check::history::{Call, Key, Message, Outcome, Reply, Step};
+use firedrill_record::history::{Call, Key, Message, Outcome, Reply, Step};
 
 /// How a call continues after its keys have been read.
 enum Decision {

@@ -4,7 +4,7 @@
 use serde_json::json;
 
 use super::*;
-use firedrill_check::inventory::{Inventory, Node};
+use firedrill_record::inventory::{Inventory, Node};
 use firedrill_testkit::mock::{MockServer, Response};
 
 /// Returns the leader. Each word of `votes` is the ID of a member, followed by that of its leader if it has one.

@@ -20,9 +20,9 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::protocol::{Request, Response};
 use crate::error::ExecError;
-use firedrill_check::inventory::AddressBook;
 use firedrill_core::runtime;
 use firedrill_core::secret::Secret;
+use firedrill_record::inventory::AddressBook;
 
 /// The maximum length of an answer, in bytes.
 const MAX_LINE_LENGTH: usize = 64 << 20;

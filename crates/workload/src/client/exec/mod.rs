@@ -27,12 +27,12 @@ use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{
+use firedrill_core::secret::Secret;
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{
     Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
 };
-use firedrill_check::inventory::{AddressBook, NodeId};
-use firedrill_core::secret::Secret;
+use firedrill_record::inventory::{AddressBook, NodeId};
 use multiplexer::Multiplexer;
 use protocol::{Hello, MULTIPLEXED, Prepared, Request, Response, SEQUENTIAL};
 

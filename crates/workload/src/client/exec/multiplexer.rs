@@ -28,8 +28,8 @@ use super::GRACE;
 use super::child::{AddressUpdates, Child, NoResponse};
 use super::protocol::{Context, Envelope, Event, Request, Response};
 use crate::error::ExecError;
-use firedrill_check::history::Process;
 use firedrill_core::runtime;
+use firedrill_record::history::Process;
 
 const PING: Request = Request::Ping { ping: true };
 

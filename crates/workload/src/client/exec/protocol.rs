@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::Model;
 use crate::error::ExecError;
-use firedrill_check::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
-use firedrill_check::inventory::{Endpoints, NodeId};
+use firedrill_record::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
+use firedrill_record::inventory::{Endpoints, NodeId};
 
 /// The version of the protocol with one child for each worker. Each driver starts with it.
 pub(super) const SEQUENTIAL: u32 = 1;

@@ -16,8 +16,8 @@ use super::protocol::{Event, Publication, Request, Response, Subscription};
 use crate::client::Client;
 use crate::client::subscriber::{Inbox, Route, Subscriber, Texts};
 use crate::error::Error;
-use firedrill_check::history::{Call, Key, Outcome};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Call, Key, Outcome};
+use firedrill_record::inventory::NodeId;
 
 pub(super) struct Publisher {
     pub multiplexer: Arc<Multiplexer>,

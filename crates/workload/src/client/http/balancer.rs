@@ -17,7 +17,7 @@ use super::Service;
 use super::connection::Connection;
 use super::session::Session;
 use crate::client::health::Health;
-use firedrill_check::inventory::{Backend, NodeId};
+use firedrill_record::inventory::{Backend, NodeId};
 
 /// The receiver of a request. The default stands for the service's common URL.
 #[derive(Debug, Default)]

@@ -20,7 +20,7 @@ use super::template::Placeholders;
 use super::{Service, root_cause};
 use crate::client::addresses::leaves_nodes;
 use crate::error::{Error, HttpError};
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::inventory::AddressBook;
 
 /// The maximum number of consecutive redirects.
 const MAX_REDIRECTS: usize = 5;

@@ -12,8 +12,8 @@ use super::session::Session;
 use super::values::Item;
 use crate::client::access::Credential;
 use crate::error::Error;
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{Key, Outcome, Reply};
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Key, Outcome, Reply};
 
 type Arguments<'a> = Vec<(&'a str, Value)>;
 

@@ -15,7 +15,7 @@ use super::template::{Placeholders, Template, text_of};
 use super::{Routing, Service, User};
 use crate::client::subscriber::{Inbox, Route};
 use crate::error::{Error, HttpError, MessagingError};
-use firedrill_check::history::{Key, Message, Outcome, Reply};
+use firedrill_record::history::{Key, Message, Outcome, Reply};
 
 /// How to publish and to subscribe.
 #[derive(Debug, Clone)]

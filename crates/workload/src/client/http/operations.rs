@@ -19,7 +19,7 @@ use super::request::Request;
 use super::values::{Found, Item, Values};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
-use firedrill_check::history::{Call, Key, Outcome, Reply};
+use firedrill_record::history::{Call, Key, Outcome, Reply};
 
 /// The limits of one read.
 const MAX_PAGES: usize = 10_000;

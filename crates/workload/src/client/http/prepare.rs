@@ -17,8 +17,8 @@ use super::template::text_of;
 use super::{Http, User};
 use crate::client::failure::{Cause, Failure, SETUP_GRACE};
 use crate::error::{AnswerError, Error, HttpError, Unready};
-use firedrill_check::history::Key;
 use firedrill_core::secret;
+use firedrill_record::history::Key;
 
 /// How long a request is repeated while the service is not ready. Applications migrate their database at the start.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);

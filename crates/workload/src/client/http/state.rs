@@ -11,8 +11,8 @@ use super::values::Item;
 use crate::client::ClientError;
 use crate::client::subscriber::Texts;
 use crate::error::MappingError;
-use firedrill_check::history::Key;
-use firedrill_check::inventory::AddressBook;
+use firedrill_record::history::Key;
+use firedrill_record::inventory::AddressBook;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct State {

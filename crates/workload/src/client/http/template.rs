@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use parking_lot::RwLock;
 use serde_json::Value;
 
-use firedrill_check::history::Key;
+use firedrill_record::history::Key;
 
 /// Encodes a text for its place in a request.
 pub type Encode = fn(&str) -> String;

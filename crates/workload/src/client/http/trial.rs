@@ -17,7 +17,7 @@ use super::values::{Found, Item};
 use super::{Http, User};
 use crate::Model;
 use crate::error::{Error, MappingError};
-use firedrill_check::history::Key;
+use firedrill_record::history::Key;
 
 /// How much longer than `visible_within` a trial value may take. The checks judge whether reads are stale.
 const GRACE: Duration = Duration::from_secs(2);

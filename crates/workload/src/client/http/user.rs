@@ -18,9 +18,9 @@ use super::{Http, Service};
 use crate::client::Client;
 use crate::client::access::Credential;
 use crate::error::{Error, HttpError};
-use firedrill_check::history::protection::AccessCall;
-use firedrill_check::history::{Call, Outcome, Reply};
-use firedrill_check::inventory::{Backend, NodeId};
+use firedrill_record::history::protection::AccessCall;
+use firedrill_record::history::{Call, Outcome, Reply};
+use firedrill_record::inventory::{Backend, NodeId};
 
 /// The client of one process.
 pub(super) struct User {

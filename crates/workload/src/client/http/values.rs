@@ -7,7 +7,7 @@ use std::collections::HashSet;
 
 use parking_lot::RwLock;
 
-use firedrill_check::history::{Key, Message};
+use firedrill_record::history::{Key, Message};
 
 /// A value of this run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]

@@ -23,7 +23,7 @@ use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
 use crate::client::subscriber::{Inbox, Route, Server, Subscriber};
 use crate::error::{Error, MessagingError};
-use firedrill_check::history::{Key, Message, Outcome, Process, Reply};
+use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 
 /// The library's default of 128 KiB is too much for thousands of connections.
 const READ_BUFFER: usize = 2048;

@@ -26,9 +26,9 @@ use super::tls_stream::{Encryption, is_tls_expected};
 use super::wire::{self, Wire};
 use super::{Client, ClientError, Driver};
 use crate::error::{Error, MessagingError, Unready};
-use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
+use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use packets::{Incoming, Outgoing};
 
 /// How long the brokers may take to start, and one of them to answer before the load.

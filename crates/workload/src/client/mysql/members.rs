@@ -10,8 +10,8 @@ use super::status::{Fields, Status};
 use crate::client::addresses::{node_at, server_behind};
 use crate::client::membership::{Identity, members};
 use crate::error::{Error, MysqlError};
-use firedrill_check::history::{MemberStatus, Members};
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::history::{MemberStatus, Members};
+use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// What answered at a node's port `client`.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use super::status::is_on;
 use crate::Model;
 use crate::client::failure::Failure;
 use crate::error::{Error, MysqlError, SqlError};
-use firedrill_check::history::{Call, Key, Outcome, Reply, Step};
+use firedrill_record::history::{Call, Key, Outcome, Reply, Step};
 
 /// The name of each table without its prefix, the column of its values, and its primary key.
 const TABLES: [(&str, &str, &str); 5] = [

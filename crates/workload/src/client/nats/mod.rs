@@ -26,8 +26,8 @@ use super::{Client, ClientError, Driver};
 use crate::error::{Error, MessagingError, Unready};
 pub use connection::Login;
 use connection::{Connection, Incoming, new_inbox};
-use firedrill_check::history::{Call, Key, Message, Outcome, Process, Reply};
-use firedrill_check::inventory::{AddressBook, NodeId};
+use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use subscriber::Subscription;
 
 /// How long the cluster may take to start, and a server to answer outside the load.

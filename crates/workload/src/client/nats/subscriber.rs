@@ -16,7 +16,7 @@ use super::Cluster;
 use super::connection::{Connection, Delivery, Incoming, new_inbox, parse_answer};
 use crate::client::subscriber::{Inbox, Route, Subscriber};
 use crate::error::{Error, MessagingError};
-use firedrill_check::history::Key;
+use firedrill_record::history::Key;
 
 /// The interval of an idle consumer's heartbeats, and how long they may be missing.
 const IDLE_HEARTBEAT: Duration = Duration::from_millis(500);

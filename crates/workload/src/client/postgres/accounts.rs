@@ -7,8 +7,8 @@ use super::connection::{Session, StatementError, error_message};
 use crate::client::access::{Accounts, Credential};
 use crate::client::sql::host_and_port;
 use crate::error::{Error, SqlError};
-use firedrill_check::history::{Outcome, Reply};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Outcome, Reply};
+use firedrill_record::inventory::NodeId;
 
 impl Postgres {
     async fn change_roles(&self, statement: String) -> Outcome {

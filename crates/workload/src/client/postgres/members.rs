@@ -18,8 +18,8 @@ use crate::client::addresses::server_behind;
 use crate::client::catch_up::await_catch_up;
 use crate::client::membership::{Identity, members};
 use crate::client::sql;
-use firedrill_check::history::{MemberStatus, Members};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{MemberStatus, Members};
+use firedrill_record::inventory::NodeId;
 
 type Server = sql::Server<Access>;
 

@@ -27,9 +27,9 @@ use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, Unready};
 use encryption::Access;
-use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
+use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use objects::Objects;
 
 const NAME: &str = "postgres";

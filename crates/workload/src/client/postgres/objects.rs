@@ -15,7 +15,7 @@ use super::connection::{Session, StatementError, error_message};
 use crate::Model;
 use crate::client::failure::Failure;
 use crate::error::{Error, PostgresError, SqlError};
-use firedrill_check::history::{Call, Key, Outcome, Reply, Step};
+use firedrill_record::history::{Call, Key, Outcome, Reply, Step};
 
 /// All statements are safe to repeat.
 const TABLES: &str = "

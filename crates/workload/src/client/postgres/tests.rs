@@ -5,7 +5,7 @@ use tokio_postgres::error::SqlState;
 
 use super::connection::is_rolled_back;
 use super::*;
-use firedrill_check::inventory::{Inventory, Node};
+use firedrill_record::inventory::{Inventory, Node};
 
 #[test]
 fn primary_with_the_newest_timeline_leads() {

@@ -9,8 +9,8 @@ use super::objects::is_refusal;
 use super::{Login, Redis};
 use crate::client::access::{Accounts, Credential};
 use crate::error::Error;
-use firedrill_check::history::{Outcome, Reply};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Outcome, Reply};
+use firedrill_record::inventory::NodeId;
 
 impl Redis {
     async fn change_users(&self, command: Cmd) -> Outcome {

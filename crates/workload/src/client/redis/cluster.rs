@@ -17,9 +17,9 @@ use super::slots::{Member, Redirection, View, slot};
 use crate::client::failure::Failure;
 use crate::client::hedging::collect_responses;
 use crate::error::{Error, RedisClientError};
-use firedrill_check::history::{Call, Outcome};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
+use firedrill_record::history::{Call, Outcome};
+use firedrill_record::inventory::NodeId;
 
 /// The maximum number of redirections of a command.
 const MAX_REDIRECTIONS: usize = 5;

@@ -13,9 +13,9 @@ use crate::client::failure::Failure;
 use crate::client::tls;
 use crate::client::tls_stream::{Encryption, host_of};
 use crate::error::{Error, RedisClientError};
-use firedrill_check::inventory::NodeId;
 use firedrill_core::runtime;
 use firedrill_core::secret::Secret;
+use firedrill_record::inventory::NodeId;
 
 /// A connection to one server.
 pub(super) struct Link {

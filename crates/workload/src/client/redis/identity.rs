@@ -14,8 +14,8 @@ use crate::client::addresses::server_behind;
 use crate::client::failure::Failure;
 use crate::client::membership::{Identity, members};
 use crate::error::{Error, RedisClientError};
-use firedrill_check::history::{Members, Membership};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Members, Membership};
+use firedrill_record::inventory::NodeId;
 
 impl Directory {
     /// Returns the role of the server that answers at a node's address, and the server's own node.

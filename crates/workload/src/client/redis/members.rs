@@ -19,8 +19,8 @@ use super::directory::{Directory, SENTINEL, SERVER};
 use crate::client::catch_up::await_catch_up;
 use crate::client::failure::Failure;
 use crate::error::{Error, RedisClientError};
-use firedrill_check::history::MemberStatus;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::MemberStatus;
+use firedrill_record::inventory::NodeId;
 
 /// The timeout for a node's status. It allows for a busy machine.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);

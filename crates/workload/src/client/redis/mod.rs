@@ -37,9 +37,9 @@ use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
 use directory::{Directory, SENTINEL, SERVER};
-use firedrill_check::history::{Call, MemberStatus, Members, Outcome, Process};
-use firedrill_check::inventory::{AddressBook, NodeId};
 use firedrill_core::secret::Secret;
+use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
+use firedrill_record::inventory::{AddressBook, NodeId};
 use objects::Objects;
 use slots::{Cluster, slot};
 

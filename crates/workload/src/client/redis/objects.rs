@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use super::connect::{Link, error_message};
 use super::slots::Redirection;
 use crate::error::RedisClientError;
-use firedrill_check::history::{Call, Key, Message, Outcome, Reply};
+use firedrill_record::history::{Call, Key, Message, Outcome, Reply};
 
 /// Compare-and-set. Returns 1 if the register had the expected value.
 const CAS: &str = "if redis.call('GET', KEYS[1]) == ARGV[1] then \

@@ -8,8 +8,8 @@ use ::redis::{RedisError, ServerErrorKind};
 use parking_lot::RwLock;
 
 use crate::error::RedisClientError;
-use firedrill_check::history::Key;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::Key;
+use firedrill_record::inventory::NodeId;
 
 /// The number of hash slots in every cluster.
 const SLOTS: u16 = 16384;

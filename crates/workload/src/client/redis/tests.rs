@@ -7,7 +7,7 @@ use super::connect::Role;
 use super::directory::{majority, primary_with_most_replicas};
 use super::objects::is_refusal;
 use super::*;
-use firedrill_check::inventory::{Inventory, Node};
+use firedrill_record::inventory::{Inventory, Node};
 
 fn names(named: &[&str]) -> Vec<String> {
     named.iter().map(ToString::to_string).collect()

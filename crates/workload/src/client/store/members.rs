@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use super::{Cluster, elected_leader};
 use crate::client::catch_up::await_catch_up;
 use crate::error::{Error, StoreError};
-use firedrill_check::history::MemberStatus;
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::MemberStatus;
+use firedrill_record::inventory::NodeId;
 use firedrill_store::protocol::{Request, Status};
 
 /// The timeout for a node's status. It allows for a busy machine.

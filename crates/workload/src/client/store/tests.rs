@@ -1,7 +1,7 @@
 //! Tests the client against scripted nodes.
 
 use super::*;
-use firedrill_check::history::Reply;
+use firedrill_record::history::Reply;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 

@@ -9,8 +9,8 @@ use tokio::time::{Instant, timeout_at};
 use super::Texts;
 use crate::error::MessagingError;
 use crate::{Clock, Error};
-use firedrill_check::history::deliveries::{DAMAGED, Row, SubscriberEvent};
-use firedrill_check::history::{Key, Message, Time};
+use firedrill_record::history::deliveries::{DAMAGED, Row, SubscriberEvent};
+use firedrill_record::history::{Key, Message, Time};
 
 /// The number of characters that an error shows of a text without a message.
 const EXCERPT_LENGTH: usize = 200;

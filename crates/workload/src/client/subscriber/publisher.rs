@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{Route, Server};
 use crate::Error;
 use crate::client::Client;
-use firedrill_check::history::{Call, Key, Message, Outcome};
-use firedrill_check::inventory::NodeId;
+use firedrill_record::history::{Call, Key, Message, Outcome};
+use firedrill_record::inventory::NodeId;
 
 /// How long a publisher tries the server that has closed its idle connection.
 const SAME_SERVER_LIMIT: Duration = Duration::from_millis(250);

@@ -5,7 +5,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::Error;
-use firedrill_check::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 
 /// A server that clients can connect to.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,8 +2,8 @@
 //!
 //! The start is random, so that messages of users and of other runs are ignored.
 
-use firedrill_check::history::deliveries::DAMAGED;
-use firedrill_check::history::{Key, Message};
+use firedrill_record::history::deliveries::DAMAGED;
+use firedrill_record::history::{Key, Message};
 
 /// Writes and recognizes the texts of one run.
 #[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]

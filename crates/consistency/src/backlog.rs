@@ -1,0 +1,52 @@
+//! Recognises a backlog: writes that a queue has accepted, and that still reach the data during the final reads.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::operations::{latest_effect, reply};
+use firedrill_record::history::{Call, Key, Record, Reply, Stage, Step};
+
+/// A backlog has drained when the final reads have gained nothing for this time.
+pub const QUIET_TIME: Duration = Duration::from_secs(2);
+
+/// The number of values that a read has found, or the total of a counter. `None`: such reads do not grow with writes.
+pub fn size(call: &Call, reply: &Reply) -> Option<i64> {
+    match (call, reply) {
+        (Call::Total { .. }, Reply::Value(total)) => Some(total.unwrap_or(0)),
+        (_, Reply::Values(values)) => Some(values.len() as i64),
+        (_, Reply::Messages(messages)) => Some(messages.len() as i64),
+        (_, Reply::Txn(lists)) => Some(lists.iter().flatten().map(Vec::len).sum::<usize>() as i64),
+        _ => None,
+    }
+}
+
+/// Whether a final read gained values less than [`QUIET_TIME`] before the last one.
+pub(super) fn is_draining(record: &Record) -> bool {
+    let (mut sizes, mut last_gain, mut last_read) = (HashMap::<Key, i64>::new(), None, None);
+    for read in record.operations.iter().filter(|o| o.stage == Stage::Final) {
+        let size = reply(read).and_then(|reply| match (&read.call, reply) {
+            // A queue gains values if it has more after it was empty.
+            (Call::Dequeue { key }, Reply::Value(Some(_))) => sizes.get(key).map(|size| size + 1),
+            (Call::Dequeue { .. }, _) => Some(0),
+            _ => size(&read.call, reply),
+        });
+        let Some((key, size)) = first_key(&read.call).zip(size) else { continue };
+        let largest = sizes.entry(key).or_insert(size);
+        if size > *largest {
+            (*largest, last_gain) = (size, last_gain.max(Some(latest_effect(read))));
+        }
+        last_read = last_read.max(Some(read.invoked));
+    }
+    last_gain.zip(last_read).is_some_and(|(gain, read)| read < gain + QUIET_TIME)
+}
+
+fn first_key(call: &Call) -> Option<Key> {
+    match call {
+        Call::Total { key } | Call::Elements { key } | Call::ReadLog { key, .. } => Some(*key),
+        Call::Dequeue { key } => Some(*key),
+        Call::Txn { steps } => {
+            steps.first().map(|(Step::Read { key } | Step::Append { key, .. })| *key)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,84 @@
+//! The sentences about lost writes.
+
+use super::Loss;
+use crate::describe;
+use crate::operations::latest_effect;
+use firedrill_record::history::{FaultSpan, Key, Record, Stage};
+
+pub const NONE_ACKNOWLEDGED: &str = "no write was acknowledged";
+
+pub const UNIDENTIFIED: &str =
+    "these reads do not say which of the acknowledged writes are missing:";
+
+pub const COUNTER_REMEDY: &str = "a total does not show which additions it includes: use the check \
+                                  `counter`, or the model `set`";
+
+/// Says that no read shows whether a fault lost a register's value.
+pub fn unread_fault(fault: &FaultSpan) -> String {
+    let fault = describe::fault(fault);
+    format!(
+        "no later read shows a value that was written before {fault}; raise `keys`, or use the \
+         model `set`"
+    )
+}
+
+/// Says that the model has no writes that could be lost.
+pub fn unsupported(model: &str) -> String {
+    format!("this check cannot identify the writes of model `{model}`")
+}
+
+/// Says how many objects were not read, and names the first.
+pub fn unread(first: Key, objects: usize) -> String {
+    let objects = describe::count(objects, "object");
+    format!("{objects} written and not read at the end (k{first} first)")
+}
+
+/// Says that the missing writes may still arrive.
+pub fn draining(missing: usize, acknowledged: usize, max: u64) -> String {
+    let writes = describe::count(acknowledged, "acknowledged write");
+    format!(
+        "{missing} of {writes} missing, allowed {max}; the final reads were still gaining values, \
+         so a queue may hold them: lower `rate`, or raise `recover` or `visible_within`"
+    )
+}
+
+/// Says that no read shows anything.
+pub fn overwritten(acknowledged: usize) -> String {
+    let writes = describe::count(acknowledged, "acknowledged write");
+    format!("no read shows whether any of {writes} was lost: all were overwritten before")
+}
+
+/// Compares the number of lost writes with the limit, and describes the oldest one.
+pub fn summary(record: &Record, loss: &Loss, max: u64) -> String {
+    let (identified, (min_lost, max_lost)) = (loss.lost.len(), loss.unidentified);
+    let (min_lost, max_lost) = (identified + min_lost, identified + max_lost);
+    let writes = describe::count(loss.acknowledged, "acknowledged write");
+    let mut summary = match min_lost {
+        min_lost if min_lost == max_lost => format!("{min_lost} of {writes} lost, allowed {max}"),
+        0 => format!(
+            "0 of {writes} lost, allowed {max}; operations of unknown outcome could hide up to \
+             {max_lost}"
+        ),
+        // There is no upper bound: a write may have been lost after a read found it.
+        _ if loss.observed_writes.is_some() => {
+            format!("at least {min_lost} of {writes} lost, allowed {max}")
+        }
+        _ => format!("at least {min_lost} of {writes} lost, at most {max_lost}, allowed {max}"),
+    };
+    if let Some((age, first, read)) = loss.oldest() {
+        let which = match read.stage {
+            Stage::Final => "the final read",
+            _ => "a read that misses it",
+        };
+        let age = describe::millis(age.as_secs_f64() * 1e3);
+        let place = describe::place(record, latest_effect(first));
+        summary += &format!("; the oldest {age} before {which}, {place}");
+    }
+    if let Some(observed_writes) =
+        loss.observed_writes.filter(|observed_writes| *observed_writes < loss.acknowledged)
+    {
+        summary +=
+            &format!("; {observed_writes} could be judged, the others were overwritten unread");
+    }
+    summary
+}

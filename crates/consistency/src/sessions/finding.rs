@@ -1,0 +1,130 @@
+//! Turns the results for the required guarantees into the finding of a check.
+
+use super::{Guarantee, Outcome, check, steps, text};
+use crate::names::NamedRecord;
+use crate::operations::{client_operations, reply};
+use crate::{Check, Code, Finding, Names, describe};
+use firedrill_record::history::{Call, Operation, Record, Reply};
+
+/// Checks that registers satisfy these guarantees.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Sessions(pub Vec<Guarantee>);
+
+impl Check for Sessions {
+    fn name(&self) -> &'static str {
+        "sessions"
+    }
+
+    fn check(&self, record: &Record) -> Finding {
+        self.check_named(record, Names::none())
+    }
+
+    fn check_named(&self, record: &Record, names: &Names) -> Finding {
+        let register = |o: &&Operation| {
+            matches!(o.call, Call::Read { .. } | Call::Write { .. } | Call::Cas { .. })
+        };
+        let operations: Vec<&Operation> = client_operations(record).filter(register).collect();
+        if !operations.iter().any(|o| o.outcome.is_ok()) {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
+        }
+        let (mut broken, mut undecided) = (vec![], vec![]);
+        for guarantee in &self.0 {
+            let outcome = check(&operations, *guarantee);
+            let reasons = outcome.describe(names);
+            match outcome {
+                Outcome::Holds => {}
+                Outcome::Violated { operations: culprits, .. } => {
+                    let culprits = culprits.iter().filter_map(|at| operations.get(*at).copied());
+                    broken.push((*guarantee, reasons, culprits.collect::<Vec<_>>()));
+                }
+                Outcome::Undecided(_) => undecided.push((*guarantee, reasons)),
+            }
+        }
+        let finding = match (broken.first(), undecided.first()) {
+            (Some((guarantee, reasons, culprits)), _) => {
+                let last = culprits.iter().max_by_key(|o| o.invoked);
+                let fault = last.and_then(|o| describe::during(record, o));
+                let all: Vec<Guarantee> = broken.iter().map(|(guarantee, ..)| *guarantee).collect();
+                let summary = text::broken(&all, reasons, fault);
+                let mut finding = Finding::new(code(*guarantee), summary).during(fault);
+                finding.add_operations(
+                    broken.iter().flat_map(|(.., culprits)| culprits.iter().copied()),
+                );
+                let mut keys = culprits.iter().map(|o| steps::key(&o.call));
+                let key = keys.next().filter(|first| keys.all(|key| key == *first));
+                finding.object = key.map(|key| format!("k{key}"));
+                finding
+            }
+            (None, Some((guarantee, why))) => {
+                Finding::new(Code::Undecided, text::undecided_guarantee(*guarantee, why))
+            }
+            (None, None) if !operations.iter().any(|o| is_observed(o)) => {
+                Finding::new(Code::NoReads, text::NO_READ)
+            }
+            (None, None) => Finding::pass(text::all_hold(&self.0, operations.len())),
+        };
+        let lines = broken.iter().flat_map(|(guarantee, reasons, culprits)| {
+            std::iter::once(text::heading(*guarantee, reasons)).chain(describe::operations(
+                NamedRecord { record, names },
+                culprits.iter().copied(),
+            ))
+        });
+        finding
+            .with_evidence(lines)
+            .with_figure("operations", operations.len() as f64)
+            .with_figure("broken_guarantees", broken.len() as f64)
+    }
+}
+
+fn code(violated: Guarantee) -> Code {
+    match violated {
+        Guarantee::ReadYourWrites => Code::ReadYourWritesViolated,
+        Guarantee::MonotonicReads => Code::MonotonicReadsViolated,
+        Guarantee::MonotonicWrites => Code::MonotonicWritesViolated,
+        Guarantee::WritesFollowReads => Code::WritesFollowReadsViolated,
+        Guarantee::Pram => Code::PramViolated,
+        Guarantee::Causal => Code::CausalViolated,
+    }
+}
+
+fn is_observed(o: &Operation) -> bool {
+    matches!(reply(o), Some(Reply::Value(_) | Reply::Swapped(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Verdict;
+    use firedrill_record::history::{Outcome, Reply, Time};
+
+    fn record(found: i64) -> Record {
+        let op = |process, call, at, reply| {
+            Operation::new(process, call, Time(at), Some(Time(at + 1)), Outcome::Ok(reply))
+        };
+        let write = |value| Call::Write { key: 0, value };
+        let read = Call::Read { key: 0 };
+        Record::of_operations(
+            "register",
+            vec![
+                op(1, write(1), 0, Reply::Done),
+                op(1, write(2), 2, Reply::Done),
+                op(1, read, 4, Reply::Value(Some(found))),
+            ],
+        )
+    }
+
+    #[test]
+    fn violated_guarantee_is_named_with_its_operations() {
+        let all = Sessions(Guarantee::ALL.to_vec());
+        let passed = all.check(&record(2));
+        assert_eq!((passed.verdict, passed.evidence.len()), (Verdict::Pass, 0));
+        let broken = all.check(&record(1));
+        assert_eq!(broken.code, Code::ReadYourWritesViolated);
+        assert_eq!(broken.figures["broken_guarantees"], 3.0);
+        assert!(broken.evidence.iter().any(|line| line.contains("write k0 = 2")), "{broken:?}");
+        let other = Sessions(vec![Guarantee::MonotonicReads]).check(&record(1));
+        assert_eq!(other.verdict, Verdict::Pass);
+        let none = all.check(&Record::of_operations("register", vec![]));
+        assert_eq!(none.verdict, Verdict::Inconclusive);
+    }
+}

@@ -1,0 +1,108 @@
+//! Holds, waits and faults on demand lengthen a drill. The added time dilutes shares and percentiles.
+
+use std::time::Duration;
+
+use super::overlap;
+use crate::spec::{self, Spec, When};
+use crate::timeline::Timeline;
+use crate::{Finding, Verdict};
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{LoadSpan, Time};
+
+/// A step may be this late without any action.
+const SLACK: Duration = Duration::from_millis(500);
+/// At how many instants the load is examined.
+const STEPS: u32 = 10_000;
+
+/// The added time, if a check passes only with it. `judge` repeats the check on another run.
+pub(super) fn needed_time(
+    run: &Run,
+    spec: &Spec,
+    finding: &Finding,
+    judge: impl Fn(&Run) -> Finding,
+) -> Option<Duration> {
+    let (when, share) = match spec {
+        Spec::Availability(rule) => (rule.when, Some(("availability_percent", rule.at_least))),
+        Spec::Probe(spec::Probe { within: None, holds: Some(least), when, .. }) => {
+            (when.unwrap_or(When::All), Some(("probe_good_percent", *least)))
+        }
+        Spec::Latency(rule) => (rule.when, None),
+        _ => return None,
+    };
+    let LoadSpan { began, ended } = run.record.load?;
+    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
+    let (added, has_plan) =
+        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.line > 0));
+    let is_added = |at: Time| {
+        // Faults on demand lengthen this phase wherever they are.
+        let active = run
+            .record
+            .faults
+            .iter()
+            .filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
+        let is_demanded =
+            when == When::Faulted && has_plan && active.map(|f| f.line).max() == Some(0);
+        is_demanded || added.iter().any(|(from, to)| (*from..*to).contains(&at))
+    };
+    let instants = (0..STEPS).map(|step| began + length / STEPS * step);
+    let instants = Vec::from_iter(instants.filter(|at| phases.is_in_phase(*at, when)));
+    let [time, total] = [instants.iter().filter(|at| is_added(**at)).count(), instants.len()]
+        .map(|count| length / STEPS * count as u32);
+    // Outages that are planned one after the other may have become one.
+    let merged: Duration = overlap::unplanned(run).map(|(.., time)| time).sum();
+    let is_needed = match share {
+        _ if (time + merged).is_zero() => false,
+        Some((figure, least)) => {
+            let bad = (1.0 - finding.figures.get(figure)? / 100.0) * total.as_secs_f64();
+            bad + bad.min(merged.as_secs_f64())
+                > (1.0 - least.fraction()) * (total - time).as_secs_f64()
+        }
+        None => {
+            let mut planned = run.clone();
+            planned.record.operations.retain(|operation| !is_added(operation.invoked));
+            judge(&planned).verdict != Verdict::Pass
+        }
+    };
+    is_needed.then_some(time + merged)
+}
+
+/// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no
+/// action changed any time.
+fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
+    use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
+    let mut kinds = run.actions.iter().map(|action| &action.kind);
+    if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
+    {
+        return None;
+    }
+    let (planned, demanded): (Vec<_>, Vec<_>) = run.record.faults.iter().partition(|f| f.line > 0);
+    let changes = planned.iter().flat_map(|fault| {
+        [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
+    });
+    let mut changes =
+        Vec::from_iter(changes.filter_map(|(change, at)| Some((change.as_ref()?, at))));
+    changes.sort_by_key(|(change, _)| change.issued);
+    let (mut all, mut last, mut last_in_plan) = (vec![], began, Duration::ZERO);
+    for (change, at) in changes {
+        all.push((last + at.saturating_sub(last_in_plan), change.issued));
+        (last, last_in_plan) = (last.max(change.effective), at);
+    }
+    let heals =
+        demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
+    let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
+    all.push((end - held(run, last, end).max(on_demand), end));
+    all.retain(|(from, to)| to.since(*from) > SLACK);
+    Some(all)
+}
+
+/// How long the plan was held between two times.
+pub(super) fn held(run: &Run, from: Time, to: Time) -> Duration {
+    let holds = run.actions.iter().filter(|action| action.kind == ActionKind::Hold);
+    let lengths = holds.map(|hold| {
+        let mut later = run.actions.iter().filter(|action| action.at >= hold.at);
+        let next = later.find(|a| matches!(a.kind, ActionKind::Continue | ActionKind::Finish));
+        next.map_or(to, |action| action.at.min(to)).since(hold.at.max(from))
+    });
+    lengths.sum()
+}

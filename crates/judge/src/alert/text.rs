@@ -1,0 +1,99 @@
+//! The sentences about an alert.
+
+use super::StepResult;
+use super::step::{Outcome, Step};
+use crate::spec::Alert;
+use crate::{Code, describe};
+use firedrill_record::history::{Record, Sample, SampleValue, Time};
+use firedrill_record::quantity::Span;
+
+pub const NO_FAULT: &str = "no fault in the plan: no alert is expected";
+
+/// Says that other alerts may have fired. `sample`: one without a result.
+pub fn others_unknown(sample: Option<&Sample>) -> String {
+    match sample {
+        Some(Sample { at, value: SampleValue::Unknown(reason), .. }) => {
+            format!("the state of the other alerts is unknown at {at}: {reason}")
+        }
+        _ => "the state of the other alerts is unknown".into(),
+    }
+}
+
+/// Summarizes all faults. `deciding`: the step that decides. `cause`: why the alert is missing, if known.
+pub fn summary(
+    spec: &Alert,
+    results: &[StepResult],
+    deciding: Option<&StepResult>,
+    cause: Option<&str>,
+) -> String {
+    if let Some(deciding) = deciding {
+        return describe_step(spec, deciding)
+            + &cause.map(|cause| format!("; {cause}")).unwrap_or_default();
+    }
+    let mut parts = vec![];
+    for step in [Step::Fires, Step::Delivered, Step::Resolves] {
+        let of_step = results.iter().filter(|result| result.step == step);
+        let slowest = of_step.max_by_key(|result| match result.outcome {
+            Outcome::After(elapsed, _) => elapsed,
+            _ => std::time::Duration::ZERO,
+        });
+        parts.extend(slowest.map(outcome));
+    }
+    match parts.is_empty() {
+        true => format!("no alert but {} fired", spec.selector()),
+        false => format!("{} {}", spec.selector(), parts.join("; ")),
+    }
+}
+
+/// Describes one step after a fault.
+pub fn describe_step(spec: &Alert, result: &StepResult) -> String {
+    format!("{}: {} {}", describe::fault(result.fault), spec.selector(), outcome(result))
+}
+
+/// Describes another alert that fired.
+pub fn other(spec: &Alert, name: &str, record: &Record, at: Time) -> String {
+    let place = describe::place(record, at);
+    format!("{name} fired at {at}, {place}; allowed only {}", spec.selector())
+}
+
+fn outcome(result: &StepResult) -> String {
+    let (verb, origin) = match result.step {
+        Step::Fires => ("fired", "injection"),
+        Step::Delivered => ("arrived", "injection"),
+        Step::Resolves => ("was resolved", "heal"),
+    };
+    let limit = Span(result.limit);
+    let ms = |span: std::time::Duration| describe::millis(span.as_secs_f64() * 1e3);
+    match &result.outcome {
+        Outcome::NoProvenChange => format!("has no proven {origin} from which to measure"),
+        Outcome::AlreadyFiring => "was already firing before the fault".into(),
+        Outcome::ActiveBefore(lead) => {
+            format!("had become active {} before the fault, which did not cause it", ms(*lead))
+        }
+        Outcome::NeverFired => "did not fire, so nothing shows that it is resolved".into(),
+        Outcome::Unknown(reason) => format!("has an unknown state: {reason}"),
+        Outcome::After(elapsed, _) if result.step == Step::Resolves && elapsed.is_zero() => {
+            "was not firing at the heal".into()
+        }
+        Outcome::After(elapsed, resolution) => {
+            let resolution = match resolution.is_zero() {
+                true => String::new(),
+                false => format!(" \u{b1} {}", ms(*resolution)),
+            };
+            format!("{verb} {}{resolution} after the {origin}, allowed {limit}", ms(*elapsed))
+        }
+        Outcome::TimedOut(waited) => {
+            let negation = match result.step {
+                Step::Fires => "did not fire",
+                Step::Delivered => "did not arrive",
+                Step::Resolves => "was not resolved",
+            };
+            let end = match result.step {
+                _ if result.code != Code::TooShort => "",
+                Step::Resolves => ", when the next fault began or the drill ended",
+                _ => ", when the fault ended",
+            };
+            format!("{negation} within {} of the {origin}{end}, allowed {limit}", ms(*waited))
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Availability: the share of the load's operations that succeeded, over the whole run and for each phase. An
+//! operation that was dropped because no worker was free counts as invoked and not successful.
+//!
+//! The counts are exact, but an operation in flight at a phase boundary may belong to either phase. The figure
+//! `availability_resolution_percent` is the largest error that this can cause.
+
+mod text;
+
+use super::claim::Claim;
+use super::load::Load;
+use super::spec::{self, When};
+use super::timeline::{self, Timeline};
+use super::{Check, Code, Finding};
+use firedrill_record::history::{Record, Time};
+
+/// Compares the availability in a phase with the required minimum.
+#[derive(Debug)]
+pub struct Availability(pub spec::Availability);
+
+const PHASES: [When; 4] = [When::All, When::Steady, When::Faulted, When::Recovered];
+
+impl Check for Availability {
+    fn name(&self) -> &'static str {
+        "availability"
+    }
+
+    fn check(&self, record: &Record) -> Finding {
+        self.check_in(record, None)
+    }
+}
+
+impl Availability {
+    /// Judges a record. `phases`: those of a larger record, of which this one is a part.
+    pub fn check_in(&self, record: &Record, phases: Option<&Timeline>) -> Finding {
+        let Some(load) = Load::from_record(record) else {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
+        };
+        let counts =
+            phases.map_or_else(|| count(&load, &Timeline::from_load(&load)), |t| count(&load, t));
+        let (total, ok) = phase_counts(&counts, self.0.when);
+        if total == 0 {
+            return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
+        }
+        let ratio = ok as f64 / total as f64;
+        let unmet = timeline::unmet_fault(&load, self.0.when);
+        // A claim has an upper limit, so both shares are negative.
+        let code = Claim::exact(-ratio, -self.0.at_least.fraction())
+            .without_witnesses(unmet.map(|_| Code::NoWitness))
+            .judge(Code::AvailabilityTooLow);
+        let finding = Finding::new(code, text::summary(&self.0, total, ok)).without_witness(unmet);
+        let finding = finding.with_evidence(text::evidence(&counts, dropped(&load)));
+        figures(finding, &load, &counts)
+            .with_figure("availability_percent", ratio * 100.0)
+            .with_figure(
+                "availability_resolution_percent",
+                count_at_boundaries(&load) as f64 / total as f64 * 1e2,
+            )
+    }
+}
+
+type Counts = [(When, usize, usize); 4];
+
+fn count(load: &Load, timeline: &Timeline) -> Counts {
+    let mut counts = PHASES.map(|when| (when, 0, 0));
+    for point in &load.points {
+        let phase = timeline.phase(point.at());
+        for (_, total, ok) in counts.iter_mut().filter(|c| c.0 == phase || c.0 == When::All) {
+            *total += 1;
+            *ok += usize::from(point.is_ok());
+        }
+    }
+    counts
+}
+
+fn phase_counts(counts: &Counts, when: When) -> (usize, usize) {
+    counts.iter().find(|c| c.0 == when).map_or((0, 0), |c| (c.1, c.2))
+}
+
+fn figures(mut finding: Finding, load: &Load, counts: &Counts) -> Finding {
+    for &(when, total, ok) in counts.iter().filter(|c| c.0 != When::All && c.1 > 0) {
+        let name = format!("availability_{}_percent", timeline::phase_name(when));
+        finding = finding.with_figure(name, ok as f64 / total as f64 * 100.0);
+    }
+    let (total, ok) = phase_counts(counts, When::All);
+    finding
+        .with_figure("operations", total as f64)
+        .with_figure("successful", ok as f64)
+        .with_figure("dropped", dropped(load) as f64)
+}
+
+fn dropped(load: &Load) -> usize {
+    load.points.iter().filter(|point| point.is_dropped()).count()
+}
+
+/// Counts the operations in flight at the start or end of a fault, plus one on each side of each such boundary.
+fn count_at_boundaries(load: &Load) -> usize {
+    let changes = load.record.faults.iter().flat_map(|f| [f.injected.as_ref(), f.healed.as_ref()]);
+    let edges: Vec<(Time, Time)> = changes.flatten().map(|c| (c.issued, c.effective)).collect();
+    let across = |from: Time, to: Time| edges.iter().any(|e| from <= e.1 && to >= e.0);
+    let crossing = load
+        .points
+        .iter()
+        .filter(|point| !point.is_dropped() && across(point.at(), point.returned()));
+    (crossing.count() + 2 * edges.len()).min(load.points.len())
+}

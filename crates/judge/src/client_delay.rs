@@ -1,0 +1,58 @@
+//! The times in which the program of an `exec` client, or a generator, was slow or did not run, as samples of
+//! [`Sample::CLIENT_DELAY`].
+//!
+//! Such a program also causes timeouts, which look like an outage of the system. As with [`super::saturation`], a
+//! failed check of service counts only if it also fails on the best record that a faster program could have made.
+
+use std::time::Duration;
+
+use super::load::Point;
+use super::saturation::{Interval, instant_success, intervals};
+use firedrill_record::history::{Outcome, Record, Reply, Sample, Stage, Time};
+
+/// The intervals in order, each with the delay that the program may have added to an operation.
+pub struct ClientDelays {
+    intervals: Vec<Interval>,
+    timeout: Duration,
+}
+
+impl ClientDelays {
+    /// Reads the intervals of a record.
+    pub fn from_record(record: &Record) -> ClientDelays {
+        let timeout = record.header.workload.timeout.0;
+        ClientDelays { intervals: intervals(record, Sample::CLIENT_DELAY), timeout }
+    }
+
+    /// Returns the longest delay while an operation was in flight.
+    pub fn during(&self, point: Point) -> Option<Duration> {
+        let first = self.intervals.partition_point(|(_, to, _)| *to < point.due());
+        let end = point.returned().min(point.at() + self.timeout);
+        let overlapping = self.intervals[first..].iter().take_while(|(from, ..)| *from <= end);
+        overlapping.map(|(.., delay)| *delay).max()
+    }
+
+    /// Whether an operation did not succeed, and the program alone can have caused that.
+    pub fn is_lost(&self, point: Point) -> bool {
+        !point.is_ok() && self.during(point).is_some_and(|delay| delay >= self.timeout)
+    }
+
+    /// Returns the best record that a faster program could have made: the operations that it lost succeed, and none
+    /// waits for it. `None`: the program was never slow.
+    pub fn best_case(&self, record: &Record) -> Option<Record> {
+        self.intervals.first()?;
+        let mut best = record.clone();
+        for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
+            let Some(delay) = self.during(Point::Started(operation)) else { continue };
+            if self.is_lost(Point::Started(operation)) {
+                operation.outcome = Outcome::Ok(Reply::Done);
+                operation.returned = Some(operation.invoked);
+            }
+            operation.returned = operation.returned.map(|at| (at - delay).max(operation.invoked));
+        }
+        let (lost, others): (Vec<Time>, _) =
+            record.dropped.iter().copied().partition(|due| self.is_lost(Point::Dropped(*due)));
+        best.dropped = others;
+        best.operations.extend(lost.into_iter().map(instant_success));
+        Some(best)
+    }
+}

@@ -1,0 +1,265 @@
+//! Compares the deliveries of one subscriber with the messages of its channel.
+
+use std::time::Duration;
+
+use foldhash::HashMap;
+
+use super::connections::Connections;
+use super::interruptions::UNINTERRUPTED;
+use super::publications::Publication;
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
+use firedrill_record::history::deliveries::{Delivery, Subscriber};
+use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
+
+/// The kinds of problems, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// The message was never sent.
+    Phantom,
+    WrongChannel,
+    /// The message arrived although its publication had failed.
+    Refused,
+    /// The subscriber has no subscription at the end.
+    Disconnected,
+    /// The subscriber received none of the messages after the last fault, or none for `within` at the end.
+    Silent,
+    /// No subscriber received the message.
+    Lost,
+    /// Other subscribers received the message.
+    Missed,
+    Duplicate,
+    OutOfOrder,
+    Late,
+    /// The message took longer than `within`, but only because the subscriber was disconnected.
+    AfterReconnection,
+    /// The message is missing within an announced gap.
+    InGap,
+    /// The subscriber received nothing before the first fault.
+    NeverReceived,
+    /// The message is missing, but its time was not over.
+    Pending,
+    /// Too few messages were sent after the last fault, or at the end, to show that the subscriber is back.
+    Untested,
+}
+
+/// A problem of one subscriber.
+#[derive(Debug, Clone, Copy)]
+pub struct Problem {
+    pub kind: Kind,
+    pub subscriber: usize,
+    /// The message, with the channel to which it was sent.
+    pub message: Option<(Key, Message)>,
+    /// The arrival of the message; if it is missing, when it was sent.
+    pub at: Time,
+    /// For [`Kind::OutOfOrder`]: the later message that had arrived before.
+    pub other: Option<Message>,
+    /// Whether the runner or the client program may be the cause.
+    pub is_local: bool,
+}
+
+/// One subscriber, and the limits for it.
+pub struct Inspection<'a> {
+    pub facts: &'a Facts<'a>,
+    pub spec: &'a DeliveryCheck,
+    pub number: usize,
+    pub subscriber: &'a Subscriber,
+    pub connections: Connections<'a>,
+}
+
+/// The first arrivals of a channel's messages at a subscriber.
+pub struct Arrivals {
+    /// By position in the channel.
+    pub times: Vec<Option<Time>>,
+    /// The positions, in the order of arrival.
+    pub order: Vec<usize>,
+}
+
+impl Inspection<'_> {
+    fn problem(&self, kind: Kind, message: Option<(Key, Message)>, at: Time) -> Problem {
+        // A client that has failed does not know what it had received. It cannot invent messages, though.
+        let has_failed = self.connections.local_failure.is_some();
+        let is_local = has_failed && (Kind::Disconnected..=Kind::Late).contains(&kind);
+        Problem { kind, subscriber: self.number, message, at, other: None, is_local }
+    }
+
+    fn channel(&self) -> &[Publication<'_>] {
+        self.facts.publications.channel(self.subscriber.key)
+    }
+
+    /// Reports the problems of the messages that have arrived.
+    pub fn check_deliveries(&self, report: &mut impl FnMut(Problem)) -> Arrivals {
+        let channel = self.channel();
+        let mut arrivals = Arrivals { times: vec![None; channel.len()], order: vec![] };
+        // For each publisher: of its messages that have arrived, the one that it sent last.
+        let mut newest: HashMap<_, &Publication> = HashMap::default();
+        for &Delivery { at, key, message, .. } in &self.subscriber.deliveries {
+            let problem = |kind| self.problem(kind, Some((key, message)), at);
+            let position = match self.facts.publications.position(key, message) {
+                Some(position) if key == self.subscriber.key => position,
+                found => {
+                    report(problem(found.map_or(Kind::Phantom, |_| Kind::WrongChannel)));
+                    continue;
+                }
+            };
+            if arrivals.times[position].is_some() {
+                report(problem(Kind::Duplicate));
+                continue;
+            }
+            arrivals.times[position] = Some(at);
+            arrivals.order.push(position);
+            let publication = &channel[position];
+            if matches!(publication.operation.outcome, Outcome::Fail(_)) {
+                report(problem(Kind::Refused));
+            }
+            let newest = newest.entry(message.sender).or_insert(publication);
+            if newest.message.sequence < message.sequence {
+                *newest = publication;
+            }
+            let Some(acknowledged) = publication.acknowledged else { continue };
+            let is_overtaken = newest.message != message && acknowledged <= newest.sent;
+            if is_overtaken && self.spec.order == Order::Publisher {
+                report(Problem { other: Some(newest.message), ..problem(Kind::OutOfOrder) });
+            }
+            let waited = self.waited(acknowledged, at);
+            if waited > self.spec.within.0 {
+                let (late, excess) = (problem(Kind::Late), waited - self.spec.within.0);
+                let is_local = late.is_local || self.facts.stalled(acknowledged, at) >= excess;
+                report(Problem { is_local, ..late });
+            } else if at.since(acknowledged) > self.spec.within.0 {
+                report(problem(Kind::AfterReconnection));
+            }
+        }
+        arrivals
+    }
+
+    /// The time that counts against `within`, for a message that arrives, or is still missing, at `at`.
+    ///
+    /// It pauses without a subscription, so further reconnections do not reset it. If the connection at the time of the
+    /// acknowledgement ends without the message, it counts only until a fault can have broken it.
+    fn waited(&self, acknowledged: Time, at: Time) -> Duration {
+        let subscribed = |from, to| self.connections.subscribed_time(from, to);
+        match self.connections.latest(acknowledged).map(|connection| connection.end) {
+            Some(None) => at.since(acknowledged),
+            Some(Some((end, _))) if (acknowledged..at).contains(&end) => {
+                // A connection that an injection has just closed was intact until then.
+                let mut injections = self.facts.record.faults.iter().flat_map(|f| &f.injected);
+                let cause =
+                    injections.find(|c| (c.issued..=c.effective + UNINTERRUPTED).contains(&end));
+                let broken =
+                    cause.map_or_else(|| self.first_disturbance(acknowledged), |c| c.issued);
+                broken.min(end).since(acknowledged) + subscribed(end, at)
+            }
+            _ => subscribed(acknowledged, at),
+        }
+    }
+
+    /// The start of the first fault that was active after the last delivery before this time.
+    fn first_disturbance(&self, at: Time) -> Time {
+        let deliveries = &self.subscriber.deliveries;
+        let last = deliveries[..deliveries.partition_point(|delivery| delivery.at <= at)].last();
+        let last = last.map_or(Time::ZERO, |delivery| delivery.at);
+        let faults = self.facts.record.faults.iter();
+        let faults =
+            faults.filter(|f| f.healed.as_ref().is_none_or(|healed| healed.effective >= last));
+        faults.filter_map(|f| Some(f.injected.as_ref()?.issued)).min().unwrap_or(Time(u64::MAX))
+    }
+
+    /// Reports the acknowledged messages that have not arrived. `is_received`: whether any subscriber has a message.
+    pub fn check_losses(
+        &self,
+        arrivals: &Arrivals,
+        is_received: &[bool],
+        report: &mut impl FnMut(Problem),
+    ) {
+        let Some(first) = self.connections.all.first() else { return };
+        let (channel, gaps) = (self.channel(), &self.connections.gaps);
+        let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
+        for (position, publication) in channel.iter().enumerate() {
+            // A message that was already on its way may have been distributed before the subscription.
+            let is_due = publication.sent >= first.from && arrivals.times[position].is_none();
+            let Some(acknowledged) = publication.acknowledged.filter(|_| is_due) else { continue };
+            let is_over = |end: Time| {
+                let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
+                let waited =
+                    if is_gone { end.since(acknowledged) } else { self.waited(acknowledged, end) };
+                waited >= self.spec.within.0
+            };
+            let kind = match self.facts.subscriptions.drained {
+                _ if explained.as_ref().is_some_and(|all| all[position]) => Kind::InGap,
+                Some(end) if is_over(end) && is_received[position] => Kind::Missed,
+                Some(end) if is_over(end) => Kind::Lost,
+                _ => Kind::Pending,
+            };
+            let message = Some((publication.key, publication.message));
+            report(self.problem(kind, message, publication.sent));
+        }
+    }
+
+    /// Reports a subscriber without evidence that it received messages both before and after the faults.
+    pub fn check_presence(&self, arrivals: &Arrivals) -> Option<Problem> {
+        let problem = |kind, at| Some(self.problem(kind, None, at));
+        let faults = &self.facts.record.faults;
+        let first_fault = faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+        let first_arrival = arrivals.order.first().and_then(|position| arrivals.times[*position]);
+        if first_arrival.is_none_or(|at| first_fault.is_some_and(|fault| at > fault)) {
+            return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
+        }
+        let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
+        if let Some((at, _)) = self.connections.all.last()?.end
+            && end.since(at) >= within
+        {
+            return problem(Kind::Disconnected, at);
+        }
+        // Even `at-most-once` does not allow a subscription to stop for good.
+        let newest = arrivals.order.iter().max().map(|position| self.channel()[*position].sent)?;
+        let last_start = newest.max(self.connections.all.last()?.from);
+        match self.offered(last_start) {
+            Some(length) if length >= within => return problem(Kind::Silent, last_start),
+            Some(length) if length > UNINTERRUPTED => return problem(Kind::Untested, last_start),
+            _ => {}
+        }
+        // If the load ends with the last fault, the messages during that fault have to suffice.
+        let healed = |fault: &FaultSpan| Some(fault.healed.as_ref()?.effective);
+        let injected = |fault: &FaultSpan| Some(fault.injected.as_ref()?.effective);
+        let starts =
+            [faults.iter().filter_map(healed).max(), faults.iter().filter_map(injected).max()];
+        // A channel that takes no message any more shows nothing about its subscribers.
+        let sent =
+            self.facts.publications.since(self.subscriber.key, starts[0].unwrap_or_default());
+        let refused = sent.iter().rev().take_while(|p| p.acknowledged.is_none() && p.sent > newest);
+        if let Some((first, last)) = refused.last().zip(sent.last())
+            && last.sent.since(first.sent) >= within
+        {
+            return problem(Kind::Untested, first.sent);
+        }
+        for start in starts.into_iter().flatten() {
+            let later = self.facts.publications.since(self.subscriber.key, start);
+            if arrivals.times[arrivals.times.len() - later.len()..].iter().any(Option::is_some) {
+                return None;
+            }
+            let Some(length) = self.offered(start) else { continue };
+            return problem(if length >= within { Kind::Silent } else { Kind::Untested }, start);
+        }
+        first_fault.and_then(|at| problem(Kind::Untested, at))
+    }
+
+    /// The time from the first to the last acknowledged message that was sent after `start`, if there is one.
+    fn offered(&self, start: Time) -> Option<Duration> {
+        let later = self.facts.publications.since(self.subscriber.key, start).iter();
+        let mut times =
+            later.filter(|p| p.acknowledged.is_some() && p.sent > start).map(|p| p.sent);
+        let first = times.next()?;
+        Some(times.next_back().unwrap_or(first).since(first))
+    }
+}
+
+impl Kind {
+    /// Whether this problem violates the guarantee.
+    pub fn violates(self, guarantee: DeliveryGuarantee) -> bool {
+        match self {
+            Kind::Lost | Kind::Missed => guarantee != DeliveryGuarantee::AtMostOnce,
+            Kind::Duplicate => guarantee != DeliveryGuarantee::AtLeastOnce,
+            kind => kind <= Kind::Late,
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! The checks of the model `messages`: `delivery` compares what each subscriber has received with what the publishers
+//! have sent, and `reconnect` measures how subscribers come back after a fault.
+//!
+//! The findings have the codes of [`messages`](super::messages) where they mean the same. That check itself needs the
+//! offset of each message in a log, which subscribers do not know.
+//!
+//! | module | content |
+//! |---|---|
+//! | `publications` | the messages of the history, by channel |
+//! | `connections` | when a subscriber was subscribed, and where |
+//! | `arrivals` | the problems of one subscriber |
+//! | `gaps` | the losses that an announced gap explains |
+//! | `total_order` | whether the subscribers of a channel agree |
+//! | `totals` | the problems of all subscribers, and the lag |
+//! | `interruptions` | how long each subscriber received nothing new |
+//! | `verdict`, `reconnect` | the findings of the two checks |
+//!
+//! Time and memory are linear in the number of deliveries that are due.
+
+mod arrivals;
+mod connections;
+mod gaps;
+mod interruptions;
+mod publications;
+mod reconnect;
+#[cfg(test)]
+mod tests;
+mod text;
+mod total_order;
+mod totals;
+mod verdict;
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::saturation::intervals;
+use super::spec::Since;
+use super::{Code, Finding};
+use firedrill_record::history::deliveries::Subscriptions;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Record, Sample, Time};
+use firedrill_record::quantity::{Rate, Span};
+use publications::Publications;
+
+/// The name of the model that these checks judge.
+pub const MODEL: &str = "messages";
+
+/// A check of the model `messages`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum MessageCheck {
+    /// Each subscriber receives the acknowledged messages of its channel, in order and in time, and no others.
+    Delivery(DeliveryCheck),
+    /// After each fault all subscribers receive messages again in time.
+    Reconnect(ReconnectCheck),
+}
+
+/// Parameters of `delivery`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DeliveryCheck {
+    /// How often each subscriber receives an acknowledged message.
+    pub guarantee: DeliveryGuarantee,
+    /// The order in which messages arrive for the first time.
+    pub order: Order,
+    /// The maximum time until a message arrives: from its acknowledgement, or from the subscriber's next reconnection.
+    pub within: Span,
+    /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub announced_gaps: Option<u64>,
+}
+
+impl Default for DeliveryCheck {
+    fn default() -> DeliveryCheck {
+        DeliveryCheck {
+            guarantee: DeliveryGuarantee::AtLeastOnce,
+            order: Order::Publisher,
+            within: Span::secs(5),
+            announced_gaps: None,
+        }
+    }
+}
+
+/// How often each subscriber receives an acknowledged message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum DeliveryGuarantee {
+    /// Duplicates are allowed, losses are not.
+    AtLeastOnce,
+    /// Losses are allowed, duplicates are not.
+    AtMostOnce,
+    /// Neither is allowed.
+    ExactlyOnce,
+}
+
+/// The order in which messages arrive for the first time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Order {
+    /// A message arrives before those that its publisher sent after its acknowledgement.
+    Publisher,
+    /// All subscribers of a channel agree on one order, which need not be that of the publishers.
+    Total,
+    /// Any order.
+    None,
+}
+
+/// Parameters of `reconnect`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ReconnectCheck {
+    /// The maximum time until each subscriber receives a new message.
+    pub within: Span,
+    /// When this time starts: at the confirmed injection, or at the heal if the system cannot survive the fault.
+    #[serde(default)]
+    pub from: Since,
+    /// The maximum rate of attempts to connect, in any second after the first fault. Default: any rate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_rate: Option<Rate>,
+}
+
+impl MessageCheck {
+    /// Returns the name of the check in scenarios and in the catalogue.
+    pub fn name(&self) -> &'static str {
+        match self {
+            MessageCheck::Delivery(_) => "delivery",
+            MessageCheck::Reconnect(_) => "reconnect",
+        }
+    }
+
+    /// The check's time limit.
+    pub fn within(&self) -> Duration {
+        match self {
+            MessageCheck::Delivery(check) => check.within.0,
+            MessageCheck::Reconnect(check) => check.within.0,
+        }
+    }
+
+    /// Whether the check judges the time after a fault.
+    pub fn needs_fault(&self) -> bool {
+        matches!(self, MessageCheck::Reconnect(_))
+    }
+
+    /// Judges a run. Never panics.
+    pub fn check(&self, run: &Run) -> Finding {
+        let record = &run.record;
+        if record.header.workload.model != MODEL {
+            let model = &record.header.workload.model;
+            return Finding::new(Code::ModelUnsupported, text::other_model(self.name(), model));
+        }
+        let Some(subscriptions) = run.subscriptions.as_ref().filter(|s| !s.subscribers.is_empty())
+        else {
+            return Finding::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
+        };
+        let facts = Facts::new(record, subscriptions);
+        let finding = match self {
+            MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
+            MessageCheck::Reconnect(spec) => reconnect::judge(&facts, spec),
+        };
+        reconnect::with_interruption(&facts, finding, Span(self.within()))
+    }
+}
+
+/// The parts of a run that both checks use.
+struct Facts<'a> {
+    record: &'a Record,
+    subscriptions: &'a Subscriptions,
+    publications: Publications<'a>,
+    /// The disjoint intervals in which the runner or the client program was slow, in order.
+    stalls: Vec<(Time, Time)>,
+}
+
+/// A client program counts as stalled if it may have added this delay.
+const CLIENT_STALL: Duration = Duration::from_millis(400);
+
+impl<'a> Facts<'a> {
+    fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
+        let delays = intervals(record, Sample::CLIENT_DELAY).into_iter();
+        let delays = delays.filter(|(.., delay)| *delay >= CLIENT_STALL);
+        let mut all: Vec<_> = delays.map(|(from, to, _)| (from, to)).collect();
+        all.extend(&subscriptions.stalls);
+        all.sort_unstable();
+        let mut stalls: Vec<(Time, Time)> = vec![];
+        for (from, to) in all {
+            match stalls.last_mut() {
+                Some(last) if from <= last.1 => last.1 = last.1.max(to),
+                _ => stalls.push((from, to)),
+            }
+        }
+        Facts { record, subscriptions, publications: Publications::new(record), stalls }
+    }
+
+    /// How long the runner or the client program was slow between two times.
+    fn stalled(&self, from: Time, to: Time) -> Duration {
+        let first = self.stalls.partition_point(|(_, end)| *end <= from);
+        let overlapping = self.stalls[first..].iter().take_while(|(start, _)| *start < to);
+        overlapping.map(|(start, end)| to.min(*end).since(from.max(*start))).sum()
+    }
+}

@@ -1,0 +1,129 @@
+//! The check `reconnect`: the time until each subscriber receives again, and the rate of new connections.
+
+use std::time::Duration;
+
+use super::connections::Connections;
+use super::interruptions::{Measurement, UNINTERRUPTED};
+use super::{Facts, ReconnectCheck, text};
+use crate::claim::Claim;
+use crate::spec::Since;
+use crate::window::{Window, first_injection};
+use crate::{Code, Finding, describe};
+use firedrill_record::history::Time;
+use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent};
+use firedrill_record::quantity::Span;
+
+/// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
+fn peak(facts: &Facts, from: Time) -> (usize, Time) {
+    let events = facts.subscriptions.subscribers.iter().flat_map(|s| &s.events);
+    let attempts =
+        events.filter(|(at, event)| *at >= from && *event == SubscriberEvent::Connecting);
+    let mut times: Vec<Time> = attempts.map(|(at, _)| *at).collect();
+    times.sort_unstable();
+    let count = |(i, at): (usize, &Time)| {
+        (times[i..].partition_point(|other| *other < *at + Duration::from_secs(1)), *at)
+    };
+    times.iter().enumerate().map(count).rev().max_by_key(|(count, _)| *count).unwrap_or((0, from))
+}
+
+/// Judges a run.
+pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
+    let record = facts.record;
+    let last_sent = record.operations.last().map(|operation| operation.invoked);
+    let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
+    let measurement = Measurement { facts, spec, load_end };
+    let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
+    let recoveries: Vec<_> =
+        Window::all(record).filter_map(|window| measurement.recovery(window, &all)).collect();
+    let interruptions =
+        || recoveries.iter().flat_map(|r| r.interruptions.iter().map(move |i| (r, i)));
+    let first_fault = first_injection(record);
+    let worst = interruptions().max_by_key(|(_, i)| (i.to.is_none(), i.length));
+    let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
+        return Finding::new(Code::NoFault, text::NO_FAULT);
+    };
+    let (within, (attempts, peak_at)) = (spec.within.0, peak(facts, first_fault));
+    let too_slow = interruptions().filter(|(_, i)| i.least > within);
+    let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
+    let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);
+    let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
+    let is_felt = || {
+        let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
+        let measurement = Measurement { facts, spec, load_end };
+        let mut effects =
+            Window::all(record).filter_map(|window| measurement.recovery(window, &all));
+        effects
+            .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
+    };
+    let finding = match too_slow {
+        _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
+            Finding::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
+        }
+        Some((recovery, slow)) if !slow.is_local => {
+            let code = slow.to.map_or(Code::NotReconnected, |_| Code::ReconnectTooSlow);
+            Finding::new(code, summary(recovery, slow)).during(Some(recovery.fault))
+        }
+        _ if spec.max_rate.is_some_and(|max| attempts as f64 > max.per_second().ceil()) => {
+            Finding::new(Code::ReconnectStorm, text::storm(spec, attempts))
+                .during(text::latest_fault(record, peak_at))
+        }
+        Some((recovery, slow)) => {
+            Finding::new(Code::RunnerBusy, summary(recovery, slow) + text::MAY_BE_LOCAL)
+        }
+        None if facts.subscriptions.drained.is_none() => {
+            Finding::new(Code::NotDrained, text::NOT_DRAINED)
+        }
+        None => {
+            let helped = recoveries.iter().find_map(|r| Some((r.fault, r.helped_by?)));
+            let has_interrupted = is_felt();
+            let claim = match longest.to {
+                Some(_) => Claim::new(Duration::ZERO, Some(longest.length), within),
+                None => Claim::at_least(Duration::ZERO, within, Code::TooShort),
+            };
+            let code = claim
+                .unbounded(helped.filter(|_| has_interrupted).map(|_| Code::EndedByHeal))
+                .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))
+                .judge(Code::ReconnectTooSlow);
+            let summary = summary(recovery, longest);
+            match (code, helped) {
+                (Code::TooShort, _) => Finding::new(code, text::unfinished(recovery, longest)),
+                (Code::TooUncertain, _) => Finding::new(code, summary + text::TOO_FEW_MESSAGES),
+                (Code::NotInterrupted, _) => Finding::new(code, text::NOT_INTERRUPTED),
+                (Code::EndedByHeal, Some((fault, healed))) => {
+                    Finding::new(code, summary + &describe::ended_by_heal(healed, spec.within))
+                        .during(Some(fault))
+                }
+                _ => {
+                    let remarks = text::without_disconnections(&recoveries)
+                        + &text::unstable(&all, &recoveries);
+                    Finding::new(code, summary + text::own_delay(facts, &all, longest) + &remarks)
+                }
+            }
+        }
+    };
+    let finding = finding
+        .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(&all, recovery)))
+        .with_evidence(text::unpublished(facts, longest))
+        .with_evidence((attempts > 0).then(|| text::peak(attempts, peak_at)))
+        .with_figure("peak_connections_per_s", attempts as f64);
+    let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
+    match longest.to {
+        None => finding.with_figure("not_reconnected_ms", milliseconds(longest.length)),
+        Some(_) => finding
+            .with_figure("reconnect_ms", milliseconds(longest.length))
+            .with_figure("reconnect_resolution_ms", milliseconds(longest.length - longest.least)),
+    }
+}
+
+/// Adds the longest time for which a subscriber received nothing new, counted from the injection.
+pub fn with_interruption(facts: &Facts, mut finding: Finding, within: Span) -> Finding {
+    let measured = judge(facts, &ReconnectCheck { within, from: Since::Injection, max_rate: None });
+    for (name, own) in [
+        ("reconnect_ms", "interruption_ms"),
+        ("reconnect_resolution_ms", "interruption_resolution_ms"),
+        ("not_reconnected_ms", "not_reconnected_ms"),
+    ] {
+        finding.figures.extend(measured.figures.get(name).map(|ms| (own.into(), *ms)));
+    }
+    finding
+}

@@ -1,0 +1,218 @@
+//! Compares `delivery` with a naive check, on correct runs with one planted fault. `wording::deliveries` has the
+//! recorded runs.
+
+use std::collections::BTreeSet;
+
+use proptest::prelude::*;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
+use super::*;
+use crate::Verdict;
+use crate::fixtures::{add, cases, done, kill, ms, record, unknown, whole};
+use firedrill_record::history::deliveries::{Delivery, Entry, Subscriber, SubscriberEvent};
+use firedrill_record::history::{Call, Message, Operation, Outcome};
+
+const LOAD_MS: f64 = 8000.0;
+
+/// A run without a problem: each subscriber loses its connection during the fault, and then catches up.
+fn correct_run(random: &mut ChaCha8Rng) -> Run {
+    let (keys, each) = (random.random_range(1..3), random.random_range(2..5));
+    let mut record = record(MODEL);
+    whole(&mut record, LOAD_MS);
+    record.faults.push(kill(0, ms(2000.0), ms(3000.0)));
+    for index in 0..79 {
+        let key = index % keys;
+        let message = Message { sender: key * 3 + random.random_range(0..3), sequence: index };
+        let outcome = match random.random_range(0..12) {
+            0 if (10..40).contains(&index) => unknown(),
+            1 if (10..40).contains(&index) => Outcome::Fail("refused".into()),
+            _ => done(),
+        };
+        let sent = f64::from(index + 1) * 100.0;
+        add(&mut record, 0, Call::Append { key, message }, ms(sent), ms(sent + 30.0), outcome);
+    }
+    let mut all = Subscriptions::default();
+    all.add(Entry::Subscribers { keys, each });
+    all.drained = Some(ms(LOAD_MS + 3000.0));
+    for subscriber in &mut all.subscribers {
+        let (lost, back) = (ms(2005.0), ms(f64::from(random.random_range(21..45)) * 100.0 + 5.0));
+        let subscribed = SubscriberEvent::Subscribed { node: None };
+        let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
+        subscriber.events = vec![(ms(1.0), subscribed.clone()), (lost, closed), (back, subscribed)];
+        for operation in &record.operations {
+            let (key, message) = published(operation);
+            let at = operation.invoked + Duration::from_millis(random.random_range(10..60));
+            let at = if (lost..back).contains(&at) { back } else { at };
+            let arrives =
+                operation.outcome.is_ok() || operation.outcome == unknown() && random.random();
+            if key == subscriber.key && arrives {
+                subscriber.deliveries.push(Delivery::new(at, key, message));
+            }
+        }
+    }
+    let mut run = Run::from(record);
+    run.subscriptions = Some(all);
+    run
+}
+
+fn published(operation: &Operation) -> (u32, Message) {
+    let Call::Append { key, message } = operation.call else { panic!("{operation:?}") };
+    (key, message)
+}
+
+fn plant(run: &mut Run, fault: u8, random: &mut ChaCha8Rng) {
+    let subscribers = &mut run.subscriptions.as_mut().unwrap().subscribers;
+    let number = random.random_range(0..subscribers.len());
+    let Subscriber { deliveries, events, .. } = &mut subscribers[number];
+    let index = random.random_range(1..deliveries.len() - 4);
+    let (chosen, other) = (deliveries[index], &run.record.operations[random.random_range(0..79)]);
+    match fault {
+        0 => subscribers
+            .iter_mut()
+            .for_each(|s| s.deliveries.retain(|d| d.message != chosen.message)),
+        1 => _ = deliveries.remove(index),
+        2 => deliveries.push(Delivery::new(
+            chosen.at + Duration::from_millis(700),
+            chosen.key,
+            chosen.message,
+        )),
+        3 => deliveries[index].at = chosen.at + Duration::from_millis(random.random_range(0..2000)),
+        4 => deliveries.push(Delivery::new(
+            chosen.at,
+            chosen.key,
+            Message { sender: 99, sequence: 0 },
+        )),
+        // Any message: one that was refused, one of another channel, or a duplicate.
+        5 => {
+            let (key, message) = published(other);
+            deliveries.push(Delivery::new(other.invoked + Duration::from_millis(70), key, message));
+        }
+        6 => {
+            events.pop();
+            deliveries.retain(|delivery| delivery.at < ms(2005.0));
+        }
+        // A gap, which is announced at its end or at any other time.
+        7 => {
+            deliveries.drain(index..index + 3);
+            let at = if random.random() { deliveries[index].at } else { other.invoked };
+            events.push((at, SubscriberEvent::Gap("limited".into())));
+            events.sort_by_key(|(at, _)| *at);
+        }
+        _ => {}
+    }
+    let Subscriber { deliveries, events, .. } = &mut subscribers[number];
+    let back =
+        events.iter().rfind(|(_, event)| matches!(event, SubscriberEvent::Subscribed { .. }));
+    let outage = ms(2005.0)..back.unwrap().0;
+    deliveries.iter_mut().filter(|d| outage.contains(&d.at)).for_each(|d| d.at = outage.end);
+    deliveries.sort_by_key(|delivery| delivery.at);
+}
+
+/// The codes of all violations, straight from the definitions.
+fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
+    let (operations, mut codes) = (&run.record.operations, BTreeSet::new());
+    let subscribers = &run.subscriptions.as_ref().unwrap().subscribers;
+    let position = |s: &Subscriber, o: &Operation| {
+        s.deliveries.iter().position(|d| (d.key, d.message) == published(o) && d.key == s.key)
+    };
+    for s in subscribers {
+        let arrival = |o: &Operation| position(s, o).map(|index| s.deliveries[index].at);
+        let times = |is_kind: fn(&SubscriberEvent) -> bool| {
+            s.events.iter().filter(move |(_, event)| is_kind(event)).map(|(at, _)| *at)
+        };
+        let mut found = |code, holds: bool| codes.extend(holds.then_some(code));
+        found(Code::NotReconnected, s.deliveries.iter().all(|d| d.at < ms(3000.0)));
+        for (index, d) in s.deliveries.iter().enumerate() {
+            let source = operations.iter().find(|o| published(o) == (d.key, d.message));
+            found(Code::Phantom, source.is_none());
+            found(Code::WrongChannel, d.key != s.key);
+            let Some(source) = source.filter(|_| d.key == s.key) else { continue };
+            found(Code::AbortedRead, matches!(source.outcome, Outcome::Fail(_)));
+            let is_repeated = position(s, source) != Some(index);
+            found(Code::Duplicate, is_repeated && spec.guarantee != DeliveryGuarantee::AtLeastOnce);
+        }
+        for a in operations.iter().filter(|o| published(o).0 == s.key) {
+            let acknowledged = a.returned.unwrap();
+            let is_sibling = |b: &Operation| published(b).1.sender == published(a).1.sender;
+            for b in operations {
+                let is_swapped = |s| position(s, a).zip(position(s, b)).is_some_and(|(a, b)| b < a);
+                let is_later = a.outcome.is_ok() && is_sibling(b) && acknowledged <= b.invoked;
+                found(
+                    Code::OutOfOrder,
+                    spec.order == Order::Publisher && is_later && is_swapped(s),
+                );
+                let is_kept = |s| position(s, a).zip(position(s, b)).is_some_and(|(a, b)| a < b);
+                let differs = || is_swapped(s) && subscribers.iter().any(is_kept);
+                found(Code::OrdersDiffer, spec.order == Order::Total && differs());
+            }
+            let is_explained = |gap: Time| {
+                let contradicts = |b: &Operation| match arrival(b) {
+                    Some(at) if b.invoked < a.invoked => is_sibling(b) && at > gap,
+                    Some(at) => {
+                        at < gap
+                            && (is_sibling(b) || b.invoked > acknowledged + Duration::from_secs(1))
+                    }
+                    None => false,
+                };
+                a.invoked <= gap && !operations.iter().any(contradicts)
+            };
+            match arrival(a) {
+                _ if !a.outcome.is_ok() => {}
+                Some(at) => {
+                    let starts = times(|e| matches!(e, SubscriberEvent::Subscribed { .. }));
+                    let start = starts.filter(|start| *start <= at).fold(acknowledged, Time::max);
+                    // The time before the fault counts, and so does that after the reconnection.
+                    let before_fault = if start > acknowledged {
+                        ms(2000.0).since(acknowledged)
+                    } else {
+                        Duration::ZERO
+                    };
+                    found(Code::LateMessage, before_fault + at.since(start) > spec.within.0);
+                }
+                None if times(|e| matches!(e, SubscriberEvent::Gap(_))).any(is_explained) => {}
+                None => {
+                    let is_lost = subscribers.iter().all(|other| position(other, a).is_none());
+                    let code = if is_lost { Code::LostMessage } else { Code::MissedMessage };
+                    found(code, spec.guarantee != DeliveryGuarantee::AtMostOnce);
+                }
+            }
+        }
+    }
+    codes
+}
+
+proptest! {
+    #![proptest_config(cases(200))]
+
+    #[test]
+    fn check_agrees_with_a_naive_one(seed: u64, fault in 0..9_u8, guarantee in 0..3_usize, order in 0..3_usize) {
+        use DeliveryGuarantee::{AtLeastOnce, AtMostOnce, ExactlyOnce};
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut run = correct_run(random);
+        plant(&mut run, fault, random);
+        let spec = DeliveryCheck {
+            guarantee: [AtLeastOnce, AtMostOnce, ExactlyOnce][guarantee],
+            order: [Order::Publisher, Order::Total, Order::None][order],
+            within: Span::secs(1),
+            announced_gaps: None,
+        };
+        let (expected, found) = (naive(&run, &spec), MessageCheck::Delivery(spec).check(&run));
+        match expected.is_empty() {
+            true => prop_assert_eq!(found.verdict, Verdict::Pass, "{:?}", found),
+            false => prop_assert!(expected.contains(&found.code), "{:?}: {:?}", expected, found),
+        }
+        prop_assert!(fault < 8 || expected.is_empty());
+    }
+}
+
+#[test]
+fn three_subscribers_can_disagree_although_no_two_do() {
+    let mut graph = total_order::Graph::default();
+    graph.add(0, &[0, 1, 3]);
+    graph.add(1, &[1, 2, 3]);
+    assert_eq!(graph.cycle(4), None);
+    graph.add(2, &[2, 0, 3]);
+    let subscribers: BTreeSet<_> = graph.cycle(4).unwrap().iter().map(|e| e.subscriber).collect();
+    assert_eq!(subscribers, BTreeSet::from([0, 1, 2]));
+}

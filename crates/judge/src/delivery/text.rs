@@ -1,0 +1,380 @@
+//! The sentences of `delivery` and `reconnect`.
+
+use std::time::Duration;
+
+use super::arrivals::{Kind, Problem};
+use super::connections::Connections;
+use super::interruptions::{Interruption, Recovery};
+use super::total_order::Edge;
+use super::totals::{EXAMPLES, PHASES, Tally, Totals};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectCheck};
+use crate::describe::{self, count};
+use crate::spec::{Since, When};
+use crate::timeline::phase_name;
+use firedrill_record::history::deliveries::DAMAGED;
+use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Record, Time};
+
+pub const NO_SUBSCRIBERS: &str = "the record has no subscribers";
+pub const NOT_DRAINED: &str = "the drill ended before the subscribers were drained";
+pub const MAY_BE_LOCAL: &str = "; the runner or the client program was slow or failed, and may be \
+     the cause: use fewer subscribers, a lower rate or a faster machine";
+pub const NO_FAULT: &str = "no fault was injected and healed";
+pub const NOTHING_BEFORE_FAULT: &str = "a subscriber received nothing before the first fault";
+pub const TOO_FEW_MESSAGES: &str =
+    "; too few messages were sent to tell: raise `rate`, or use fewer `keys`";
+pub const NOT_INTERRUPTED: &str = "no fault disconnected a subscriber or stopped its messages, so \
+     nothing shows that they can reconnect; inject a fault into the nodes that serve them";
+const NO_REPLAY: &str = "; resuming is untested, because no message was acknowledged while a \
+     subscriber was away: raise `rate` or `reconnect.backoff`";
+
+/// A disconnection this soon after a message was sent may have interrupted its delivery.
+const IN_FLIGHT: Duration = Duration::from_millis(250);
+
+pub fn other_model(check: &str, model: &str) -> String {
+    format!("check `{check}` cannot judge a workload of model `{model}`; it judges {MODEL}")
+}
+
+pub fn channel(key: Key) -> String {
+    format!("channel {key}")
+}
+
+fn span(time: Duration) -> String {
+    describe::millis(time.as_secs_f64() * 1e3)
+}
+
+/// The end of the text that was published.
+fn message(key: Key, message: Message) -> String {
+    format!("message {key}-{}-{}", message.sender, message.sequence)
+}
+
+fn deliveries(number: usize) -> String {
+    count(number, "delivery").replace("ys", "ies")
+}
+
+/// The last fault that began at this time or earlier.
+pub fn latest_fault(record: &Record, at: Time) -> Option<&FaultSpan> {
+    let start = |fault: &&FaultSpan| fault.injected.as_ref().map(|change| change.issued);
+    record.faults.iter().filter(|f| start(f).is_some_and(|start| start <= at)).max_by_key(start)
+}
+
+/// The fault that is closest to a problem. A fault can also destroy a message that was sent before it.
+pub fn fault_of<'a>(facts: &Facts<'a>, problem: &Problem) -> Option<&'a FaultSpan> {
+    let sent = problem.message.and_then(|(key, message)| facts.publications.get(key, message));
+    let from = sent.map_or(problem.at, |publication| publication.sent);
+    let distance = |fault: &'a FaultSpan| {
+        let (start, end) = (fault.injected.as_ref()?.issued, fault.healed.as_ref());
+        let after = end.map_or(Duration::ZERO, |end| from.since(end.effective));
+        Some((start.since(problem.at) + after, fault))
+    };
+    let closest = facts.record.faults.iter().filter_map(distance).min_by_key(|(time, _)| *time);
+    closest.map(|(_, fault)| fault)
+}
+
+/// Places a time relative to a fault: `120 ms before fault 1: kill n1`.
+fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
+    let Some((fault, injected)) = fault.and_then(|f| Some((f, f.injected.as_ref()?))) else {
+        return "no fault".into();
+    };
+    let relation = match fault.healed.as_ref().filter(|healed| healed.effective <= at) {
+        _ if at < injected.issued => format!("{} before", span(injected.issued.since(at))),
+        Some(healed) => format!("{} after the heal of", span(at.since(healed.effective))),
+        None => "during".into(),
+    };
+    format!("{relation} {}", describe::fault(fault))
+}
+
+/// Describes a subscriber at a time: `subscriber 3 (at n1)`.
+fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
+    let Some(connection) = connections.latest(at) else { return format!("subscriber {number}") };
+    let next = connections.all.iter().find(|next| next.from > at);
+    let node = |word, node: Option<&str>| node.map(|n| format!(" {word} {n}")).unwrap_or_default();
+    match connection.end.filter(|(end, _)| *end <= at + IN_FLIGHT) {
+        None if connection.node.is_none() => format!("subscriber {number}"),
+        None => format!("subscriber {number} (connected{})", node("to", connection.node)),
+        Some((end, _)) => {
+            let back = next.map(|next| format!(", back{} at {}", node("on", next.node), next.from));
+            let (lost, back) = (node("from", connection.node), back.unwrap_or_default());
+            format!("subscriber {number} (disconnected{lost} at {end}{back})")
+        }
+    }
+}
+
+/// Describes a problem with its message, its subscriber and its fault.
+pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String {
+    let Problem { kind, at, .. } = *problem;
+    let receiver = &facts.subscriptions.subscribers[problem.subscriber];
+    let connections = Connections::of(receiver);
+    let subscriber = subscriber(problem.subscriber, &connections, at);
+    let last_error =
+        connections.last_error.map(|e| format!("; last error: {e}")).unwrap_or_default();
+    let own = channel(receiver.key);
+    let name = problem.message.map(|(key, id)| message(key, id)).unwrap_or_default();
+    let what = match kind {
+        Kind::NeverReceived => {
+            let before = if at > Time::ZERO { " before the first fault" } else { "" };
+            return format!("{subscriber} of {own} received nothing{before}{last_error}");
+        }
+        Kind::Untested => {
+            return format!(
+                "{subscriber} received no message from after {at}, but too few were \
+                 acknowledged on {own} to tell whether it is back"
+            );
+        }
+        Kind::Disconnected => format!("never got back{last_error}"),
+        Kind::Silent => format!("received none of the messages of {own} after {at}"),
+        Kind::Phantom if problem.message == Some(DAMAGED) => {
+            format!("received a damaged text at {at}; firedrill.log has the first one")
+        }
+        Kind::Phantom => format!("received {name} at {at}, which was never sent"),
+        Kind::WrongChannel => format!("of {own} received {name} of another channel at {at}"),
+        Kind::Refused => format!("received the refused {name} at {at}"),
+        Kind::Lost => format!("and all others never received {name}"),
+        Kind::Missed => format!("never received {name}"),
+        Kind::InGap => format!("missed {name} in an announced gap"),
+        Kind::Pending => {
+            format!("had not received {name} at the end, but its {} were not over", spec.within)
+        }
+        Kind::Duplicate => format!("received {name} again at {at}"),
+        Kind::Late | Kind::AfterReconnection => format!("received {name} only at {at}"),
+        Kind::OutOfOrder => {
+            let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
+            format!("received {name} at {at}, after the later {other}")
+        }
+    };
+    let publication = problem.message.and_then(|(key, id)| facts.publications.get(key, id));
+    let origin = publication.map(|publication| {
+        let operation = publication.operation;
+        let via = operation.node.as_ref().map(|node| format!(" via {node}")).unwrap_or_default();
+        let outcome = match (&operation.outcome, publication.acknowledged) {
+            (Outcome::Fail(reason), _) => format!("refused: {reason}"),
+            (_, Some(at)) => format!("acknowledged at {at}"),
+            _ => "outcome unknown".into(),
+        };
+        let (publisher, sent) = (publication.message.sender, publication.sent);
+        format!("; publisher {publisher} sent it{via} at {sent}, {outcome}")
+    });
+    let when = publication.map_or(at, |publication| publication.sent);
+    let fault = relative_to(fault_of(facts, problem), when);
+    format!("{subscriber} {what}{} ({fault})", origin.unwrap_or_default())
+}
+
+/// Counts one kind of problem.
+fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
+    let messages = count(tally.messages.len(), "message");
+    let subscribers = count(tally.subscribers, "subscriber");
+    Some(match kind {
+        Kind::Phantom => format!("{} of a text that was never sent", deliveries(tally.count)),
+        Kind::WrongChannel => format!("{messages} received on another channel"),
+        Kind::Refused => format!("{messages} received although refused"),
+        Kind::Disconnected => format!("{subscribers} never got back"),
+        Kind::Silent => format!("{subscribers} stopped receiving"),
+        Kind::Lost => format!("{messages} lost for all subscribers"),
+        Kind::Missed => {
+            format!("{messages} missed by some: {} to {subscribers}", deliveries(tally.count))
+        }
+        Kind::Duplicate => format!("{messages} received again by {subscribers}"),
+        Kind::OutOfOrder => format!("{messages} out of the publisher's order at {subscribers}"),
+        Kind::Late => format!("{messages} later than {} at {subscribers}", spec.within),
+        Kind::AfterReconnection => format!("{messages} delayed by reconnections"),
+        Kind::InGap | Kind::NeverReceived | Kind::Pending | Kind::Untested => return None,
+    })
+}
+
+fn promise(spec: &DeliveryCheck) -> String {
+    let guarantee = match spec.guarantee {
+        DeliveryGuarantee::AtLeastOnce => "at least once",
+        DeliveryGuarantee::AtMostOnce => "at most once",
+        DeliveryGuarantee::ExactlyOnce => "exactly once",
+    };
+    let order = match spec.order {
+        Order::Publisher => ", in each publisher's order",
+        Order::Total => ", in one order",
+        Order::None => "",
+    };
+    format!("{guarantee}{order}, within {}", spec.within)
+}
+
+/// The violations first, and then the losses and duplicates that the check allows.
+pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
+    let [mut violations, mut allowed] = [true, false].map(|violates| {
+        let kinds = totals.problems.iter().filter(|(k, _)| k.violates(spec.guarantee) == violates);
+        kinds.filter_map(|(kind, found)| tally(spec, *kind, found)).collect::<Vec<_>>()
+    });
+    if !totals.cycles.is_empty() {
+        let channels = count(totals.cycles.len(), "channel");
+        violations.push(format!("the subscribers of {channels} disagree on the order"));
+    }
+    if !totals.gaps.is_empty() {
+        let missing = deliveries(totals.problems.get(&Kind::InGap).map_or(0, |tally| tally.count));
+        let gaps = format!("{} with {missing} missing", count(totals.gaps.len(), "announced gap"));
+        match spec.announced_gaps.filter(|max| totals.gaps.len() as u64 > *max) {
+            Some(max) => violations.push(format!("{gaps}, limit {max}")),
+            None => allowed.push(gaps),
+        }
+    }
+    let messages = count(facts.publications.acknowledged(), "acknowledged message");
+    let subscribers = count(facts.subscriptions.subscribers.len(), "subscriber");
+    let mut summary = match violations.is_empty() {
+        true => format!("{messages} delivered to {subscribers} {}", promise(spec)),
+        false => format!("{}; in all {messages} for {subscribers}", violations.join("; ")),
+    };
+    if !allowed.is_empty() {
+        let start = if violations.is_empty() { ", except as allowed" } else { "; allowed" };
+        summary += &format!("{start}: {}", allowed.join("; "));
+    }
+    summary
+}
+
+/// Examples of each violation, and of the announced gaps.
+pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<String> {
+    let kinds = totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
+    let examples = kinds.flat_map(|(_, tally)| &tally.examples);
+    let mut lines: Vec<_> = examples.map(|example| problem(facts, spec, example)).collect();
+    let subscribers = &facts.subscriptions.subscribers;
+    for (key, cycle) in totals.cycles.iter().take(1) {
+        let sent = facts.publications.channel(*key);
+        lines.extend(cycle.iter().map(|&Edge { subscriber: number, first, second }| {
+            let (at, connections) = (sent[second].sent, Connections::of(&subscribers[number]));
+            let [first, second] = [first, second].map(|i| message(*key, sent[i].message));
+            let subscriber = subscriber(number, &connections, at);
+            format!(
+                "{subscriber} received {first} before {second} ({})",
+                describe::place(facts.record, at)
+            )
+        }));
+    }
+    lines.extend(totals.gaps.iter().take(EXAMPLES).map(|(number, at, signal)| {
+        let subscriber = subscriber(*number, &Connections::of(&subscribers[*number]), *at);
+        let fault = relative_to(latest_fault(facts.record, *at), *at);
+        format!("{subscriber} was notified of a gap at {at}: {signal} ({fault})")
+    }));
+    let failure =
+        subscribers.iter().find_map(|subscriber| Connections::of(subscriber).local_failure);
+    lines.extend(failure.map(|(at, reason)| format!("the client itself failed at {at}: {reason}")));
+    lines
+}
+
+pub fn highest_lags(totals: &Totals) -> String {
+    let phases = PHASES.iter().zip(&totals.lags).filter(|(_, lags)| !lags.is_empty());
+    let lags = phases.map(|(phase, lags)| {
+        format!(
+            "{} {}",
+            phase_name(*phase),
+            span(Duration::from_micros(lags.value_at_quantile(0.99)))
+        )
+    });
+    format!("; lag p99: {}", lags.collect::<Vec<_>>().join(", "))
+}
+
+/// Says if the drill has not tested how subscribers resume.
+pub fn undisturbed(facts: &Facts) -> &'static str {
+    let needs_replay = facts.subscriptions.subscribers.iter().filter_map(|subscriber| {
+        let all = Connections::of(subscriber).all;
+        let has_message = all.windows(2).filter_map(|two| {
+            let later = facts.publications.since(subscriber.key, two[0].end?.0).iter();
+            let mut times = later.take_while(|p| p.sent < two[1].from).flat_map(|p| p.acknowledged);
+            Some(times.any(|at| at < two[1].from))
+        });
+        has_message.max()
+    });
+    match needs_replay.max() {
+        _ if facts.record.faults.is_empty() => "",
+        None => "; no subscriber was disconnected",
+        Some(false) => NO_REPLAY,
+        Some(true) => "",
+    }
+}
+
+pub fn lag(phase: When, percentiles: &[String]) -> String {
+    format!("lag in the {} phase: {}", phase_name(phase), percentiles.join(", "))
+}
+
+pub fn reconnection(
+    spec: &ReconnectCheck,
+    recovery: &Recovery,
+    longest: &Interruption,
+    attempts: usize,
+) -> String {
+    let origin = match spec.from {
+        _ if recovery.origin < longest.from => format!("an interruption at {}", longest.from),
+        Since::Injection => format!("fault {}", recovery.fault.number()),
+        Since::Heal => format!("the heal of fault {}", recovery.fault.number()),
+    };
+    let result = match longest.to {
+        Some(_) => {
+            format!("all subscribers received again {} after {origin}", span(longest.length))
+        }
+        None => {
+            let open = recovery.interruptions.iter().filter(|i| i.to.is_none()).count();
+            format!("{} never received again after {origin}", count(open, "subscriber"))
+        }
+    };
+    format!("{result}, limit {}; at most {attempts} connections/s", spec.within)
+}
+
+/// Names the faults that have not tested a reconnection, for example because an earlier one had moved the subscribers.
+pub fn without_disconnections(recoveries: &[Recovery]) -> String {
+    let faults = recoveries.iter().filter(|recovery| recovery.disconnected == 0);
+    match faults.map(|recovery| recovery.fault.number()).collect::<Vec<_>>()[..] {
+        [] => String::new(),
+        [number] => format!("; fault {number} disconnected no subscriber"),
+        ref all => format!("; {} disconnected no subscriber", count(all.len(), "fault")),
+    }
+}
+
+/// Names a subscriber that is disconnected much more often than the faults explain.
+pub fn unstable(all: &[Connections], recoveries: &[Recovery]) -> String {
+    let most = all.iter().map(|connections| connections.ends().count()).zip(0..).max();
+    most.filter(|(ends, _)| *ends > 5 * recoveries.len())
+        .map(|(ends, number)| format!("; subscriber {number} was disconnected {ends} times"))
+        .unwrap_or_default()
+}
+
+/// Says if firedrill's own trouble has lengthened an interruption.
+pub fn own_delay(facts: &Facts, all: &[Connections], longest: &Interruption) -> &'static str {
+    let (from, to) = (longest.from, longest.from + longest.length);
+    let has_failed = all[longest.subscriber].local_failure.is_some_and(|(at, _)| at <= to);
+    match has_failed || facts.stalled(from, to) * 2 > longest.length {
+        true => "; this includes a delay of the runner or the client program",
+        false => "",
+    }
+}
+
+/// Says if a subscriber received nothing because publishing failed.
+pub fn unpublished(facts: &Facts, silence: &Interruption) -> Option<String> {
+    let key = facts.subscriptions.subscribers[silence.subscriber].key;
+    let later = facts.publications.since(key, silence.from);
+    (silence.to.is_none() && later.iter().all(|publication| publication.acknowledged.is_none()))
+        .then(|| format!("no message to {} was acknowledged after {}", channel(key), silence.from))
+}
+
+pub fn storm(spec: &ReconnectCheck, attempts: usize) -> String {
+    let limit = spec.max_rate.map(|rate| rate.to_string()).unwrap_or_default();
+    format!("subscribers tried {attempts} connections in one second, limit {limit}")
+}
+
+pub fn unfinished(recovery: &Recovery, longest: &Interruption) -> String {
+    format!(
+        "the load ended before subscriber {} received again after fault {}; let it run longer",
+        longest.subscriber,
+        recovery.fault.number()
+    )
+}
+
+/// Describes the effect of one fault.
+pub fn recovery(all: &[Connections], recovery: &Recovery) -> Option<String> {
+    let Interruption { subscriber: number, from, to, length, .. } = *recovery.longest()?;
+    let connections = &all[number];
+    let result = match (to, connections.last_error) {
+        (Some(_), _) => format!("received again last, after {}", span(length)),
+        (None, Some(error)) => format!("did not receive again; last error: {error}"),
+        (None, None) => "did not receive again".into(),
+    };
+    let (fault, slowest) = (describe::fault(recovery.fault), subscriber(number, connections, from));
+    let disconnected = format!("{} of {}", recovery.disconnected, count(all.len(), "subscriber"));
+    Some(format!("{fault}: {disconnected} disconnected; {slowest} {result}"))
+}
+
+pub fn peak(attempts: usize, at: Time) -> String {
+    format!("{} to connect in the second after {at}", count(attempts, "attempt"))
+}

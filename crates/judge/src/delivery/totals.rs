@@ -1,0 +1,100 @@
+//! Counts the problems of all subscribers, and measures the lag.
+
+use std::collections::BTreeMap;
+
+use foldhash::HashSet;
+use hdrhistogram::Histogram;
+
+use super::arrivals::{Inspection, Kind, Problem};
+use super::connections::Connections;
+use super::total_order::{Edge, Graph};
+use super::{DeliveryCheck, Facts, Order};
+use crate::spec::When;
+use crate::timeline::Timeline;
+use firedrill_record::history::{Key, Message, Time};
+
+/// The maximum number of examples of each kind of problem.
+pub const EXAMPLES: usize = 3;
+
+pub const PHASES: [When; 3] = [When::Steady, When::Faulted, When::Recovered];
+
+/// All problems of one kind.
+#[derive(Debug, Default)]
+pub struct Tally {
+    pub count: usize,
+    /// The number of problems that the runner and the client program cannot have caused.
+    pub certain: usize,
+    pub messages: HashSet<(Key, Message)>,
+    pub subscribers: usize,
+    last_subscriber: Option<usize>,
+    /// The earliest problem of the first few subscribers; those with a certain cause come first.
+    pub examples: Vec<Problem>,
+}
+
+impl Tally {
+    fn add(&mut self, problem: Problem) {
+        self.count += 1;
+        self.messages.extend(problem.message);
+        let is_new = self.last_subscriber.replace(problem.subscriber) != self.last_subscriber;
+        self.subscribers += usize::from(is_new);
+        if !problem.is_local && self.certain == 0 {
+            self.examples.clear();
+        }
+        self.certain += usize::from(!problem.is_local);
+        if (is_new || self.examples.is_empty()) && self.examples.len() < EXAMPLES {
+            self.examples.push(problem);
+        }
+    }
+}
+
+/// The results of all subscribers.
+#[derive(Default)]
+pub struct Totals {
+    pub problems: BTreeMap<Kind, Tally>,
+    pub deliveries: usize,
+    /// The announced gaps, each with its subscriber and its signal.
+    pub gaps: Vec<(usize, Time, String)>,
+    /// A contradiction between the orders of each channel that has one.
+    pub cycles: Vec<(Key, Vec<Edge>)>,
+    /// The times from the start of a publication to its first arrivals, in microseconds, for each of [`PHASES`].
+    pub lags: Vec<Histogram<u64>>,
+}
+
+pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
+    let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
+    let mut totals = Totals { lags, ..Totals::default() };
+    let timeline = Timeline::from_record(facts.record);
+    let all: Vec<_> = facts.subscriptions.subscribers.iter().enumerate().collect();
+    for subscribers in all.chunk_by(|(_, a), (_, b)| a.key == b.key) {
+        let key = subscribers[0].1.key;
+        let channel = facts.publications.channel(key);
+        let phase = |sent| PHASES.iter().position(|phase| *phase == timeline.phase(sent));
+        let phases: Vec<_> = channel.iter().map(|p| phase(p.sent).unwrap_or_default()).collect();
+        let (mut is_received, mut graph) = (vec![false; channel.len()], Graph::default());
+        let deliveries = subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries);
+        for position in deliveries.filter_map(|d| facts.publications.position(key, d.message)) {
+            is_received[position] = true;
+        }
+        for &(number, subscriber) in subscribers {
+            let connections = Connections::of(subscriber);
+            let inspection = Inspection { facts, spec, number, subscriber, connections };
+            let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
+            let arrivals = inspection.check_deliveries(&mut report);
+            inspection.check_losses(&arrivals, &is_received, &mut report);
+            inspection.check_presence(&arrivals).into_iter().for_each(report);
+            if spec.order == Order::Total {
+                graph.add(number, &arrivals.order);
+            }
+            for ((at, publication), phase) in arrivals.times.iter().zip(channel).zip(&phases) {
+                if let Some((at, lags)) = at.zip(totals.lags.get_mut(*phase)) {
+                    let _ = lags.record(at.since(publication.sent).as_micros() as u64); // it grows
+                }
+            }
+            totals.deliveries += subscriber.deliveries.len();
+            let gaps = inspection.connections.gaps.iter();
+            totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())));
+        }
+        totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
+    }
+    totals
+}

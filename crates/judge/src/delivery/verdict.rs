@@ -1,0 +1,110 @@
+//! The check `delivery`: decides which problems are violations, and whether the evidence suffices for a pass.
+
+use super::arrivals::{Kind, Problem};
+use super::totals::{PHASES, Tally, Totals, count};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, text};
+use crate::timeline::phase_name;
+use crate::{Code, Finding, describe};
+
+/// Judges a run.
+pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
+    let totals = count(facts, spec);
+    let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
+    let is_overloaded = is_overloaded(facts);
+    let is_certain = |(kind, tally): &(&Kind, &Tally)| {
+        // Servers disconnect slow subscribers, and discard their messages.
+        tally.certain > 0 && !(is_overloaded && (Kind::Disconnected..=Kind::Missed).contains(kind))
+    };
+    let has_too_many_gaps = spec.announced_gaps.is_some_and(|max| totals.gaps.len() as u64 > max);
+    let summary = || text::summary(facts, spec, &totals);
+    let unsure = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
+    let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
+    let finding = if let Some((kind, tally)) = violations().find(is_certain) {
+        about(facts, Finding::new(code(*kind), summary()), tally.examples.first())
+    } else if let Some((key, _)) = totals.cycles.first() {
+        Finding::new(Code::OrdersDiffer, summary()).about(text::channel(*key))
+    } else if let Some((_, at, _)) =
+        totals.gaps.first().filter(|_| has_too_many_gaps && !is_overloaded)
+    {
+        Finding::new(Code::TooManyGaps, summary()).during(text::latest_fault(facts.record, *at))
+    } else if violations().next().is_some() || has_too_many_gaps {
+        Finding::new(Code::RunnerBusy, summary() + text::MAY_BE_LOCAL)
+    } else if let Some(problem) = unsure(Kind::NeverReceived) {
+        Finding::new(Code::NoDeliveries, text::problem(facts, spec, problem))
+    } else if facts.subscriptions.drained.is_none() {
+        Finding::new(Code::NotDrained, text::NOT_DRAINED)
+    } else if let Some(problem) = unsure(Kind::Pending).filter(|_| !may_lose) {
+        Finding::new(Code::NotDrained, text::problem(facts, spec, problem))
+    } else if let Some(problem) = unsure(Kind::Untested) {
+        Finding::new(Code::TooShort, text::problem(facts, spec, problem))
+    } else {
+        Finding::pass(summary() + &text::highest_lags(&totals) + text::undisturbed(facts))
+    };
+    with_figures(finding.with_evidence(text::evidence(facts, spec, &totals)), facts, &totals)
+}
+
+/// Whether the runner or the client program was slow for more than a fifth of the load.
+fn is_overloaded(facts: &Facts) -> bool {
+    let load = facts.record.load.and_then(|load| Some((load.began, load.ended?)));
+    load.is_some_and(|(from, to)| facts.stalled(from, to) * 5 > to.since(from))
+}
+
+fn code(kind: Kind) -> Code {
+    match kind {
+        Kind::Phantom => Code::Phantom,
+        Kind::WrongChannel => Code::WrongChannel,
+        Kind::Refused => Code::AbortedRead,
+        Kind::Disconnected | Kind::Silent => Code::NotReconnected,
+        Kind::Lost => Code::LostMessage,
+        Kind::Missed => Code::MissedMessage,
+        Kind::Duplicate => Code::Duplicate,
+        Kind::OutOfOrder => Code::OutOfOrder,
+        Kind::Late => Code::LateMessage,
+        Kind::AfterReconnection
+        | Kind::InGap
+        | Kind::NeverReceived
+        | Kind::Pending
+        | Kind::Untested => Code::Other,
+    }
+}
+
+/// Adds the channel, the operation and the fault of a problem.
+fn about(facts: &Facts, finding: Finding, problem: Option<&Problem>) -> Finding {
+    let Some(problem) = problem else { return finding };
+    let key = facts.subscriptions.subscribers[problem.subscriber].key;
+    let mut finding = finding.about(text::channel(key)).during(text::fault_of(facts, problem));
+    let publication =
+        problem.message.and_then(|(key, message)| facts.publications.get(key, message));
+    finding.add_operations(publication.map(|publication| publication.operation));
+    finding
+}
+
+fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals) -> Finding {
+    let tally = |kind| totals.problems.get(&kind);
+    let count = |kind| tally(kind).map_or(0, |tally| tally.count);
+    let messages = |kind| tally(kind).map_or(0, |tally| tally.messages.len());
+    for (name, value) in [
+        ("subscribers", facts.subscriptions.subscribers.len()),
+        ("acknowledged_messages", facts.publications.acknowledged()),
+        ("deliveries", totals.deliveries),
+        ("lost_messages", messages(Kind::Lost)),
+        ("missed_messages", messages(Kind::Missed)),
+        ("missing_deliveries", count(Kind::Lost) + count(Kind::Missed)),
+        ("late_deliveries", count(Kind::Late)),
+        ("duplicate_deliveries", count(Kind::Duplicate)),
+        ("announced_gaps", totals.gaps.len()),
+        ("missing_in_gaps", count(Kind::InGap)),
+    ] {
+        finding = finding.with_figure(name, value as f64);
+    }
+    for (phase, lags) in PHASES.iter().zip(&totals.lags).filter(|(_, lags)| !lags.is_empty()) {
+        let percentiles = [("p50", 0.5), ("p99", 0.99), ("max", 1.0)]
+            .map(|(name, share)| (name, lags.value_at_quantile(share) as f64 / 1e3));
+        for (name, lag) in percentiles {
+            finding = finding.with_figure(format!("lag_{}_{name}_ms", phase_name(*phase)), lag);
+        }
+        let lags = percentiles.map(|(name, lag)| format!("{name} {}", describe::millis(lag)));
+        finding = finding.with_evidence([text::lag(*phase, &lags)]);
+    }
+    finding
+}

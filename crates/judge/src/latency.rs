@@ -1,0 +1,217 @@
+//! Latency, in an HDR histogram with three significant digits. It is measured from the intended start of each operation
+//! (Tene, "How NOT to measure latency": no coordinated omission).
+//!
+//! An operation that timed out took at least that long. One that found no worker would have waited at least until the
+//! next answer. Other failures count only for the limits that they exceed, so that fast errors improve no percentile.
+//! The finding reports the number of all failures, and the check `availability` judges them.
+
+#[cfg(test)]
+mod tests;
+mod text;
+
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+
+use super::claim::Claim;
+use super::load::{Load, Point};
+use super::spec;
+use super::timeline::{self, Timeline};
+use super::{Check, Code, Finding};
+use firedrill_record::history::{Record, Time};
+use firedrill_record::quantity::Span;
+
+/// Compares latency percentiles with their limits.
+#[derive(Debug)]
+pub struct Latency(pub spec::Latency, pub Timeouts);
+
+/// What the check `latency` does with operations that timed out or found no worker.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Timeouts {
+    /// They took at least as long as they waited.
+    #[default]
+    Count,
+    /// Only successful operations have a latency.
+    Ignore,
+}
+
+/// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
+const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
+
+/// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
+const TIMEOUT_SHARE: f64 = 0.9;
+
+impl Check for Latency {
+    fn name(&self) -> &'static str {
+        "latency"
+    }
+
+    fn check(&self, record: &Record) -> Finding {
+        self.check_in(record, None)
+    }
+}
+
+/// The latencies of a phase.
+struct Latencies {
+    /// The shortest that the record allows.
+    best: Histogram<u64>,
+    /// The longest.
+    worst: Histogram<u64>,
+    /// The operations that timed out or found no worker.
+    unanswered: u64,
+    /// How long the other failures took, in microseconds, if they may count.
+    failures: Vec<u64>,
+    left_out: usize,
+}
+
+/// A percentile with its limit.
+struct Percentile {
+    name: &'static str,
+    ms: f64,
+    /// Whether operations without an answer may make it longer.
+    is_lower_bound: bool,
+    /// How many operations failed only after the limit.
+    slow_failures: usize,
+    limit: Span,
+    code: Code,
+}
+
+impl Latency {
+    /// Judges a record. If it is a part of a larger record, `phases` has the phases of the whole.
+    pub fn check_in(&self, record: &Record, phases: Option<&Timeline>) -> Finding {
+        let Some(load) = Load::from_record(record) else {
+            return Finding::new(Code::NoOperations, text::NO_OPERATION);
+        };
+        if self.bounds().all(|b| b.2.is_none()) {
+            return Finding::new(Code::NoLimit, text::NO_LIMIT);
+        }
+        let latencies = match phases {
+            Some(phases) => self.measure(&load, phases),
+            None => self.measure(&load, &Timeline::from_load(&load)),
+        };
+        match latencies {
+            None => Finding::inconclusive(text::NO_HISTOGRAM),
+            Some(all) if all.best.is_empty() => {
+                Finding::new(Code::NoSuccess, text::no_success(self.0.when))
+            }
+            Some(all) => self.judge(&load, &all),
+        }
+    }
+
+    fn measure(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {
+        let best = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3).ok()?;
+        let mut all =
+            Latencies { worst: best.clone(), best, unanswered: 0, failures: vec![], left_out: 0 };
+        let micros = |time: Duration| u64::try_from(time.as_nanos().div_ceil(1000)).ok();
+        let timeout = load.record.header.workload.timeout.0;
+        // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
+        let mut next_started = None;
+        for point in load.points.iter().rev() {
+            let range = match point {
+                Point::Started(_) => {
+                    next_started = Some(point);
+                    range_of_started(load, point, timeout)
+                }
+                Point::Dropped(due) => Some(range_of_dropped(load, *due, next_started, timeout)),
+            };
+            if !phases.is_in_phase(point.at(), self.0.when) {
+                continue;
+            }
+            match range.filter(|_| point.is_ok() || self.1 == Timeouts::Count) {
+                Some((best, worst)) => {
+                    all.best.saturating_record(micros(best).unwrap_or(HIGHEST_US));
+                    all.worst.saturating_record(worst.and_then(micros).unwrap_or(HIGHEST_US));
+                    all.unanswered += u64::from(!point.is_ok());
+                }
+                None => {
+                    all.left_out += usize::from(!point.is_dropped());
+                    let counts = self.1 == Timeouts::Count && !load.has_met_stall(point);
+                    let time = micros(point.returned().since(point.at()));
+                    all.failures.extend(time.filter(|_| counts));
+                }
+            }
+        }
+        Some(all)
+    }
+
+    fn bounds(&self) -> impl Iterator<Item = (&'static str, f64, Option<Span>)> {
+        let s = &self.0;
+        [("p50", 0.5, s.p50), ("p90", 0.9, s.p90), ("p99", 0.99, s.p99)]
+            .into_iter()
+            .chain([("p999", 0.999, s.p999), ("max", 1.0, s.max)])
+    }
+
+    fn judge(&self, load: &Load, all: &Latencies) -> Finding {
+        let millis = |micros: u64| micros as f64 / 1e3;
+        let unmet = timeline::unmet_fault(load, self.0.when);
+        let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
+            let limit = limit?;
+            let slow = all.failures.iter().filter(|time| u128::from(**time) > limit.0.as_micros());
+            let [best, worst] = [all.best.clone(), all.worst.clone()].map(|mut histogram| {
+                slow.clone().for_each(|time| histogram.saturating_record(*time));
+                histogram.value_at_quantile(quantile)
+            });
+            let (ms, slow_failures) = (millis(best), slow.count());
+            let bound = (worst < HIGHEST_US).then(|| millis(worst));
+            let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
+                .without_witnesses(unmet.map(|_| Code::NoWitness))
+                .judge(Code::LatencyTooHigh);
+            Some(Percentile { name, ms, is_lower_bound: worst > best, slow_failures, limit, code })
+        });
+        let mut reported: Vec<_> = percentiles.collect();
+        let codes = reported.iter().map(|percentile| percentile.code);
+        let mut code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
+        let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
+        reported.retain(|percentile| percentile.code == code);
+        let mut summary = text::summary(&reported, self.0.when);
+        if code == Code::TooUncertain && all.unanswered == 0 {
+            (code, summary) = (Code::RunnerBusy, summary + text::STALLED);
+        } else if code == Code::TooUncertain {
+            summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
+        }
+        let mut finding = Finding::new(code, summary).without_witness(unmet);
+        for (name, quantile, _) in self.bounds() {
+            let judged = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
+            let ms = judged.unwrap_or(millis(all.best.value_at_quantile(quantile)));
+            finding = finding.with_figure(format!("latency_{name}_ms"), ms);
+        }
+        finding
+            .with_evidence([text::counted(all)])
+            .with_figure("latency_operations", all.best.len() as f64)
+            .with_figure("latency_left_out", all.left_out as f64)
+    }
+}
+
+/// The shortest and the longest latency of an operation. The time of a stalled runner may not be the system's.
+/// `None`: it failed before its timeout.
+fn range_of_started(
+    load: &Load,
+    point: &Point,
+    timeout: Duration,
+) -> Option<(Duration, Option<Duration>)> {
+    let Point::Started(operation) = point else { return None };
+    let returned = operation.returned.unwrap_or(operation.invoked + timeout);
+    let latency = returned.since(operation.intended);
+    let stall_end = load.last_stall_end(operation.intended, returned);
+    let least = stall_end.map_or(latency, |end| returned.since(end));
+    let has_timed_out =
+        !timeout.is_zero() && returned.since(operation.invoked) >= timeout.mul_f64(TIMEOUT_SHARE);
+    match point.is_ok() {
+        true => Some((least, Some(latency))),
+        false => has_timed_out.then_some((least, None)),
+    }
+}
+
+/// The same for an operation that found no worker: at least until the next answer, and at most until that of the next
+/// operation that found one.
+fn range_of_dropped(
+    load: &Load,
+    due: Time,
+    next_started: Option<&Point>,
+    timeout: Duration,
+) -> (Duration, Option<Duration>) {
+    let silence = load.next_answer(due).map_or(timeout, |at| at.since(due).min(timeout));
+    let served = next_started.filter(|point| point.is_ok());
+    (silence, served.map(|point| point.returned().since(due)))
+}

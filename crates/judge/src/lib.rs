@@ -1,0 +1,82 @@
+//! Turns a recorded drill into a verdict, with [`judge_all`]. The worst verdict of all cases decides, and a drill
+//! without checks is inconclusive.
+//!
+//! # Modules
+//!
+//! - `judge` runs the checks of a record. `validity`, `injection` and `guards` judge the drill itself, and `evidence`
+//!   keeps a check of data from passing without a write and a later read.
+//! - `claim` has the rule by which a measured range becomes a verdict, and `window` the time of a fault.
+//! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
+//! - [`not_tested`] lists what a pass could not have seen.
+//! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
+//! - The sentences of each check are in its `text.rs`, with snapshots in `wording`.
+//!
+//! # Figures
+//!
+//! `service` defines outage and recovery, `load` and `timeline` the phases, and `availability` which operations count.
+//! Two kinds of tests compare the figures with a known outage. `figure_tests` generates records. The accuracy tests of
+//! the package `firedrill` drill a scripted system a hundred times for each way of failing (silent, failing fast,
+//! flapping, slow). They use the real drill in virtual time, which works because a drill takes all its time from tokio.
+
+pub mod actions;
+mod alert;
+mod api_reads;
+mod availability;
+mod build;
+mod claim;
+mod client_delay;
+mod clients;
+pub mod delivery;
+mod evidence;
+mod exec;
+#[cfg(test)]
+mod figure_tests;
+mod figures;
+#[cfg(test)]
+#[allow(dead_code)] // the tests of both crates use parts of it
+#[path = "../../consistency/src/fixtures.rs"]
+mod fixtures;
+mod guards;
+mod injection;
+mod judge;
+#[cfg(test)]
+mod judge_tests;
+pub mod key_figures;
+mod latency;
+mod load;
+mod member_status;
+#[cfg(test)]
+mod mutation_tests;
+mod node_deaths;
+pub mod not_tested;
+mod probe;
+pub mod protection;
+mod recovery;
+mod redundancy;
+#[cfg(test)]
+mod redundancy_tests;
+pub mod regression;
+mod run_check;
+mod saturation;
+pub mod scaling;
+mod scope;
+mod service;
+pub mod spec;
+pub mod statistics;
+mod timeline;
+mod validity;
+mod window;
+#[cfg(test)]
+mod wording;
+
+pub use firedrill_consistency::{
+    Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
+};
+pub use judge::{judge_all, judge_record};
+pub use latency::Timeouts;
+pub use run_check::RunCheck;
+pub use scope::{Scope, ScopedCheck};
+pub use spec::Spec;
+pub use window::ends_by_itself;
+
+use firedrill_consistency::{describe, legend, names, operations};

@@ -1,0 +1,184 @@
+//! Measures for which part of a phase a probe met its limits.
+//!
+//! The time between two equal readings has their state. Between different ones it is uncertain, and the longest gap
+//! between good ones may hide an outage. Without `holds`, each reading must be good, and the readings must be close
+//! enough to notice an outage that lasts as long as a fault.
+
+use std::time::Duration;
+
+use super::readings::{FINE_RESOLUTION, Reading, Readings};
+use crate::spec::{self, When};
+use crate::timeline::Timeline;
+use crate::{Code, Finding};
+use firedrill_record::history::{FaultSpan, Record, SampleValue, Time};
+
+/// The readings of a phase.
+pub struct Share<'a> {
+    pub code: Code,
+    /// The readings that show the phase.
+    pub inside: Vec<Reading<'a>>,
+    /// The bad reading that is farthest from the limit.
+    pub worst: Option<Reading<'a>>,
+    /// The smallest and the largest figure.
+    pub range: Option<(f64, f64)>,
+    /// The part of the time in which the probe was good, from 0 to 1.
+    pub good: f64,
+    /// The longest outage that the probe can miss.
+    pub resolution: Duration,
+    /// A fault whose effect the readings may not show.
+    pub unobserved: Option<&'a FaultSpan>,
+}
+
+/// How long the probe was in each state.
+#[derive(Default)]
+struct StateDurations {
+    all: Duration,
+    bad: Duration,
+    /// Between a good and a bad reading.
+    changing: Duration,
+    unknown: Duration,
+    longest_gap: Duration,
+}
+
+pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Readings) -> Share<'a> {
+    let when = spec.when.unwrap_or_default();
+    let allowed = 1.0 - spec.holds.map_or(1.0, |ratio| ratio.fraction());
+    let lag = readings.timing.lag;
+    // Further observation for other checks must not dilute an outage.
+    let end_of_phase = record.end_of_plan().filter(|_| allowed > 0.0).unwrap_or(readings.ended_at);
+    let phase = Timeline::from_record(record).spans(when, readings.started_at, end_of_phase);
+    let windows = windows(&phase, when, lag, end_of_phase, readings.ended_at);
+    let all = readings.all();
+    // A sample that is still in flight when a fault begins may show that fault.
+    let excludes_faults = matches!(when, When::Steady | When::Recovered);
+    let shows_phase = |Reading { at, returned, .. }: &Reading| {
+        windows
+            .iter()
+            .any(|(from, to)| (from..to).contains(&at) && (returned <= to || !excludes_faults))
+    };
+    let inside: Vec<_> = all.iter().copied().filter(shows_phase).collect();
+    let times = StateDurations::measure(&all, &windows, readings);
+    let resolution = readings.timing.resolution(times.longest_gap);
+    let bad = inside.iter().rev().filter(|reading| reading.is_good == Some(false));
+    let worst = bad.max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value))).copied();
+    let is_complete = record.load.is_none() || record.end.as_ref().is_some_and(is_regular);
+    let length: Duration = phase.iter().map(|(from, to)| to.since(*from)).sum();
+    let fits = |time: Duration| time.min(length) <= length.min(times.all).mul_f64(allowed);
+    let possibly_bad = times.bad + times.changing + resolution;
+    let mut code = match () {
+        () if inside.is_empty() && !lag.is_zero() && !all.is_empty() => Code::TooShort,
+        () if inside.iter().all(|reading| reading.is_good.is_none()) => Code::ProbeWithoutData,
+        () if allowed <= 0.0 && worst.is_some() => Code::ProbeFailed,
+        () if allowed <= 0.0 => match inside.iter().all(|reading| reading.is_good.is_some()) {
+            true => Code::Ok,
+            false => Code::ProbeWithoutData,
+        },
+        // The rest of the drill could have made up for the bad time.
+        () if !is_complete && !fits(possibly_bad + times.unknown) => Code::Aborted,
+        () if times.bad > times.all.mul_f64(allowed) => Code::ProbeFailed,
+        () if fits(possibly_bad + times.unknown) => Code::Ok,
+        () if fits(possibly_bad) => Code::ProbeWithoutData,
+        () => Code::TooUncertain,
+    };
+    let mut unobserved = None;
+    if code == Code::Ok && matches!(when, When::All | When::Faulted) {
+        let doubt = |fault| Some((sampling_doubt(fault, &all, readings, resolution)?, Some(fault)));
+        (code, unobserved) = record.faults.iter().find_map(doubt).unwrap_or((code, None));
+    }
+    let figures = inside.iter().flat_map(|reading| reading.samples).filter_map(|s| match s.value {
+        SampleValue::Number(figure) => Some((figure, figure)),
+        _ => None,
+    });
+    let range = figures.reduce(|(low, high), (figure, _)| (low.min(figure), high.max(figure)));
+    let not_good = (times.bad + times.changing / 2 + times.unknown).as_secs_f64();
+    let good = if inside.is_empty() { 0.0 } else { 1.0 - not_good / times.all.as_secs_f64() };
+    Share { code, inside, worst, range, good: good.max(0.0), resolution, unobserved }
+}
+
+fn is_regular(end: &firedrill_record::history::End) -> bool {
+    end.aborted.is_none()
+}
+
+/// Returns the times of the readings that show a phase. A fault shows until `lag` after its end, and the recovered
+/// system only after that.
+fn windows(
+    phase: &[(Time, Time)],
+    when: When,
+    lag: Duration,
+    end_of_phase: Time,
+    ended_at: Time,
+) -> Vec<(Time, Time)> {
+    let mut windows: Vec<(Time, Time)> = vec![];
+    for &(from, to) in phase {
+        let (from, to) = match when {
+            When::Steady => (from, to),
+            When::All | When::Faulted => (from, to + lag),
+            When::Recovered if to == end_of_phase => (from + lag, to + lag),
+            When::Recovered => (from + lag, to),
+        };
+        let from = from.max(windows.last().map_or(from, |(_, to)| *to));
+        windows.extend(Some((from, to.min(ended_at))).filter(|(from, to)| from < to));
+    }
+    windows
+}
+
+/// Returns why good readings do not show that the probe was good during a fault.
+fn sampling_doubt(
+    fault: &FaultSpan,
+    all: &[Reading],
+    readings: &Readings,
+    resolution: Duration,
+) -> Option<Code> {
+    let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.effective);
+    let lag = readings.timing.lag;
+    if !lag.is_zero() && readings.ended_at < to + lag {
+        return Some(Code::TooShort);
+    }
+    let is_sampled = all.iter().any(|reading| reading.returned >= from && reading.at <= to + lag);
+    (!is_sampled || resolution > to.since(from).max(FINE_RESOLUTION)).then_some(Code::TooUncertain)
+}
+
+impl StateDurations {
+    fn measure(all: &[Reading], windows: &[(Time, Time)], readings: &Readings) -> StateDurations {
+        let all_windows = windows.iter().map(|(from, to)| to.since(*from)).sum();
+        let mut times = StateDurations { all: all_windows, ..StateDurations::default() };
+        let overlaps = |from: Time, to: Time| {
+            windows.iter().map(move |(start, end)| to.min(*end).since(from.max(*start)))
+        };
+        // Before the first reading and after the last one, the state may have been good.
+        let mut previous = (readings.started_at, Some(true));
+        let last = (readings.ended_at, readings.ended_at, Some(true));
+        for (at, returned, is_good) in
+            all.iter().map(|r| (r.at, r.returned, r.is_good)).chain([last])
+        {
+            times.add([previous.1, is_good], overlaps(previous.0, at).sum());
+            times.add([is_good, is_good], overlaps(at, returned).sum());
+            let gap = overlaps(previous.0, at).max().unwrap_or_default();
+            times.longest_gap = times.longest_gap.max(gap);
+            previous = (returned, is_good);
+        }
+        times
+    }
+
+    /// Adds a time with these states at its start and its end.
+    fn add(&mut self, states: [Option<bool>; 2], time: Duration) {
+        match states {
+            [Some(true), Some(true)] => {}
+            [Some(false), Some(false)] => self.bad += time,
+            [Some(_), Some(_)] => self.changing += time,
+            _ => self.unknown += time,
+        }
+    }
+}
+
+impl Share<'_> {
+    pub fn add_figures(&self, mut finding: Finding) -> Finding {
+        if let Some((low, high)) = self.range {
+            finding = finding.with_figure("probe_min", low).with_figure("probe_max", high);
+        }
+        finding
+            .with_figure("probe_samples", self.inside.len() as f64)
+            .with_figure("probe_good_percent", self.good * 100.0)
+            .with_figure("probe_resolution_ms", self.resolution.as_secs_f64() * 1e3)
+    }
+}

@@ -1,0 +1,176 @@
+//! The recovery point of each fault: the time from its oldest missing write to the fault.
+//!
+//! If no read shows which of several faults lost a write, the first one decides about a failure, and the last one about
+//! a pass.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use super::facts::{self, Loss};
+use super::restores;
+use super::writes::{self, Missing, Write, Writes};
+use super::{DataLoss, Injected, injected, text};
+use crate::claim::Claim;
+use crate::{Code, Finding, Verdict};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Key, Outcome, Stage, Time};
+
+/// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+pub(super) fn check(run: &Run, spec: &DataLoss) -> Finding {
+    let faults = injected(&run.record);
+    let of_system = writes::follow(run, &faults, None);
+    if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
+        let finding = Finding::new(Code::LostWrite, text::lost_without_fault(write));
+        return finding.with_operations(&run.record, [write.operation]);
+    }
+    let judge = |fault: &Injected| match fault.is_copy() {
+        true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec),
+        false => judge(run, &of_system, *fault, spec),
+    };
+    let findings: Vec<Finding> = faults.iter().map(judge).collect();
+    let figure = |finding: &Finding, name| finding.figures.get(name).copied();
+    let rank =
+        |finding: &&Finding| (finding.verdict, figure(finding, "data_loss_ms").map(|ms| ms as u64));
+    let Some(mut worst) = findings.iter().max_by_key(rank).cloned() else {
+        return Finding::new(Code::FaultNotInjected, text::NO_FAULT);
+    };
+    let others = findings.iter().filter(|other| other.fault != worst.fault);
+    let others: Vec<String> = others.take(20).map(|other| other.summary.clone()).collect();
+    let lost = findings.iter().filter_map(|finding| figure(finding, "lost_writes"));
+    worst.figures.extend(lost.reduce(|a, b| a + b).map(|lost| ("lost_writes".into(), lost)));
+    worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
+}
+
+/// `side`: 0 gives each missing write to the first fault that may have lost it, and 1 to the last.
+fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a> {
+    let is_own = |m: &&Missing| m.faults.is_some_and(|all| all[side].span.id == fault.span.id);
+    let mut own: Vec<&Missing> = writes.missing.iter().filter(is_own).collect();
+    own.sort_by_key(|missing| missing.write.acknowledged_at);
+    let missing: Vec<Write> = own.iter().map(|missing| missing.write).collect();
+    let is_lost_later = |m: &&Missing| m.faults.is_some_and(|[first, _]| first.from > fault.from);
+    let later = writes.missing.iter().filter(is_lost_later).map(|missing| &missing.write);
+    let kept = writes.surviving.iter().chain(later).filter(|w| w.acknowledged_at < fault.from);
+    let mut newest: HashMap<Key, Write> = HashMap::new();
+    for write in kept.clone() {
+        let known = newest.entry(write.key).or_insert(*write);
+        *known = std::cmp::max_by_key(*known, *write, |write| write.operation.invoked);
+    }
+    let is_certain = |m: &&&Missing| m.faults.is_some_and(|[a, b]| a.span.id == b.span.id);
+    let hole = own.iter().filter(is_certain).find_map(|Missing { write, .. }| {
+        let later = newest.get(&write.key)?;
+        (write.acknowledged_at < later.operation.invoked).then_some([*write, *later])
+    });
+    let end = missing.last().map_or(fault.from, |write| write.acknowledged_at.max(fault.from));
+    let start = missing.first().map_or(end, |write| write.acknowledged_at);
+    let all = writes.surviving.iter().chain(writes.missing.iter().map(|missing| &missing.write));
+    let before = all.map(|write| write.acknowledged_at).filter(|at| *at < start).max();
+    let effective = fault.span.injected.as_ref().map_or(end, |change| change.effective);
+    Loss {
+        fault,
+        missing,
+        time: end.since(start),
+        resolution: start.since(before.unwrap_or(start)) + effective.since(end),
+        newest_kept: kept.max_by_key(|write| write.acknowledged_at).copied(),
+        hole,
+    }
+}
+
+fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Finding {
+    let limit = spec.at_most;
+    if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
+        return Finding::new(Code::FaultNotProven, text::not_restored(fault))
+            .during(Some(fault.span));
+    }
+    let (loss, worst) = (measure(writes, fault, 0), measure(writes, fault, 1));
+    let (summary, is_restore) = (text::loss(&loss, limit), fault.is_disaster() || fault.is_copy());
+    let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
+    let finding = match (loss.hole, loss.newest_kept, writes.unread.first()) {
+        (Some(hole), ..) => Finding::new(Code::HoleInData, text::hole(&loss, hole))
+            .about(format!("k{}", hole[0].key))
+            .with_operations(&run.record, hole.map(|write| write.operation)),
+        (_, None, None) if exceeds && is_restore => Finding::new(Code::NothingRestored, summary),
+        _ if exceeds => Finding::new(Code::DataLossTooHigh, summary),
+        (.., Some(key)) => return unread(run, fault, *key).during(Some(fault.span)),
+        (_, None, _) if loss.missing.is_empty() => {
+            Finding::new(Code::NoSuccess, text::no_write_before(fault))
+        }
+        (_, None, _) => {
+            Finding::new(Code::TooShort, summary).with_evidence([text::too_early(limit)])
+        }
+        _ if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 => {
+            Finding::new(Code::TooUncertain, summary).with_evidence([text::at_most(&worst)])
+        }
+        _ if is_restore && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) => {
+            Finding::new(Code::TooUncertain, text::idle(&loss))
+        }
+        _ if facts::loads_nothing(run, fault) => {
+            Finding::new(Code::DataNotDestroyed, text::nothing_loaded(fault))
+        }
+        (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
+            Finding::new(Code::DataNotDestroyed, text::not_destroyed(fault))
+        }
+        _ => match fault.is_copy().then(|| writes::age_of_newer_copy(run, fault)).flatten() {
+            // A slow restore must not improve the result.
+            Some(age) if age > limit.0 => {
+                Finding::new(Code::TooUncertain, text::newer_copy(fault, age))
+            }
+            age => {
+                let finding = match unlucky_loss(run, &loss, spec) {
+                    None => Finding::pass(summary),
+                    Some((best, worst)) => {
+                        let code =
+                            Claim::new(best, Some(worst), limit.0).judge(Code::DataLossTooHigh);
+                        Finding::new(code, summary + &text::unlucky(best, worst))
+                    }
+                };
+                finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
+            }
+        },
+    };
+    let oldest =
+        loss.missing.first().filter(|_| finding.verdict == Verdict::Fail && loss.hole.is_none());
+    let ms = |time: Duration| time.as_secs_f64() * 1e3;
+    finding
+        .during(Some(fault.span))
+        .with_evidence(is_restore.then(|| text::causes(run, &loss)).into_iter().flatten())
+        .with_operations(&run.record, oldest.map(|write| write.operation))
+        .with_figure("data_loss_ms", ms(loss.time))
+        .with_figure("data_loss_resolution_ms", ms(loss.resolution))
+        .with_figure("lost_writes", loss.missing.len() as f64)
+}
+
+/// The range of the loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the
+/// restore had data from after the latest backup.
+fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Duration)> {
+    let interval =
+        spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?;
+    let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
+    let latest = backups().last()?;
+    if loss.newest_kept.is_some_and(|kept| kept.operation.invoked > latest.to) {
+        return None;
+    }
+    // A backup counts only when it is complete, and its data may be as old as its start.
+    let longest = backups().map(|backup| backup.to.since(backup.from)).max()?;
+    // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
+    let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
+    let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
+    let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
+    Some((interval.0 + least, interval.0.max(longest) + longest + most))
+}
+
+/// A restored system that answers none of the final reads has failed.
+fn unread(run: &Run, fault: Injected, key: Key) -> Finding {
+    let after = || run.record.operations.iter().filter(|o| o.invoked >= fault.to);
+    let error = after().rfind(|o| o.stage == Stage::Final).map(|o| &o.outcome);
+    let is_aborted = run.record.end.as_ref().is_none_or(|end| end.aborted.is_some());
+    let is_dead = fault.to < Time(u64::MAX) && !is_aborted && !after().any(|o| o.outcome.is_ok());
+    match error {
+        Some(Outcome::Fail(why) | Outcome::Unknown(why)) if fault.is_disaster() && is_dead => {
+            Finding::new(Code::RestoreFailed, text::unreadable(fault, why))
+                .with_evidence(text::backup_of(run, fault))
+        }
+        _ => Finding::new(Code::NotReadAtEnd, text::unread(fault, key)).about(format!("k{key}")),
+    }
+}

@@ -1,0 +1,115 @@
+//! What the checks find, and their sentences describe.
+
+use std::time::Duration;
+
+use super::Injected;
+use super::writes::Write;
+use firedrill_record::history::protection::{Observation, Source};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Key, Operation, Time};
+
+/// What one fault lost.
+pub(super) struct Loss<'a> {
+    pub fault: Injected<'a>,
+    /// By the time of their acknowledgement.
+    pub missing: Vec<Write<'a>>,
+    pub time: Duration,
+    /// By how much the recovery point may be earlier.
+    pub resolution: Duration,
+    /// The latest write before the fault that outlasted it.
+    pub newest_kept: Option<Write<'a>>,
+    /// A missing write, and a later one to the same key that outlasted the fault.
+    pub hole: Option<[Write<'a>; 2]>,
+}
+
+/// An element that a read saw too late.
+pub(super) struct Sighting<'a> {
+    pub key: Key,
+    pub element: i64,
+    pub erased_at: Time,
+    pub seen_at: Time,
+    pub source: Source,
+    pub fault: Option<Injected<'a>>,
+}
+
+/// A request that the system answered.
+#[derive(Clone, Copy)]
+pub(super) struct Use<'a> {
+    pub operation: &'a Operation,
+    pub credential: Key,
+    pub is_accepted: bool,
+}
+
+/// A backup that succeeded.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub(super) struct Backup<'a> {
+    /// Its position among those that succeeded, from 1.
+    pub number: usize,
+    /// Its start.
+    pub from: Time,
+    /// Its end.
+    pub to: Time,
+    /// The files that it changed, with their sizes.
+    pub files: &'a [(String, u64)],
+}
+
+/// A step of a restore.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Step<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// How long it took.
+    pub time: Duration,
+    /// Why it failed, if it did.
+    pub error: Option<&'a str>,
+}
+
+pub(super) fn backups(run: &Run) -> impl Iterator<Item = Backup<'_>> {
+    let all = run.protection.iter().filter_map(|observation| match observation {
+        Observation::Backup { from, to, error: None, files } => Some((*from, *to, files)),
+        _ => None,
+    });
+    all.zip(1..).map(|((from, to, files), number)| Backup { number, from, to, files })
+}
+
+/// The last backup that succeeded before a fault.
+pub(super) fn latest_backup<'a>(run: &'a Run, fault: &FaultSpan) -> Option<Backup<'a>> {
+    let at = fault.injected.as_ref()?.issued;
+    backups(run).filter(|backup| backup.to <= at).last()
+}
+
+/// Whether a restore may have used an archive that is out of sight, and the last change of the backup folder.
+pub(super) fn destruction(run: &Run, id: u32) -> Option<(bool, Option<Time>)> {
+    run.protection.iter().find_map(|observation| match observation {
+        Observation::Destroyed { fault, has_writes, archived_at, keeps } if *fault == id => {
+            Some((*has_writes && (*keeps || archived_at.is_none()), *archived_at))
+        }
+        Observation::Copied { fault, archived_at } if *fault == id => {
+            Some((false, Some(*archived_at)))
+        }
+        _ => None,
+    })
+}
+
+/// Whether a restore gave the nodes no data.
+pub(super) fn loads_nothing(run: &Run, fault: Injected) -> bool {
+    run.protection.contains(&Observation::NothingLoaded { fault: fault.span.id })
+}
+
+/// A restore whose backup has nothing that was taken away before the fault, so that nothing could come back. `lives`:
+/// when each element or credential was created, and when it was taken away.
+pub(super) fn harmless_restore<'a>(
+    run: &Run,
+    faults: &[Injected<'a>],
+    lives: &[(Time, Time)],
+) -> Option<Injected<'a>> {
+    faults.iter().copied().filter(|fault| fault.is_disaster() || fault.is_copy()).find(|fault| {
+        latest_backup(run, fault.span).is_some_and(|backup| {
+            !lives
+                .iter()
+                .any(|(from, to)| *from < backup.from && (backup.to..fault.from).contains(to))
+        })
+    })
+}

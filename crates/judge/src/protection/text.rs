@@ -1,0 +1,469 @@
+//! The sentences of the checks of data protection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::facts::{self, Loss, Sighting, Step, Use};
+use super::writes::Write;
+use super::{Injected, ProtectionCheck, injected};
+use crate::describe::{self, count};
+use crate::names::Names;
+use firedrill_record::history::protection::{Place, Source};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Key, Outcome, Record, Time};
+use firedrill_record::quantity::Span;
+
+pub(super) const REMOVAL: &str = "removal";
+pub(super) const REVOCATION: &str = "revocation";
+pub(super) const ALTERED: &str = "an answer has one of the drill's values in another form, or \
+ under another key; it may be an erased one";
+pub(super) const EMPTY_RESTORE: &str =
+    "the restore brought back no element, so it does not show that erased ones stay erased";
+const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing write: a part of \
+ the archive may be missing, or was not replayed";
+pub(super) const INTERRUPTED: &str = "a backup was still running when it was interrupted";
+pub(super) const NO_BACKUP: &str = "no backup finished; let the drill run longer";
+pub(super) const NEWER_GRANTS: &str =
+    "all refused credentials are newer than the latest backup: replay the grants, too";
+pub(super) const NO_FAULT: &str = "no fault was injected";
+pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
+pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
+
+fn time(duration: Duration) -> String {
+    describe::millis(duration.as_secs_f64() * 1e3)
+}
+
+fn size(bytes: u64) -> String {
+    match bytes as f64 {
+        ..1e4 => count(bytes as usize, "byte"),
+        bytes @ ..1e7 => format!("{:.0} kB", bytes / 1e3),
+        bytes => format!("{:.0} MB", bytes / 1e6),
+    }
+}
+
+fn name(fault: Injected) -> String {
+    describe::fault(fault.span)
+}
+
+fn call(write: &Write) -> String {
+    describe::call(&write.operation.call, Names::none())
+}
+
+/// The relation of a time to the fault that began last before it.
+fn relative(at: Time, fault: Option<Injected>) -> String {
+    match fault {
+        Some(fault) if fault.is_copy() => format!("in the copy of {}", name(fault)),
+        Some(fault) if at <= fault.to => format!("during {}", name(fault)),
+        Some(fault) => format!("after {}", name(fault)),
+        None => "before any fault".into(),
+    }
+}
+
+pub(super) fn other_model(check: &ProtectionCheck, model: &str) -> String {
+    let (name, models) = (check.name(), check.models().join(", "));
+    format!("check `{name}` cannot judge a workload of model `{model}`; it judges {models}")
+}
+
+pub(super) fn lost_without_fault(write: &Write) -> String {
+    format!(
+        "`{}` was acknowledged at {}, and lost without any fault",
+        call(write),
+        write.acknowledged_at
+    )
+}
+
+pub(super) fn loss(loss: &Loss, limit: Span) -> String {
+    let (fault, writes) = (name(loss.fault), count(loss.missing.len(), "acknowledged write"));
+    match loss.newest_kept {
+        _ if loss.missing.is_empty() => {
+            format!("no acknowledged write lost, allowed {limit}, by {fault}")
+        }
+        None => format!(
+            "all {writes} lost, of at least {}, allowed {limit}, by {fault}",
+            time(loss.time)
+        ),
+        Some(_) => {
+            let (lost, resolution) = (time(loss.time), time(loss.resolution));
+            format!(
+                "{lost} of data lost ({writes}, resolution {resolution}), allowed {limit}, by \
+                 {fault}"
+            )
+        }
+    }
+}
+
+pub(super) fn hole(loss: &Loss, [missing, later]: [Write; 2]) -> String {
+    format!(
+        "a hole: `{}` is missing, but the later `{}` outlasted {}; {} lost",
+        call(&missing),
+        call(&later),
+        name(loss.fault),
+        count(loss.missing.len(), "acknowledged write")
+    )
+}
+
+pub(super) fn no_write_before(fault: Injected) -> String {
+    format!("no write was acknowledged before {}", name(fault))
+}
+
+pub(super) fn too_early(limit: Span) -> String {
+    format!(
+        "an empty backup would give the same result; let clients write for longer than {limit} \
+         before the fault"
+    )
+}
+
+pub(super) fn at_most(worst: &Loss) -> String {
+    format!("the reads and writes allow a loss of up to {}", time(worst.time + worst.resolution))
+}
+
+pub(super) fn idle(loss: &Loss) -> String {
+    format!(
+        "no write was acknowledged in the last {} before {}",
+        time(loss.resolution),
+        name(loss.fault)
+    )
+}
+
+pub(super) fn unreadable(fault: Injected, why: &str) -> String {
+    format!("no operation succeeded after the restore of {}; the last error: {why}", name(fault))
+}
+
+pub(super) fn unread(fault: Injected, key: Key) -> String {
+    match fault.is_copy() {
+        true => format!("the copy of {} was never read", name(fault)),
+        false => format!("k{key} was not read after {}", name(fault)),
+    }
+}
+
+pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
+    let backup = facts::latest_backup(run, fault.span).map(|backup| {
+        let files = backup.files.iter().map(|(name, bytes)| format!("{name} ({})", size(*bytes)));
+        let files = match describe::joined(files) {
+            files if files.is_empty() => "no file in the backup folder".into(),
+            files => files,
+        };
+        format!(
+            "the latest backup, number {}, began {} before the fault, took {}, and wrote {files}",
+            backup.number,
+            time(fault.from.since(backup.from)),
+            time(backup.to.since(backup.from))
+        )
+    });
+    let archive =
+        facts::destruction(run, fault.span.id).map(|(_, archived_at)| match archived_at {
+            Some(at) if at > fault.from => "the backup folder changed during the fault".into(),
+            Some(at) => format!(
+                "the backup folder last changed {} before the fault",
+                time(fault.from.since(at))
+            ),
+            None => "the backup folder was empty".into(),
+        });
+    backup.into_iter().chain(archive).collect()
+}
+
+/// What the backups and the earlier faults say about a loss.
+pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
+    let mut lines = backup_of(run, loss.fault);
+    if let Some(backup) = facts::latest_backup(run, loss.fault.span) {
+        let older = loss.missing.partition_point(|write| write.acknowledged_at < backup.from);
+        lines.extend((older > 0).then(|| {
+            format!(
+                "{older} of the missing writes are older than that backup: it is incomplete, \
+             or was not restored"
+            )
+        }));
+    }
+    let kept_at = loss.newest_kept.map(|write| write.operation.invoked);
+    let is_end = |fault: &Injected| {
+        let at = fault.span.injected.as_ref().map_or(fault.from, |change| change.effective);
+        let has_later = loss.missing.iter().any(|write| write.operation.invoked > at);
+        !fault.is_copy()
+            && has_later
+            && fault.from < loss.fault.from
+            && kept_at.is_some_and(|kept| kept < at)
+    };
+    let archived_at = facts::destruction(run, loss.fault.span.id).and_then(|(_, at)| at);
+    let backup_end = facts::latest_backup(run, loss.fault.span).map(|backup| backup.to);
+    let oldest = loss.missing.first().map(|write| write.acknowledged_at + Duration::from_secs(1));
+    if let Some(fault) = injected(&run.record).into_iter().find(is_end).map(name) {
+        lines.push(format!(
+            "no write after {fault} was restored: do backups and archiving still work after it?"
+        ));
+    } else if oldest.is_some() && archived_at > oldest.max(backup_end) {
+        lines.push(ARCHIVE_GAP.into());
+    }
+    lines
+}
+
+fn first_line(error: &str) -> &str {
+    error.lines().next().unwrap_or_default()
+}
+
+pub(super) fn backup_failed(at: Time, fault: Option<&FaultSpan>, error: &str) -> String {
+    let during =
+        fault.map(|fault| format!(", during {},", describe::fault(fault))).unwrap_or_default();
+    format!("the backup at {at}{during} failed: {}", first_line(error))
+}
+
+pub(super) fn backups(number: usize) -> String {
+    format!("{} succeeded", count(number, "backup"))
+}
+
+pub(super) fn step_failed(name: &str, error: &str) -> String {
+    format!("step `{name}` failed: {}", first_line(error))
+}
+
+pub(super) fn steps(all: &[Step]) -> String {
+    Vec::from_iter(all.iter().map(|step| format!("{} {}", step.name, time(step.time)))).join(", ")
+}
+
+pub(super) fn restore_time(fault: Injected, taken: Option<Duration>, limit: Span) -> String {
+    match taken {
+        Some(taken) if fault.is_disaster() => {
+            format!("the restore ended after {}, allowed {limit}, in {}", time(taken), name(fault))
+        }
+        None if fault.is_disaster() => format!("the restore of {} is not complete", name(fault)),
+        Some(taken) => {
+            format!("the copy answered after {}, allowed {limit}, in {}", time(taken), name(fault))
+        }
+        None => format!("the copy of {} was never read", name(fault)),
+    }
+}
+
+pub(super) fn sighting(seen: &Sighting) -> String {
+    let Sighting { key, element, erased_at, seen_at, source, fault } = seen;
+    let node = match source {
+        Source::Replica(node) => format!(" on {node}"),
+        _ => String::new(),
+    };
+    let (later, when) = (time(seen_at.since(*erased_at)), relative(*seen_at, *fault));
+    format!(
+        "element {element} of k{key}, erased at {erased_at}, was read{node} {later} later, {when}"
+    )
+}
+
+pub(super) fn erased_found(first: &Sighting, found: usize, all: usize, within: Span) -> String {
+    format!(
+        "{found} of {} read later than {within}: {}",
+        count(all, "erased element"),
+        sighting(first)
+    )
+}
+
+pub(super) fn no_removal(failure: Option<&str>) -> String {
+    let failure = failure.map(|why| format!("; the last error: {why}")).unwrap_or_default();
+    format!("no removal was acknowledged{failure}")
+}
+
+pub(super) fn erasure_unread(key: Key) -> String {
+    format!("k{key} was not read after the time limit of its last removal")
+}
+
+pub(super) fn untested(change: &str, fault: Injected) -> String {
+    format!(
+        "no earlier {change} was tested after {}; start it later, or shorten `within`",
+        name(fault)
+    )
+}
+
+fn server(used: &Use) -> String {
+    used.operation.node.as_ref().map_or("the system".into(), ToString::to_string)
+}
+
+pub(super) fn anonymous(used: &Use, fault: Option<Injected>) -> String {
+    let at = used.operation.invoked;
+    format!(
+        "{} accepted a request without a credential at {at}, {}",
+        server(used),
+        relative(at, fault)
+    )
+}
+
+pub(super) fn revoked_accepted(
+    used: &Use,
+    revoked_at: Time,
+    fault: Option<Injected>,
+    all: usize,
+    within: Span,
+) -> String {
+    let (at, all) = (used.operation.invoked, count(all, "revoked credential"));
+    let (server, later, when) = (server(used), time(at.since(revoked_at)), relative(at, fault));
+    format!(
+        "{all} accepted later than {within}: {server} accepted credential {}, revoked at \
+         {revoked_at}, {later} later, {when}",
+        used.credential
+    )
+}
+
+pub(super) fn access_lost(used: &Use, fault: Option<Injected>, lost: usize, all: usize) -> String {
+    let (all, when) = (count(all, "granted credential"), relative(used.operation.invoked, fault));
+    format!(
+        "{lost} of {all} still refused at the end: {} refused credential {}, {when}",
+        server(used),
+        used.credential
+    )
+}
+
+pub(super) fn revoked(
+    revoked: usize,
+    late: usize,
+    anonymous: usize,
+    granted: usize,
+    within: Span,
+) -> String {
+    format!(
+        "refused {} later than {within} after {}, and {} without a credential; accepted all {} \
+         at the end",
+        count(late, "request"),
+        count(revoked, "revocation"),
+        count(anonymous, "request"),
+        count(granted, "granted credential")
+    )
+}
+
+pub(super) fn plaintext(found: &BTreeSet<(Place, &str)>) -> String {
+    let mut first: Vec<_> = found.iter().collect();
+    first.dedup_by_key(|(place, _)| *place);
+    let first = Vec::from_iter(first.iter().map(|(place, name)| format!("{place} ({name})")));
+    format!("the drill's values are in clear text in {}", first.join(", "))
+}
+
+pub(super) fn places(found: &BTreeSet<(Place, &str)>) -> Vec<String> {
+    let lines = found.iter().map(|(place, name)| format!("{place}: {name}"));
+    lines.filter(|_| found.len() > 1).take(40).collect()
+}
+
+pub(super) fn skipped(place: Place, why: &str) -> String {
+    format!("not all {place} could be examined: {why}")
+}
+
+pub(super) fn nothing_examined(place: Place) -> String {
+    format!("there was nothing to examine in {place}")
+}
+
+pub(super) fn no_plaintext(examined: &BTreeMap<Place, u64>) -> String {
+    let all = Vec::from_iter(
+        examined.iter().map(|(place, bytes)| format!("{} of {place}", size(*bytes))),
+    );
+    format!(
+        "found none of the drill's values in {}; this does not prove encryption: firedrill sees \
+         neither other encodings \
+         and compression than gzip and zstd, nor whether disks are encrypted",
+        all.join(", ")
+    )
+}
+
+pub(super) fn left_out(removed: usize, lost: usize) -> String {
+    let lost = (lost > 0)
+        .then(|| format!(", and {} that `data-loss` judges", count(lost, "lost element")));
+    format!("without {}{}", count(removed, "removed element"), lost.unwrap_or_default())
+}
+
+pub(super) fn erased(all: usize, failed: usize, within: Span) -> String {
+    let failed =
+        (failed > 0).then(|| format!("; {} did not succeed", count(failed, "other removal")));
+    let all = count(all, "erased element");
+    format!(
+        "none of {all} was read later than {within} after its removal{}",
+        failed.unwrap_or_default()
+    )
+}
+
+pub(super) fn last_error(record: &Record) -> Option<&str> {
+    record.operations.iter().rev().find_map(|o| match &o.outcome {
+        Outcome::Fail(why) | Outcome::Unknown(why) => Some(&**why),
+        Outcome::Ok(_) => None,
+    })
+}
+
+pub(super) fn error(why: &str) -> String {
+    format!("the last error: {why}")
+}
+
+fn with_error(text: String, why: Option<&str>) -> String {
+    why.iter().fold(text, |text, why| format!("{text}; {}", error(why)))
+}
+
+pub(super) fn ceased(change: &str, why: Option<&str>) -> String {
+    with_error(format!("no {change} succeeded after the last heal"), why)
+}
+
+pub(super) fn no_revocation(why: Option<&str>) -> String {
+    with_error("no revoked credential was tried after the time limit".into(), why)
+}
+
+pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
+    let request =
+        if key == 0 { "without a credential".into() } else { format!("with credential {key}") };
+    with_error(format!("the last request {request} was neither accepted nor refused"), why)
+}
+
+pub(super) fn unequal_nodes(items: &BTreeMap<&str, usize>) -> Option<String> {
+    let (node, least) = items.iter().min_by_key(|(_, count)| **count)?;
+    let (other, most) = items.iter().max_by_key(|(_, count)| **count)?;
+    (least < most).then(|| {
+        format!("at the end, {node} has {}, but {other} has {most}", count(*least, "write"))
+    })
+}
+
+pub(super) fn not_restored(fault: Injected) -> String {
+    format!("{} was not proven, so no restore ran", name(fault))
+}
+
+pub(super) fn nothing_loaded(fault: Injected) -> String {
+    format!(
+        "writes outlasted {}, although the restore left the data folders empty: do the nodes keep \
+         their data elsewhere?",
+        name(fault)
+    )
+}
+
+pub(super) fn harmless_restore(change: &str, fault: Injected) -> String {
+    format!(
+        "no {change} before {} concerns the content of the latest backup, so nothing could come \
+         back; leave more time before and after that backup",
+        name(fault)
+    )
+}
+
+pub(super) fn not_destroyed(fault: Injected) -> String {
+    if fault.is_copy() {
+        return format!(
+            "the copy of {} is newer than all of the backup folder, so the backups may be \
+             untested: does `run` read the source?",
+            name(fault)
+        );
+    }
+    format!(
+        "writes that are newer than every backup outlasted {}, so the restore may be untested: \
+         do other nodes or other storage keep the data?",
+        name(fault)
+    )
+}
+
+pub(super) fn newer_copy(fault: Injected, age: Duration) -> String {
+    format!(
+        "the copy of {} has writes from after its start, and its newest was {} old when the \
+         restore ended",
+        name(fault),
+        time(age)
+    )
+}
+
+pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
+    format!(
+        "{} on the links are too few for {}: do the nodes replicate, through their \
+         `{{address.PORT}}`?",
+        size(bytes),
+        count(writes, "write")
+    )
+}
+
+/// Follows the measured loss, if backups run at intervals.
+pub fn unlucky(best: Duration, worst: Duration) -> String {
+    let [best, worst] = [best, worst].map(|time| time.as_secs_f64());
+    format!(
+        "; with `backup.every`, a fault just before the next backup loses {best:.1} to {worst:.1} s"
+    )
+}

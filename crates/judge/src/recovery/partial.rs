@@ -1,0 +1,62 @@
+//! Partial outages, in which only some operations fail. A few successes after the last failure do not show that such an
+//! outage has ended, and at a low rate no single window has enough failures to show it at all.
+
+use crate::load::{Load, Point};
+use crate::service::Rule;
+use firedrill_record::history::Time;
+
+/// The failure rate is estimated from at least this many gaps between failures, if there are as many.
+const GAPS_MIN: usize = 3;
+/// So many failures in a row are a full outage.
+const FULL_OUTAGE: usize = 5;
+/// So many separate bursts of failures are usual after a full outage.
+const STRAGGLERS_MAX: usize = 2;
+/// An outage has ended if it would have spared the later operations with at most this probability.
+const CHANCE_MAX: f64 = 0.005;
+
+/// The last series of failures that was too dense for the rule.
+#[derive(Debug, Clone, Copy)]
+pub struct PartialOutage {
+    /// The share of operations that failed.
+    pub share: f64,
+    pub last_failure: Time,
+    /// Whether enough successes followed.
+    pub has_ended: bool,
+}
+
+impl PartialOutage {
+    /// Like [`PartialOutage::find`], but only an outage that may have lasted beyond the deadline.
+    pub fn find_late(load: &Load, rule: &Rule, [from, deadline, to]: [Time; 3]) -> Option<Self> {
+        let outage = PartialOutage::find(load, rule, from, to)?;
+        let is_late = !outage.has_ended || outage.last_failure > deadline;
+        (outage.share < 1.0 && is_late).then_some(outage)
+    }
+
+    /// Examines the operations that were sent and answered in an interval. `None`: chance, or the end of a full outage,
+    /// explains the latest failures.
+    pub fn find(load: &Load, rule: &Rule, from: Time, to: Time) -> Option<PartialOutage> {
+        let is_settled = |p: &&Point| {
+            !p.is_dropped() && p.returned() <= to && (p.is_ok() || !load.has_met_stall(p))
+        };
+        let points: Vec<&Point> = load.between(from, to).iter().filter(is_settled).collect();
+        let failed: Vec<usize> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
+        let mut bursts = failed.chunk_by(|a, b| a + 1 == *b).peekable();
+        let was_full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).is_some();
+        if bursts.count() <= if was_full { STRAGGLERS_MAX } else { 1 } {
+            return None;
+        }
+        let (last, earlier) = failed.split_last()?;
+        // The lowest rate among the latest failures, because a full outage may have preceded the partial one.
+        let series =
+            earlier.iter().rev().zip(1..).skip(GAPS_MIN.min(earlier.len()).checked_sub(1)?);
+        let series = series.map(|(first, count)| (f64::from(count), (last - first) as f64));
+        let (count, length) = series.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
+        let tolerated = length * (1.0 - rule.success * load.steady_ratio);
+        let (share, successes) = (count / length, (points.len() - 1 - last) as f64);
+        (count > tolerated + 2.0 * tolerated.sqrt()).then(|| PartialOutage {
+            share,
+            last_failure: points[*last].at(),
+            has_ended: (1.0 - share).powf(successes) <= CHANCE_MAX,
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Combines the results of all faults into one finding with its figures.
+
+use std::time::Duration;
+
+use super::{FaultResult, Recovery, millis, text};
+use crate::{Code, Finding, Verdict};
+
+impl Recovery {
+    pub(super) fn summarize(&self, results: Vec<FaultResult>) -> Finding {
+        let verdict = Verdict::worst(results.iter().map(|o| o.code.verdict()));
+        let within = self.0.within;
+        let worst = results.iter().max_by_key(|result| result.recovery());
+        let deciding =
+            results.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
+        let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
+        let summary = text::summary(deciding, worst, after_heal, within);
+        let code = deciding.map_or(Code::Ok, |result| result.code);
+        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
+        if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
+            finding = finding
+                .with_figure("recovery_ms", millis(elapsed))
+                .with_figure("recovery_resolution_ms", millis(resolution));
+        }
+        if let Some(worst) = after_heal {
+            finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
+        }
+        // The longest outage need not belong to the fault with the largest total.
+        let outages = || results.iter().filter_map(|result| result.outage);
+        let longest = outages().max_by_key(|(_, longest, _)| *longest);
+        if let Some(((sum, _, first), (_, longest, second))) = outages().max().zip(longest) {
+            let resolution = first.max(second);
+            finding = finding
+                .with_figure("outage_ms", millis(sum))
+                .with_figure("longest_outage_ms", millis(longest))
+                .with_figure("outage_resolution_ms", millis(resolution));
+        }
+        for result in results {
+            finding = with_fault_figures(finding, result);
+        }
+        finding
+    }
+}
+
+fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
+    let fault = result.fault.number();
+    let mut figure = |what: &str, value: Duration| {
+        finding.figures.insert(format!("fault{fault}_{what}_ms"), millis(value));
+    };
+    if let Some((elapsed, resolution)) = result.recovery() {
+        figure("recovery", elapsed);
+        figure("recovery_resolution", resolution);
+    }
+    if let Some(elapsed) = result.after_heal() {
+        figure("recovery_after_heal", elapsed);
+    }
+    if let Some((sum, longest, resolution)) = result.outage {
+        figure("outage", sum);
+        figure("longest_outage", longest);
+        figure("outage_resolution", resolution);
+    }
+    finding.with_evidence([text::evidence(&result)])
+}

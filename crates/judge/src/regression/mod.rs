@@ -1,0 +1,255 @@
+//! The check `regression`: compares the key figures of a run with those of earlier runs.
+//!
+//! A figure fails only if it is beyond the tolerance, the baseline's noise and both resolutions. A noisy baseline would
+//! pass anything by that rule. So a figure that is worse than all typical runs of the baseline by more than the
+//! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive.
+
+#[cfg(test)]
+pub(super) mod tests;
+mod text;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::figures::{Figure, KeyFigures, Metric};
+use super::statistics::{median, prediction_limit};
+use super::{Code, Finding};
+use firedrill_record::quantity::Ratio;
+
+/// The version of the format of baselines.
+pub const FORMAT: u32 = 1;
+
+/// A run is an outlier if it exceeds the tolerance by this many median absolute deviations. For a normal distribution,
+/// that is four standard deviations.
+const OUTLIER_DEVIATIONS: f64 = 6.0;
+/// A baseline cannot show a regression if its median absolute deviation exceeds this share of its median.
+const DEVIATION_MAX: f64 = 0.5;
+
+/// The key figures of earlier runs, as `firedrill baseline` writes them.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Baseline {
+    /// The version of the format.
+    #[serde(rename = "firedrill_baseline")]
+    pub format: u32,
+    /// The runs.
+    pub runs: Vec<BaselineRun>,
+}
+
+/// A run of a baseline.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BaselineRun {
+    /// Its name.
+    pub run: String,
+    /// Its figures.
+    #[serde(flatten)]
+    pub figures: KeyFigures,
+}
+
+impl Baseline {
+    /// Creates a baseline from the names and the figures of runs.
+    pub fn new(runs: impl IntoIterator<Item = (String, KeyFigures)>) -> Baseline {
+        let runs = runs.into_iter().map(|(run, figures)| BaselineRun { run, figures });
+        Baseline { format: FORMAT, runs: runs.collect() }
+    }
+}
+
+/// Parameters of `regression`. Without any tolerance, it applies `recovery: 20%` and `latency: 10%` to the figures that
+/// the baseline has.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct RegressionCheck {
+    /// The file that `firedrill baseline` wrote, relative to the scenario.
+    pub baseline: String,
+    /// By how much the recovery time may exceed the baseline's median.
+    #[serde(default)]
+    pub recovery: Option<Ratio>,
+    /// By how much the median and the 99th percentile of the latency may exceed the baseline's.
+    #[serde(default)]
+    pub latency: Option<Ratio>,
+    /// By how many percentage points the availability may be below the baseline's median.
+    #[serde(default)]
+    pub availability: Option<Ratio>,
+    /// The contents of the file. `None`: it was not read.
+    #[serde(skip)]
+    pub contents: Option<Baseline>,
+}
+
+/// The result for one figure.
+struct Comparison {
+    metric: Metric,
+    /// The number of the fault, if the figure is that of one fault.
+    fault: Option<usize>,
+    tolerance: Ratio,
+    outcome: Outcome,
+}
+
+enum Outcome {
+    /// No run of the baseline has the figure completely.
+    NotInBaseline,
+    /// This run does not have it.
+    NotMeasured,
+    /// `limit` includes the noise and the resolutions. `None`: the noise is unknown.
+    Measured {
+        figure: Figure,
+        median: f64,
+        runs: usize,
+        limit: Option<f64>,
+        code: Code,
+        noise: Noise,
+    },
+}
+
+/// Whether the noise of the baseline prevents a pass.
+#[derive(Clone, Copy)]
+enum Noise {
+    Ordinary,
+    /// Only an outlier with this value is as bad as the figure.
+    Outlier(f64),
+    /// Half of the runs differ from the median by at least this amount.
+    Excessive(f64),
+}
+
+impl Comparison {
+    fn code(&self) -> Code {
+        match self.outcome {
+            Outcome::NotInBaseline => Code::BaselineUnusable,
+            Outcome::NotMeasured => Code::Undecided,
+            Outcome::Measured { code, .. } => code,
+        }
+    }
+}
+
+impl RegressionCheck {
+    /// Judges the figures of a run.
+    pub fn check(&self, figures: &KeyFigures) -> Finding {
+        let Some(baseline) = self.contents.as_ref().filter(|b| !b.runs.is_empty()) else {
+            return Finding::new(Code::BaselineUnusable, text::not_read(&self.baseline));
+        };
+        let mut differences =
+            baseline.runs.iter().flat_map(|run| figures.differences(&run.figures));
+        if let Some(difference) = differences.next() {
+            return Finding::new(
+                Code::BaselineUnusable,
+                text::mismatch(&self.baseline, difference),
+            );
+        }
+        if !figures.comparable {
+            return Finding::new(Code::Undecided, text::NOT_COMPARABLE);
+        }
+        let compare = |(metric, tolerance)| {
+            let outcome = compare(metric, tolerance, figures, baseline);
+            Comparison { metric, fault: None, tolerance, outcome }
+        };
+        let mut all: Vec<Comparison> = self.tolerances(baseline).into_iter().map(compare).collect();
+        if let Some(longest) = all.iter().find(|comparison| comparison.metric == Metric::Recovery) {
+            all.extend(slower_faults(longest.tolerance, figures, baseline));
+        }
+        all.sort_by_key(|comparison| std::cmp::Reverse(comparison.code().verdict()));
+        let code = all.first().map_or(Code::BaselineUnusable, Comparison::code);
+        let mut finding = Finding::new(code, text::summary(&all));
+        finding.object = all.first().filter(|_| code != Code::Ok).map(|c| c.metric.name().into());
+        for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
+            if let Outcome::Measured { figure, median, .. } = comparison.outcome {
+                let name = comparison.metric.name();
+                finding = finding.with_figure(name, figure.value);
+                finding = finding.with_figure(format!("baseline_{name}"), median);
+            }
+        }
+        finding.with_evidence(all.iter().map(text::describe))
+    }
+
+    fn tolerances(&self, baseline: &Baseline) -> Vec<(Metric, Ratio)> {
+        let given = [self.recovery, self.latency, self.availability];
+        let is_default = given == [None; 3];
+        let default = [Some(Ratio::new(0.2)), Some(Ratio::new(0.1)), None];
+        let [recovery, latency, availability] = if is_default { default } else { given };
+        let all = [
+            (Metric::Recovery, recovery),
+            (Metric::LatencyP50, latency),
+            (Metric::LatencyP99, latency),
+            (Metric::Availability, availability),
+        ];
+        let has = |metric| baseline.runs.iter().any(|run| run.figures.get(metric).is_some());
+        let selected = all.into_iter().filter(|(metric, _)| !is_default || has(*metric));
+        selected.filter_map(|(metric, tolerance)| Some((metric, tolerance?))).collect()
+    }
+}
+
+/// The regressions of single faults, which the longest recovery time hides.
+fn slower_faults(tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) -> Vec<Comparison> {
+    let all = (0..figures.recovery_by_fault.len()).map(|position| {
+        let earlier =
+            baseline.runs.iter().map(|run| (String::new(), run.figures.of_fault(position)));
+        let metric = Metric::Recovery;
+        let outcome =
+            compare(metric, tolerance, &figures.of_fault(position), &Baseline::new(earlier));
+        Comparison { metric, fault: Some(position + 1), tolerance, outcome }
+    });
+    all.filter(|c| matches!(c.code(), Code::Regression | Code::TooUncertain | Code::EndedByHeal))
+        .collect()
+}
+
+/// Works on values for which larger is worse.
+fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) -> Outcome {
+    let sign = metric.direction();
+    let earlier = baseline.runs.iter().filter_map(|run| run.figures.get(metric));
+    let earlier = earlier.filter(|figure| !figure.at_least);
+    let needed_heal = earlier.clone().any(|figure| figure.ended_by_heal);
+    let (values, resolutions): (Vec<f64>, Vec<f64>) =
+        earlier.map(|figure| (sign * figure.value, figure.resolution)).unzip();
+    let Some((middle, resolution)) = median(&values).zip(median(&resolutions)) else {
+        return Outcome::NotInBaseline;
+    };
+    let Some(figure) = figures.get(metric) else { return Outcome::NotMeasured };
+    let (value, middle, resolution) = (sign * figure.value, middle.value, resolution.value);
+    let tolerated = |value: f64| match metric {
+        Metric::Availability => value + 100.0 * tolerance.fraction(),
+        _ => value * (1.0 + tolerance.fraction()),
+    };
+    let worst = values.iter().copied().fold(middle, f64::max);
+    // Outliers count against a failure, because the unchanged system has produced them, but never for a pass.
+    let predicted = prediction_limit(&values).map(|limit| limit.max(worst));
+    let limit =
+        predicted.map(|limit| limit.max(tolerated(middle)) + resolution + figure.resolution);
+    let deviations = Vec::from_iter(values.iter().map(|value| (value - middle).abs()));
+    let deviation = median(&deviations).map_or(0.0, |deviation| deviation.value);
+    let fence = tolerated(middle) + resolution + OUTLIER_DEVIATIONS * deviation;
+    let worst_typical =
+        values.iter().copied().filter(|value| *value <= fence).fold(middle, f64::max);
+    // A resolution that is much coarser than the baseline's excuses nothing, and may hide a regression.
+    let margin = resolution + figure.resolution.min(3.0 * resolution - figure.resolution);
+    let cost = if metric == Metric::Availability { 100.0 + middle } else { middle };
+    let is_atypical = value > tolerated(worst_typical) + margin;
+    let noise = if deviation > (DEVIATION_MAX * cost).max(tolerated(middle) - middle) + resolution {
+        Noise::Excessive(deviation)
+    } else if is_atypical && worst > worst_typical {
+        Noise::Outlier(sign * worst)
+    } else {
+        Noise::Ordinary
+    };
+    let code = match limit {
+        Some(limit) if value > limit => Code::Regression,
+        _ if figure.at_least => Code::TooShort,
+        _ if figure.ended_by_heal && !needed_heal => Code::EndedByHeal,
+        _ if is_atypical || matches!(noise, Noise::Excessive(_)) => Code::TooUncertain,
+        // No noise excuses twice the tolerated time.
+        _ if metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin => {
+            Code::TooUncertain
+        }
+        _ if metric == Metric::Availability && is_diluted(figure.resolution, resolution) => {
+            Code::BaselineUnusable
+        }
+        _ => Code::Ok,
+    };
+    let limit = limit.map(|limit| sign * limit);
+    Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code, noise }
+}
+
+/// Whether a load was so much longer than another that the same outage weighs less. The arguments are the resolutions
+/// of their availabilities, which are the shares of one operation.
+pub fn is_diluted(resolution: f64, other: f64) -> bool {
+    1.25 * resolution < other
+}

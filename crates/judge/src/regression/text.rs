@@ -1,0 +1,85 @@
+//! The sentences of `regression`.
+
+use super::{Comparison, Noise, Outcome};
+use crate::describe::count;
+use crate::{Code, Verdict};
+
+pub(super) const NOT_COMPARABLE: &str =
+    "the drill is inconclusive, so its figures are not compared";
+
+pub(super) fn not_read(file: &str) -> String {
+    format!("the run has no copy of the baseline {file}; name a scenario that has it: --scenario")
+}
+
+pub(super) fn mismatch(file: &str, [name, here, there]: [&str; 3]) -> String {
+    format!(
+        "this run has {name} `{here}`, but the baseline has `{there}`; write a new one with \
+         `firedrill baseline RUN... -o {file}`"
+    )
+}
+
+/// `all` is sorted, the worst first.
+pub(super) fn summary(all: &[Comparison]) -> String {
+    let Some(first) = all.first() else {
+        return "the baseline has neither a recovery time nor a latency".into();
+    };
+    if first.code().verdict() != Verdict::Pass {
+        return describe(first);
+    }
+    let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
+        let Outcome::Measured { figure, median, .. } = outcome else { return None };
+        let (value, median) = (metric.format(figure.value), metric.format(*median));
+        Some(format!("{} {value} (baseline {median})", metric.label()))
+    });
+    format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
+}
+
+pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Comparison) -> String {
+    let label = fault.map_or(metric.label().into(), |number| format!("fault {number}: recovery"));
+    let Outcome::Measured { figure, median, runs, limit, code, noise } = outcome else {
+        return match outcome {
+            Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),
+            _ => format!("this run has no figure for {label}"),
+        };
+    };
+    let value = metric.format(figure.value);
+    let value = if figure.at_least { format!("not complete after {value}") } else { value };
+    let limit = match limit {
+        Some(limit) => {
+            format!("limit {} with {tolerance}, noise and resolution", metric.format(*limit))
+        }
+        None => format!("tolerance {tolerance}"),
+    };
+    let remedy = match code {
+        Code::TooUncertain if *runs < 5 => {
+            "; it may be worse, but noise hides that: use five or more runs for the baseline"
+        }
+        Code::TooUncertain => {
+            "; it may be worse, but noise and resolution hide that: repeat the drill, with a \
+             higher rate or on a machine with less other load"
+        }
+        Code::BaselineUnusable => {
+            "; this load was longer, which dilutes an outage: write a new baseline"
+        }
+        Code::EndedByHeal => {
+            "; but this outage lasted until firedrill healed the fault, so it may be far worse: \
+             let the fault last longer, and write a new baseline"
+        }
+        Code::TooShort => "; the drill ended too early to tell: raise `recover`",
+        _ => "",
+    };
+    let remedy = match (code, noise) {
+        (Code::TooUncertain, Noise::Outlier(value)) => format!(
+            "; it is worse than all runs but an outlier of {}: write the baseline without that run",
+            metric.format(*value)
+        ),
+        (Code::TooUncertain, Noise::Excessive(deviation)) => format!(
+            "; half of these runs are {} or more from their median, which would hide a regression: \
+             write a new baseline on a machine with less other load",
+            metric.format(*deviation)
+        ),
+        _ => remedy.into(),
+    };
+    let (median, runs) = (metric.format(*median), count(*runs, "run"));
+    format!("{label} {value}, {limit}; baseline {median} ({runs}){remedy}")
+}

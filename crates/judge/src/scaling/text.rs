@@ -1,0 +1,166 @@
+//! The sentences about scaling.
+
+use std::time::Duration;
+
+use super::{Course, ScalingCheck};
+use crate::Code;
+use crate::describe::{self, count};
+use firedrill_record::history::Time;
+use firedrill_record::history::scaling::{ALL_NODES, Obstacle};
+use firedrill_record::quantity::Span;
+
+pub const NO_DEMAND: &str = "the rate did not rise, and no fault was injected";
+pub const SCALED_BY_FAULT: &str = "; but the fault `scale` also changed the number of nodes";
+pub const SHARED_QUOTA: &str = "; but the drill's own pods may have used up the quota";
+pub const ENDS_IN_OUTAGE: &str = "; but the service was failing when the load ended";
+pub const OVERLOADED: &str =
+    "; but the runner was overloaded, so the system did not get the planned load";
+
+fn length(duration: Duration) -> String {
+    describe::millis(super::millis(duration))
+}
+
+fn group(check: &ScalingCheck) -> &str {
+    if check.group == ALL_NODES { "the target" } else { &check.group }
+}
+
+fn start(course: &Course) -> &'static str {
+    if course.demand.is_of_rate { "the rate rose" } else { "the first fault" }
+}
+
+pub fn not_observed(check: &ScalingCheck) -> String {
+    format!("the size of {} was not observed before and after the load rose", group(check))
+}
+
+pub fn was_large(course: &Course) -> String {
+    let nodes = count(course.before.decided().max(course.before.ready) as usize, "node");
+    format!(
+        "{} had {nodes} already before {}; raise `at_least`, or wait until it has shrunk",
+        group(course.check),
+        start(course)
+    )
+}
+
+fn obstacle((kind, message): &(Obstacle, String)) -> String {
+    let cause = match kind {
+        Obstacle::MaxReplicas => "the autoscaler is at its maximum",
+        Obstacle::Quota | Obstacle::SharedQuota => "a quota forbids further pods",
+        Obstacle::NoRoom => "no room for a pod",
+        Obstacle::NotStarting => "a pod cannot start",
+        Obstacle::MissingMetrics => "the autoscaler has no metrics",
+        Obstacle::MinReplicas => "the autoscaler is at its minimum",
+        Obstacle::Policy => "the autoscaler's `behavior` delays it",
+        _ => return message.clone(),
+    };
+    format!("{cause} ({message})")
+}
+
+pub fn obstacle_at(found: &(Obstacle, String), at: Time) -> String {
+    format!("first seen at {at}: {}", obstacle(found))
+}
+
+fn reason(code: Code, found: Option<&(Obstacle, String)>) -> String {
+    match (code, found) {
+        (Code::TooUncertain, _) => ": the samples do not show whether the limit was met".into(),
+        (Code::TooShort, _) => ": the drill ended before the limit".into(),
+        (Code::Ok, _) | (_, None) => String::new(),
+        (_, Some(found)) => format!(": {}", obstacle(found)),
+    }
+}
+
+pub fn growth(course: &Course, code: Code, found: Option<&(Obstacle, String)>) -> String {
+    let (check, from) = (course.check, course.demand.from);
+    let (group, start, ScalingCheck { at_least, within, .. }) =
+        (group(check), start(course), check);
+    let reason = reason(code, found);
+    match course.grown() {
+        Some(grown) => {
+            let time = length(grown.at.since(from));
+            format!(
+                "{group} had {at_least} ready nodes {time} after {start}, allowed {within}{reason}"
+            )
+        }
+        None => {
+            let (peak, time) =
+                (count(course.peak() as usize, "ready node"), length(course.end().since(from)));
+            format!(
+                "{group} had at most {peak} in the {time} after {start}, required {at_least} \
+                 within {within}{reason}"
+            )
+        }
+    }
+}
+
+/// `times`: when enough nodes were requested, scheduled and ready.
+pub fn steps(course: &Course, times: [Option<Time>; 3]) -> String {
+    let at_least = course.check.at_least;
+    let decision = match course.before.desired {
+        Some(_) => format!("the autoscaler asked for {at_least} nodes"),
+        None => format!("{at_least} nodes existed"),
+    };
+    let (mut before, mut parts) = (course.demand.from, vec![]);
+    for (step, at) in
+        [decision.as_str(), "they were scheduled", "they were ready"].into_iter().zip(times)
+    {
+        let Some(at) = at else {
+            parts.push(format!("the drill ended before {step}"));
+            break;
+        };
+        parts.push(format!("{} until {step}", length(at.since(before))));
+        before = at;
+    }
+    format!("after {} at {}: {}", start(course), course.demand.from, parts.join(", then "))
+}
+
+pub fn no_return(course: &Course) -> String {
+    let what =
+        if course.demand.is_of_rate { "the rate did not return" } else { "a fault was not healed" };
+    format!("{what}, so `back_within` cannot be judged")
+}
+
+pub fn shrinking(
+    course: &Course,
+    (until, limit): (Time, Span),
+    code: Code,
+    found: Option<&(Obstacle, String)>,
+) -> String {
+    let end = if course.demand.is_of_rate { "the rate returned" } else { "the last heal" };
+    let (before, reason) = (count(course.before.decided() as usize, "node"), reason(code, found));
+    match course.shrunk() {
+        Some(shrunk) if shrunk.at < until => {
+            format!("back at {before} already {} before {end}", length(until.since(shrunk.at)))
+        }
+        Some(shrunk) => format!(
+            "back at {before} {} after {end}, allowed {limit}{reason}",
+            length(shrunk.at.since(until))
+        ),
+        None => format!(
+            "not back at {before} in the {} after {end}, allowed {limit}{reason}",
+            length(course.end().since(until))
+        ),
+    }
+}
+
+pub fn course(course: &Course) -> String {
+    let (before, peak) = (course.before.ready, course.peak());
+    format!(
+        "ready nodes: {before} before, at most {peak}; {}",
+        count(course.reversals(), "reversal")
+    )
+}
+
+pub fn removals(failed: usize, all: usize) -> String {
+    format!("{failed} of {all} operations failed while nodes were removed")
+}
+
+pub fn addition(sentence: &str) -> String {
+    format!("; {sentence}")
+}
+
+pub fn relapse(check: &ScalingCheck, (from, to): (Time, Time)) -> String {
+    format!("; but fewer than {} from {from} to {to}, at the peak of the load", check.at_least)
+}
+
+pub fn after_plan(failed: usize) -> String {
+    format!("; {} failed after the planned load", count(failed, "operation"))
+}

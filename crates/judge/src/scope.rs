@@ -1,0 +1,184 @@
+//! Limits a check to one group of nodes or to one kind of operation, by giving it only that part of the record.
+
+use std::time::Duration;
+
+use super::availability::Availability;
+use super::latency::{Latency, Timeouts};
+use super::load::Load;
+use super::timeline::Timeline;
+use super::{Budget, Check, Finding, Spec, api_reads};
+use firedrill_record::history::run::{GroupOperation, GroupRecord, Run};
+use firedrill_record::history::{
+    MemberStatus, Membership, NodeEventKind, Operation, Record, Stage,
+};
+use firedrill_record::inventory::Inventory;
+
+/// The state of a node that is in a group, but that a client does not know as a member.
+const NOT_IDENTIFIED: &str = "it has not identified itself as a member";
+
+/// The part of a run that a check judges.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// The whole run.
+    #[default]
+    All,
+    /// The members of this group, as its client saw them.
+    Group(String),
+    /// The operations of this [name](Run::operation_name).
+    Operation(String),
+    /// The data as an application's API showed it, whose reads may miss the writes of this last time.
+    VisibleWithin(Duration),
+}
+
+/// A check that a scenario requests.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct ScopedCheck {
+    /// The check.
+    pub spec: Spec,
+    /// The part of the run that it judges.
+    pub scope: Scope,
+    /// Its line in the scenario, from 1.
+    pub line: Option<u32>,
+    /// Which operations `latency` judges.
+    pub timeouts: Timeouts,
+}
+
+impl ScopedCheck {
+    /// Creates a check.
+    pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
+        ScopedCheck { spec, scope, line, timeouts: Timeouts::Count }
+    }
+
+    /// Creates the check for its part of a record.
+    pub(super) fn build(&self, record: &Record, budget: Budget) -> Box<dyn Check> {
+        let is_part = matches!(self.scope, Scope::Operation(_));
+        let load = is_part.then(|| Load::from_record(record)).flatten();
+        match (&self.spec, load) {
+            (_, Some(load)) => {
+                Box::new(InPhases { check: self.clone(), phases: Timeline::from_load(&load) })
+            }
+            (Spec::Latency(spec), None) => Box::new(Latency(spec.clone(), self.timeouts)),
+            (spec, None) => spec.build_within(budget),
+        }
+    }
+}
+
+impl Scope {
+    /// The name of a check with this scope: `availability of insert`.
+    pub fn qualify(&self, check: &str) -> String {
+        match self {
+            Scope::All | Scope::VisibleWithin(_) => check.into(),
+            Scope::Group(name) | Scope::Operation(name) => format!("{check} of {name}"),
+        }
+    }
+
+    /// Returns that part of a run's record. `Ok(None)`: all of it. `Err`: the run has no group of this name.
+    pub(super) fn select(&self, run: &Run) -> Result<Option<Record>, &str> {
+        match self {
+            Scope::All => Ok(None),
+            Scope::VisibleWithin(lag) => Ok(api_reads::adapt(&run.record, *lag)),
+            Scope::Group(name) => match run.groups.iter().find(|group| group.name == *name) {
+                Some(group) => Ok(Some(of_group(&run.record, group))),
+                None => Err(name),
+            },
+            Scope::Operation(name) => Ok(Some(of_operation(run, name))),
+        }
+    }
+}
+
+/// A check of one kind of operation in the phases of the whole load. In its own phases, a rare kind would count as
+/// faulted until its first operations after the heal, and pass with them.
+struct InPhases {
+    check: ScopedCheck,
+    phases: Timeline,
+}
+
+impl Check for InPhases {
+    fn name(&self) -> &'static str {
+        self.check.spec.name()
+    }
+
+    fn check(&self, part: &Record) -> Finding {
+        match self.check.spec.clone() {
+            Spec::Availability(spec) => Availability(spec).check_in(part, Some(&self.phases)),
+            Spec::Latency(spec) => {
+                Latency(spec, self.check.timeouts).check_in(part, Some(&self.phases))
+            }
+            other => other.build().check(part),
+        }
+    }
+}
+
+/// A copy of a record with other operations, and none that were dropped.
+fn with_operations(record: &Record, operations: Vec<Operation>) -> Record {
+    Record {
+        header: record.header.clone(),
+        operations,
+        dropped: vec![],
+        faults: record.faults.clone(),
+        nodes: record.nodes.clone(),
+        samples: record.samples.clone(),
+        load: record.load,
+        steady: record.steady,
+        end: record.end.clone(),
+    }
+}
+
+fn of_group(record: &Record, group: &GroupRecord) -> Record {
+    let operations = match group.client {
+        Some(_) => {
+            let convert = |(id, GroupOperation { node, at, call, outcome, .. })| Operation {
+                id,
+                stage: if node.is_some() { Stage::Replica } else { Stage::Final },
+                node,
+                ..Operation::new(0, call, at, Some(at), outcome)
+            };
+            (0..).zip(group.operations.clone()).map(convert).collect()
+        }
+        None => {
+            let is_kept = |o: &&Operation| match o.stage {
+                Stage::Load | Stage::Final => true,
+                Stage::Replica => o.node.as_ref().is_some_and(|node| group.nodes.contains(node)),
+            };
+            record.operations.iter().filter(is_kept).cloned().collect()
+        }
+    };
+    let mut part = with_operations(record, operations);
+    let nodes = record.header.inventory.nodes().iter().filter(|n| group.nodes.contains(&n.id));
+    part.header.inventory = Inventory::new(nodes.cloned().collect());
+    if let Some(client) = &group.client {
+        (part.header.workload.client, part.header.workload.model) = (client.clone(), "set".into());
+        part.header.workload.workers = 1;
+        part.nodes.retain(|event| !matches!(event.kind, NodeEventKind::Stands { .. }));
+        part.nodes.extend(group.events.iter().cloned());
+        part.nodes.sort_by_key(|event| event.at);
+    }
+    part.nodes.retain(|event| group.nodes.contains(&event.node));
+    // The scenario says that these nodes are members, whatever a client has concluded.
+    for event in &mut part.nodes {
+        if Membership::of_event(&event.kind) == Some(Membership::Outsider) {
+            let standing = MemberStatus::Unknown(NOT_IDENTIFIED.into());
+            event.kind = NodeEventKind::Stands { standing, after: event.at };
+        }
+    }
+    part
+}
+
+/// A dropped operation has no kind, so each kind gets its share of them, rounded up.
+fn of_operation(run: &Run, name: &str) -> Record {
+    let record = &run.record;
+    let load = || record.operations.iter().filter(|o| o.stage == Stage::Load);
+    let operations: Vec<_> =
+        load().filter(|o| run.operation_name(&o.call) == name).cloned().collect();
+    let (count, total) = (operations.len(), load().count().max(1));
+    let is_counted =
+        |(i, _): &(usize, _)| (i * count).div_ceil(total) < ((i + 1) * count).div_ceil(total);
+    let dropped = record.dropped.iter().copied().enumerate().filter(is_counted);
+    let dropped = dropped.map(|(_, due)| due).collect();
+    Record { dropped, ..with_operations(record, operations) }
+}
+
+#[cfg(test)]
+mod tests;

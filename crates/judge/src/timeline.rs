@@ -1,0 +1,133 @@
+//! The phases of a drill, used by availability and latency.
+//!
+//! - *Steady*: from the start of the load to the start of the first injection.
+//! - *Faulted*: from the start of an injection until service was back for one window after the heal, by the default
+//!   rule of `service`. If service does not return, the phase ends with its last
+//!   failed or slow operation before the next fault or the end of the load.
+//! - *Recovered*: the remaining time, including later outages.
+//!
+//! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
+
+use super::load::{Load, Point};
+use super::service::{self, Rule, ServiceReturn};
+use super::spec::When;
+use super::window::Window;
+use firedrill_record::history::{FaultSpan, Record, Time};
+
+/// The phases of a load.
+#[derive(Debug)]
+pub struct Timeline {
+    first_fault: Time,
+    /// Disjoint intervals in order.
+    faulted: Vec<(Time, Time)>,
+}
+
+impl Timeline {
+    /// Determines the phases of a load.
+    pub fn from_load(load: &Load) -> Timeline {
+        let rule = Rule::default();
+        let outages = service::outages(load, rule.window);
+        let mut spans = vec![];
+        for fault in &load.record.faults {
+            let Some(injected) = &fault.injected else { continue };
+            let end = fault.healed.as_ref().map_or(load.ended_at, |healed| {
+                let next = load.next_fault(healed.effective);
+                match service::first_back(load, &outages, healed.effective, next, &rule) {
+                    ServiceReturn::Back { at, .. } => at,
+                    ServiceReturn::NoOperations => next,
+                    // The successes after the last sign of an outage would dilute the phase.
+                    ServiceReturn::NotBack { .. } | ServiceReturn::TooShort => {
+                        let points = load.between(healed.effective, next);
+                        let is_prompt = |point: &&Point| {
+                            point.is_ok() && point.returned() < point.at() + rule.window / 2
+                        };
+                        let first = points.iter().rev().take_while(is_prompt).last();
+                        first.map_or(next, Point::at).max(healed.effective)
+                    }
+                }
+            });
+            spans.push((injected.issued, end));
+        }
+        Timeline::from_spans(load.first_fault, spans)
+    }
+
+    /// Determines the phases of a drill, which may have no load.
+    pub fn from_record(record: &Record) -> Timeline {
+        if let Some(load) = Load::until(record, None) {
+            return Timeline::from_load(&load);
+        }
+        let never = Time(u64::MAX);
+        let span = |fault: &FaultSpan| {
+            let healed = fault.healed.as_ref().map_or(never, |healed| healed.effective);
+            fault.injected.as_ref().map(|injected| (injected.issued, healed))
+        };
+        let spans: Vec<_> = record.faults.iter().filter_map(span).collect();
+        let first_fault = spans.iter().map(|(from, _)| *from).min().unwrap_or(never);
+        Timeline::from_spans(first_fault, spans)
+    }
+
+    fn from_spans(first_fault: Time, mut spans: Vec<(Time, Time)>) -> Timeline {
+        spans.sort_unstable();
+        let mut faulted: Vec<(Time, Time)> = vec![];
+        for (from, to) in spans {
+            match faulted.last_mut() {
+                Some(last) if from <= last.1 => last.1 = last.1.max(to),
+                _ => faulted.push((from, to)),
+            }
+        }
+        Timeline { first_fault, faulted }
+    }
+
+    /// Returns the phase at a given time; never [`When::All`].
+    pub fn phase(&self, at: Time) -> When {
+        if at < self.first_fault {
+            return When::Steady;
+        }
+        let after = self.faulted.partition_point(|(from, _)| *from <= at);
+        match after.checked_sub(1).map(|i| self.faulted[i]) {
+            Some((_, to)) if at < to => When::Faulted,
+            _ => When::Recovered,
+        }
+    }
+
+    /// Returns the parts of the time from `from` to `to` that belong to a phase.
+    pub fn spans(&self, when: When, from: Time, to: Time) -> Vec<(Time, Time)> {
+        let next_faults = self.faulted.iter().skip(1).map(|(start, _)| *start).chain([to]);
+        let spans = match when {
+            When::All => vec![(from, to)],
+            When::Steady => vec![(from, self.first_fault)],
+            When::Faulted => self.faulted.clone(),
+            When::Recovered => self.faulted.iter().map(|(_, end)| *end).zip(next_faults).collect(),
+        };
+        let spans = spans.into_iter().map(|(start, end)| (start.max(from), end.min(to)));
+        spans.filter(|(start, end)| start < end).collect()
+    }
+
+    /// Whether a given time belongs to the phase that a check asks for.
+    pub fn is_in_phase(&self, at: Time, when: When) -> bool {
+        when == When::All || self.phase(at) == when
+    }
+}
+
+/// Returns a fault that a check of this phase judges, and that no operation has met.
+pub fn unmet_fault<'a>(load: &Load<'a>, when: When) -> Option<&'a FaultSpan> {
+    Window::first_without_witness(load).filter(|_| matches!(when, When::All | When::Faulted))
+}
+
+/// Returns the name of a phase.
+pub fn phase_name(when: When) -> &'static str {
+    match when {
+        When::Steady => "steady",
+        When::Faulted => "faulted",
+        When::Recovered => "recovered",
+        When::All => "all",
+    }
+}
+
+/// Returns the phrase ` in the steady phase`, or nothing for the whole load.
+pub fn within(when: When) -> String {
+    match when {
+        When::All => String::new(),
+        when => format!(" in the {} phase", phase_name(when)),
+    }
+}

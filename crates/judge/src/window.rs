@@ -1,0 +1,104 @@
+//! The time of a fault: its injection, its heal, and the faults that overlap it.
+
+use super::load::Load;
+use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
+
+/// The faults that restore a backup.
+const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
+
+/// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
+/// such a fault is no help that a real incident would lack.
+pub fn ends_by_itself(fault: &str, target: &str) -> bool {
+    match fault {
+        "restart" | "rolling-restart" | "rollout-restart" | "evict" => true,
+        // The cluster replaces a pod at once, and the heal only waits for that.
+        "kill" | "stop" | "crash" => target == "kubernetes",
+        _ => RESTORES.contains(&fault),
+    }
+}
+
+/// A fault that was injected.
+#[derive(Debug, Clone, Copy)]
+pub struct Window<'a> {
+    record: &'a Record,
+    pub fault: &'a FaultSpan,
+    pub injected: &'a Change,
+}
+
+impl<'a> Window<'a> {
+    /// `None`: the fault was not injected.
+    pub fn of(record: &'a Record, fault: &'a FaultSpan) -> Option<Window<'a>> {
+        Some(Window { record, fault, injected: fault.injected.as_ref()? })
+    }
+
+    /// The windows of all faults that were injected.
+    pub fn all(record: &'a Record) -> impl Iterator<Item = Window<'a>> {
+        record.faults.iter().filter_map(move |fault| Window::of(record, fault))
+    }
+
+    /// Whether the fault would have ended without firedrill.
+    fn ends_by_itself(&self) -> bool {
+        ends_by_itself(&self.fault.fault, &self.record.header.target)
+            || self.fault.fault == "crash" && self.was_restarted_before_heal()
+    }
+
+    /// The heal of a crash starts the nodes that no supervisor has started.
+    fn was_restarted_before_heal(&self) -> bool {
+        let heal = self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.issued);
+        let starts = self.record.nodes.iter().filter(|event| {
+            event.kind == NodeEventKind::Started && (self.injected.issued..heal).contains(&event.at)
+        });
+        self.fault.nodes.iter().all(|node| starts.clone().any(|event| event.node == *node))
+    }
+
+    /// The fault by whose heal firedrill may have ended an outage: this one, if nothing shows service before its heal,
+    /// or an overlapping one, if service was down at its heal. Such an outage has no upper bound.
+    pub fn helped_by(
+        &self,
+        was_served_before: impl Fn(Time) -> bool,
+        was_down_at: impl Fn(Time) -> bool,
+    ) -> Option<&'a FaultSpan> {
+        let end = self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective);
+        let held = Window::all(self.record).filter(|other| !other.ends_by_itself());
+        held.map(|other| other.fault).find(|other| {
+            other.healed.as_ref().is_some_and(|heal| {
+                let overlaps = (self.injected.effective..end).contains(&heal.issued);
+                (other.id == self.fault.id || overlaps && was_down_at(heal.issued))
+                    && !was_served_before(heal.issued)
+            })
+        })
+    }
+
+    /// The last heal of the faults that were active at the heal of this one. `None`: there was none.
+    pub fn last_overlapping_heal(&self) -> Option<&'a Change> {
+        let own = self.fault.healed.as_ref()?.issued;
+        let active = Window::all(self.record).filter(|other| other.injected.issued <= own);
+        let heals = active.filter_map(|other| other.fault.healed.as_ref());
+        heals.filter(|heal| heal.issued > own).max_by_key(|heal| heal.issued)
+    }
+
+    /// Whether an operation was sent while the fault was certainly in effect.
+    pub fn has_witness(&self, load: &Load) -> bool {
+        let (from, to) = match &self.fault.healed {
+            Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
+            heal => (self.injected.issued, heal.as_ref().map_or(Time(u64::MAX), |h| h.effective)),
+        };
+        !load.between(from, to).is_empty()
+    }
+
+    /// The first fault that no operation of a load has met. All later operations meet the data of a restore.
+    pub fn first_without_witness(load: &Load<'a>) -> Option<&'a FaultSpan> {
+        let unmet = Window::all(load.record).filter(|window| !window.has_witness(load));
+        unmet.map(|window| window.fault).find(|fault| !RESTORES.contains(&fault.fault.as_str()))
+    }
+}
+
+/// When the first injection after this time starts.
+pub fn next_injection(record: &Record, after: Time) -> Option<Time> {
+    Window::all(record).map(|window| window.injected.issued).filter(|at| *at > after).min()
+}
+
+/// When the first injection starts.
+pub fn first_injection(record: &Record) -> Option<Time> {
+    Window::all(record).map(|window| window.injected.issued).min()
+}

@@ -1,0 +1,230 @@
+//! What the subscribers of the model `messages` have observed, and its file, `deliveries.jsonl`.
+//!
+//! The publications are in the history, as calls of [`Call::Append`](super::Call::Append).
+//!
+//! Invariant: [`Subscriptions::drained`] is set only if the file is complete. A missing line could hide a duplicate, or
+//! look like a loss.
+
+use std::fs::File;
+use std::io::{self, BufRead, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::file::HistoryError;
+use super::{Key, Message, Process, Time, packed};
+
+/// The name of the file in a run's folder. After the drill, it ends in `.zst`.
+pub const DELIVERIES_FILE: &str = "deliveries.jsonl";
+
+/// The maximum number of subscribers of a drill.
+pub const MAX_SUBSCRIBERS: u32 = 100_000;
+
+/// The channel and the message of a text that is like those of the run, but that no publisher has sent.
+pub const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, sequence: u32::MAX });
+
+/// All that the subscribers of a drill have observed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Subscriptions {
+    /// The subscribers, by number.
+    pub subscribers: Vec<Subscriber>,
+    /// The intervals in which the runner was too busy to receive at once, in order.
+    pub stalls: Vec<(Time, Time)>,
+    /// The end of the drain. `None`: the drill ended early, so missing messages might still have arrived.
+    pub drained: Option<Time>,
+    /// The number of entries so far.
+    entries: u64,
+}
+
+/// A subscriber of one channel.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Subscriber {
+    /// Its channel.
+    pub key: Key,
+    /// The changes of its subscription, in order.
+    pub events: Vec<(Time, SubscriberEvent)>,
+    /// The messages that it has received, in order.
+    pub deliveries: Vec<Delivery>,
+}
+
+/// A change of a subscription.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum SubscriberEvent {
+    /// The subscriber begins to connect.
+    Connecting,
+    /// The server has confirmed the subscription.
+    Subscribed {
+        /// The server, if the client knows it.
+        node: Option<String>,
+    },
+    /// The server has announced with this signal that the subscriber misses messages.
+    Gap(String),
+    /// The connection or the attempt has ended.
+    Disconnected {
+        /// The cause.
+        reason: String,
+        /// Whether the cause is in the runner or in the client program, and not in the system.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_local: bool,
+    },
+}
+
+/// The arrival of a message at a subscriber.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// When it arrived.
+    pub at: Time,
+    /// The channel that the text of the message names.
+    pub key: Key,
+    /// The message.
+    pub message: Message,
+}
+
+impl Delivery {
+    /// Creates a delivery.
+    pub fn new(at: Time, key: Key, message: Message) -> Delivery {
+        Delivery { at, key, message }
+    }
+}
+
+/// A delivery in the file: subscriber, time, channel, publisher, sequence number.
+pub type Row = (u32, Time, Key, Process, u32);
+
+/// A line of [`DELIVERIES_FILE`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Entry {
+    /// The first line. Subscriber `n` has the channel `n / each`.
+    Subscribers {
+        /// The number of channels.
+        keys: u32,
+        /// The number of subscribers of each.
+        each: u32,
+    },
+    /// Changes of subscriptions, each with its subscriber.
+    Events(Vec<(u32, Time, SubscriberEvent)>),
+    /// Deliveries.
+    Deliveries(Vec<Row>),
+    /// The runner was too busy between these times.
+    Stall(Time, Time),
+    /// The last line of a drill that was not aborted.
+    Drained {
+        /// The end of the drain.
+        at: Time,
+        /// The number of lines before this one.
+        lines: u64,
+    },
+}
+
+impl Subscriptions {
+    /// Reads the file in the folder of a history. `None`: the run had no subscribers.
+    pub(super) fn read(history: &Path) -> Result<Option<Subscriptions>, HistoryError> {
+        let names = [format!("{DELIVERIES_FILE}.zst"), DELIVERIES_FILE.into()];
+        let paths = names.map(|name| history.with_file_name(name));
+        let Some(path) = paths.into_iter().find(|path| path.exists()) else { return Ok(None) };
+        let read = || -> io::Result<Subscriptions> {
+            let mut all = Subscriptions::default();
+            for line in packed::open(&path)?.split(b'\n') {
+                match serde_json::from_slice(&line?) {
+                    Ok(entry) => all.add(entry),
+                    Err(_) => break, // the runner died while it wrote this line
+                }
+            }
+            Ok(all)
+        };
+        read().map(Some).map_err(|source| HistoryError::Io { path: path.clone(), source })
+    }
+
+    /// Adds the next line.
+    pub fn add(&mut self, entry: Entry) {
+        match entry {
+            Entry::Subscribers { keys, each } => {
+                let numbers = 0..keys.saturating_mul(each).min(MAX_SUBSCRIBERS);
+                let create = |n| Subscriber { key: n / each, ..Subscriber::default() };
+                self.subscribers = numbers.map(create).collect();
+            }
+            Entry::Events(events) => {
+                for (number, at, event) in events {
+                    if let Some(subscriber) = self.subscribers.get_mut(number as usize) {
+                        subscriber.events.push((at, event));
+                    }
+                }
+            }
+            Entry::Deliveries(rows) => {
+                for (number, at, key, sender, sequence) in rows {
+                    if let Some(subscriber) = self.subscribers.get_mut(number as usize) {
+                        let message = Message { sender, sequence };
+                        subscriber.deliveries.push(Delivery { at, key, message });
+                    }
+                }
+            }
+            Entry::Stall(from, to) => self.stalls.push((from, to)),
+            Entry::Drained { at, lines } => self.drained = (lines == self.entries).then_some(at),
+        }
+        self.entries += 1;
+    }
+}
+
+/// Appends to [`DELIVERIES_FILE`], each line with one system call.
+#[derive(Debug)]
+pub struct Writer {
+    path: PathBuf,
+    file: Option<File>,
+}
+
+impl Writer {
+    /// Returns a writer for a run's folder. The first line creates the file, readable only by its owner.
+    pub fn new(folder: &Path) -> Writer {
+        Writer { path: folder.join(DELIVERIES_FILE), file: None }
+    }
+
+    /// Appends a line.
+    pub fn write(&mut self, entry: &Entry) -> Result<(), HistoryError> {
+        self.append(entry).map_err(|source| HistoryError::Io { path: self.path.clone(), source })
+    }
+
+    fn append(&mut self, entry: &Entry) -> io::Result<()> {
+        let create = || File::options().append(true).create_new(true).mode(0o600).open(&self.path);
+        let file = self.file.take().map_or_else(create, Ok)?;
+        let mut line = serde_json::to_vec(entry)?;
+        line.push(b'\n');
+        self.file.insert(file).write_all(&line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_without_one_of_its_lines_is_not_drained() {
+        let folder = tempfile::tempdir().unwrap();
+        let (history, path) = (folder.path().join("h"), folder.path().join(DELIVERIES_FILE));
+        assert_eq!(Subscriptions::read(&history).unwrap(), None);
+        let mut writer = Writer::new(folder.path());
+        for entry in [
+            Entry::Subscribers { keys: 2, each: 2 },
+            Entry::Deliveries(vec![(3, Time(5), 1, 7, 0)]),
+            Entry::Drained { at: Time(9), lines: 2 },
+        ] {
+            writer.write(&entry).unwrap();
+        }
+        let whole = Subscriptions::read(&history).unwrap().unwrap();
+        assert_eq!((whole.drained, whole.subscribers[3].key), (Some(Time(9)), 1));
+        assert_eq!(whole.subscribers[3].deliveries[0].message, Message { sender: 7, sequence: 0 });
+        let text = std::fs::read_to_string(&path).unwrap();
+        for damaged in
+            [text.replace("{\"deliveries\":[[3,5,1,7,0]]}\n", ""), text.replace("7,", "")]
+        {
+            std::fs::write(&path, damaged).unwrap();
+            assert_eq!(Subscriptions::read(&history).unwrap().unwrap().drained, None);
+        }
+    }
+}

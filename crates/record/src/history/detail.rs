@@ -1,0 +1,126 @@
+//! Facts about probes, which a record stores as samples with derived names, such as `lag of errors`.
+//!
+//! The types of a record cannot get new fields, because programs build them. So the lag of a probe, the age of an alert
+//! and the saturation of the runner ([`Sample::SATURATION`]) are samples.
+
+use std::time::Duration;
+
+use super::{Record, Sample, SampleValue, Time};
+
+/// The name of the sample that marks when the load would have ended. After it, the drill continued only to observe its
+/// probes, so figures of the load, such as availability, exclude that time.
+pub const END_OF_PLAN: &str = "end of the plan";
+
+/// A fact about a probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Detail {
+    /// [`Timing::lag`], in seconds.
+    Lag,
+    /// [`Timing::min_lag`], in seconds.
+    MinLag,
+    /// [`Timing::refresh`], in seconds.
+    Refresh,
+    /// For how many seconds the newest firing instance of an alert has been active. Has the times of the sample that
+    /// it belongs to.
+    Age,
+    /// What Prometheus and Alertmanager report about an alert, as the reason of a failed condition.
+    Diagnosis,
+    /// For how many seconds a guard had no result of its probe.
+    Unguarded,
+}
+
+impl Detail {
+    fn prefix(self) -> &'static str {
+        match self {
+            Detail::Lag => "lag of ",
+            Detail::MinLag => "minimum lag of ",
+            Detail::Refresh => "refresh interval of ",
+            Detail::Age => "age of ",
+            Detail::Diagnosis => "diagnosis of ",
+            Detail::Unguarded => "time without a result for the guard of ",
+        }
+    }
+
+    /// Returns the name of the samples with this fact about a probe.
+    pub fn of(self, probe: &str) -> String {
+        format!("{}{probe}", self.prefix())
+    }
+
+    /// Returns the probe that samples of this name describe. `None`: they are not of this kind.
+    pub fn probe(self, name: &str) -> Option<&str> {
+        name.strip_prefix(self.prefix())
+    }
+
+    /// Creates a sample with a duration.
+    pub fn sample(self, probe: &str, at: Time, duration: Duration) -> Sample {
+        let value = SampleValue::Number(duration.as_secs_f64());
+        Sample { probe: self.of(probe), at, returned: at, value }
+    }
+}
+
+/// How the samples of a probe follow the system. The default describes a probe that shows the present.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Timing {
+    /// The maximum time after a change until samples show only the new state.
+    pub lag: Duration,
+    /// The minimum of that time. Equals `lag` if the scenario states it; otherwise it is the time over which each
+    /// sample averages.
+    pub min_lag: Duration,
+    /// The interval in which the probe's source measures, such as Prometheus' scrape interval. Zero if unknown.
+    pub refresh: Duration,
+}
+
+impl Timing {
+    /// Creates a timing; see the fields.
+    pub fn new(lag: Duration, min_lag: Duration, refresh: Duration) -> Timing {
+        Timing { lag, min_lag: min_lag.min(lag), refresh }
+    }
+
+    /// Returns the timing of a probe. Later samples replace earlier ones.
+    pub fn of(record: &Record, probe: &str) -> Timing {
+        let read = |detail: Detail| {
+            let name = detail.of(probe);
+            let last = record.samples.iter().rfind(|sample| sample.probe == name);
+            last.and_then(Sample::duration).unwrap_or_default()
+        };
+        Timing::new(read(Detail::Lag), read(Detail::MinLag), read(Detail::Refresh))
+    }
+
+    /// Returns the samples that record this timing.
+    pub fn samples(&self, probe: &str, at: Time) -> [Sample; 3] {
+        [(Detail::Lag, self.lag), (Detail::MinLag, self.min_lag), (Detail::Refresh, self.refresh)]
+            .map(|(detail, duration)| detail.sample(probe, at, duration))
+    }
+
+    /// Whether the lag is known exactly.
+    #[doc(hidden)]
+    pub fn is_exact(&self) -> bool {
+        self.min_lag == self.lag
+    }
+
+    /// Returns the longest outage that can stay unnoticed if samples are `gap` apart.
+    #[doc(hidden)]
+    pub fn resolution(&self, gap: Duration) -> Duration {
+        let averaged = if self.is_exact() { Duration::ZERO } else { self.min_lag };
+        gap.max(self.refresh).saturating_sub(averaged)
+    }
+}
+
+impl Sample {
+    /// Reads the value as seconds.
+    #[doc(hidden)]
+    pub fn duration(&self) -> Option<Duration> {
+        let SampleValue::Number(seconds) = self.value else { return None };
+        // The limit keeps sums of these durations from overflowing.
+        Duration::try_from_secs_f64(seconds.clamp(0.0, 1e12)).ok()
+    }
+}
+
+impl Record {
+    /// Returns when the load would have ended, if the drill continued to observe its probes.
+    pub fn end_of_plan(&self) -> Option<Time> {
+        self.samples.iter().find(|sample| sample.probe == END_OF_PLAN).map(|sample| sample.at)
+    }
+}
