@@ -35,8 +35,11 @@ impl Availability {
         let Some(load) = Load::from_record(record) else {
             return Finding::new(Code::NoOperations, text::NO_OPERATION);
         };
-        let counts =
-            phases.map_or_else(|| count(&load, &Timeline::from_load(&load)), |t| count(&load, t));
+        let phases = match phases {
+            Some(phases) => phases,
+            None => &Timeline::from_load(&load),
+        };
+        let counts = count(&load, phases);
         let (total, ok) = phase_counts(&counts, self.0.when);
         if total == 0 {
             return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
@@ -46,8 +49,11 @@ impl Availability {
         // A claim has an upper limit, so both shares are negative.
         let code = Claim::exact(-ratio, -self.0.at_least.fraction())
             .without_witnesses(unmet.map(|_| Code::NoWitness))
+            .without_witnesses(phases.doubt(self.0.when))
             .judge(Code::AvailabilityTooLow);
-        let finding = Finding::new(code, text::summary(&self.0, total, ok)).without_witness(unmet);
+        let finding =
+            Finding::new(code, text::summary(&self.0, total, ok) + timeline::explain(code))
+                .without_witness(unmet);
         let finding = finding.with_evidence(text::evidence(&counts, dropped(&load)));
         figures(finding, &load, &counts)
             .with_figure("availability_percent", ratio * 100.0)

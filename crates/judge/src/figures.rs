@@ -110,6 +110,9 @@ pub struct KeyFigures {
     /// The recovery time of each fault, in the order of the plan, if the run has several.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub recovery_by_fault: Vec<Option<Figure>>,
+    /// The share of operations that timed out or found no worker, in percent. The latencies leave them out.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unanswered_percent: Option<f64>,
 }
 
 impl KeyFigures {

@@ -15,8 +15,9 @@ use hdrhistogram::Histogram;
 
 use super::claim::Claim;
 use super::load::{Load, Point};
-use super::spec;
+use super::spec::{self, When};
 use super::timeline::{self, Timeline};
+use super::window::Window;
 use super::{Check, Code, Finding};
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::Span;
@@ -86,16 +87,16 @@ impl Latency {
         if self.bounds().all(|b| b.2.is_none()) {
             return Finding::new(Code::NoLimit, text::NO_LIMIT);
         }
-        let latencies = match phases {
-            Some(phases) => self.measure(&load, phases),
-            None => self.measure(&load, &Timeline::from_load(&load)),
+        let phases = match phases {
+            Some(phases) => phases,
+            None => &Timeline::from_load(&load),
         };
-        match latencies {
+        match self.measure(&load, phases) {
             None => Finding::inconclusive(text::NO_HISTOGRAM),
             Some(all) if all.best.is_empty() => {
                 Finding::new(Code::NoSuccess, text::no_success(self.0.when))
             }
-            Some(all) => self.judge(&load, &all),
+            Some(all) => self.judge(&load, phases, &all),
         }
     }
 
@@ -142,9 +143,14 @@ impl Latency {
             .chain([("p999", 0.999, s.p999), ("max", 1.0, s.max)])
     }
 
-    fn judge(&self, load: &Load, all: &Latencies) -> Finding {
+    fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Finding {
         let millis = |micros: u64| micros as f64 / 1e3;
         let unmet = timeline::unmet_fault(load, self.0.when);
+        // The few answers around a full outage say nothing about the time of its fault.
+        let is_unanswered = self.0.when == When::Faulted
+            && all.unanswered == 0
+            && !Window::all(load.record)
+                .any(|window| window.witnesses(load).iter().any(Point::is_ok));
         let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
             let limit = limit?;
             let slow = all.failures.iter().filter(|time| u128::from(**time) > limit.0.as_micros());
@@ -156,6 +162,8 @@ impl Latency {
             let bound = (worst < HIGHEST_US).then(|| millis(worst));
             let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
                 .without_witnesses(unmet.map(|_| Code::NoWitness))
+                .without_witnesses(is_unanswered.then_some(Code::NoSuccess))
+                .without_witnesses(phases.doubt(self.0.when))
                 .judge(Code::LatencyTooHigh);
             Some(Percentile { name, ms, is_lower_bound: worst > best, slow_failures, limit, code })
         });
@@ -164,9 +172,11 @@ impl Latency {
         let mut code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
         let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
         reported.retain(|percentile| percentile.code == code);
-        let mut summary = text::summary(&reported, self.0.when);
+        let mut summary = text::summary(&reported, self.0.when) + timeline::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
             (code, summary) = (Code::RunnerBusy, summary + text::STALLED);
+        } else if code == Code::NoSuccess {
+            summary += text::ALL_FAILED;
         } else if code == Code::TooUncertain {
             summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
         }
@@ -183,6 +193,13 @@ impl Latency {
     }
 }
 
+/// Whether an operation timed out or found no worker.
+pub fn is_unanswered(load: &Load, point: &Point) -> bool {
+    let timeout = load.record.header.workload.timeout.0;
+    let has_waited = point.returned().since(point.at()) >= timeout.mul_f64(TIMEOUT_SHARE);
+    point.is_dropped() || !point.is_ok() && !timeout.is_zero() && has_waited
+}
+
 /// The shortest and the longest latency of an operation. The time of a stalled runner may not be the system's.
 /// `None`: it failed before its timeout.
 fn range_of_started(
@@ -195,11 +212,9 @@ fn range_of_started(
     let latency = returned.since(operation.intended);
     let stall_end = load.last_stall_end(operation.intended, returned);
     let least = stall_end.map_or(latency, |end| returned.since(end));
-    let has_timed_out =
-        !timeout.is_zero() && returned.since(operation.invoked) >= timeout.mul_f64(TIMEOUT_SHARE);
     match point.is_ok() {
         true => Some((least, Some(latency))),
-        false => has_timed_out.then_some((least, None)),
+        false => is_unanswered(load, point).then_some((least, None)),
     }
 }
 

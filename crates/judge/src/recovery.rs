@@ -34,7 +34,7 @@ use super::window::Window;
 use super::{Check, Code, Finding};
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 use kinds::{Kinds, Status};
-use partial::PartialOutage;
+pub use partial::PartialOutage;
 pub use times::RecoveryTime;
 
 /// Compares recovery times with the limit.
@@ -124,7 +124,7 @@ impl Service<'_> {
         let alone_until = until.min(self.load.next_fault(back));
         answers.any(|at| (back..until).contains(&at))
             && self.kinds.were_served(origin, until)
-            && PartialOutage::find(self.load, &self.rule, origin, alone_until)
+            && PartialOutage::find(self.load, &self.rule, [origin, back, alone_until])
                 .is_none_or(|o| o.has_ended)
     }
 
@@ -292,14 +292,11 @@ impl Recovery {
                 |heal| heal <= back && service.was_disturbed(origin, heal),
             )
         });
-        if matches!(result.outcome, RecoveryOutcome::Back { .. }) {
+        if let RecoveryOutcome::Back { elapsed, .. } = result.outcome {
             let until = heal.filter(|_| before_heal.is_some()).map_or(next, |heal| heal.issued);
             let [first, whole] = [until, next].map(|to| {
-                PartialOutage::find_late(
-                    service.load,
-                    &service.rule,
-                    [origin, origin + service.within, to],
-                )
+                PartialOutage::find(service.load, &service.rule, [origin, origin + elapsed, to])
+                    .filter(|outage| outage.may_outlast(origin + service.within))
             });
             result.partial = first.filter(|_| whole.is_some() || result.helped_by.is_some());
         }

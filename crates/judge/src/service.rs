@@ -55,6 +55,12 @@ impl Rule {
         let window = spec.window.0.max(Duration::from_millis(1));
         Rule { window, success: fraction(spec.success), rate: fraction(spec.rate) }
     }
+
+    /// How many of these operations may fail, if this share succeeded in the steady state.
+    pub fn allowed(&self, operations: usize, steady: f64) -> u32 {
+        let (n, p) = (operations as f64, steady);
+        (n * (1.0 - self.success * p) + 3.0 * (n * p * (1.0 - p)).sqrt() + 1e-9) as u32
+    }
 }
 
 /// An interval in which no client was served.
@@ -371,8 +377,7 @@ impl<'a> WindowScan<'a> {
     }
 
     fn allowed(&self, n: usize) -> u32 {
-        let (n, p) = (n as f64, self.steady);
-        (n * (1.0 - self.rule.success * p) + 3.0 * (n * p * (1.0 - p)).sqrt() + 1e-9) as u32
+        self.rule.allowed(n, self.steady)
     }
 
     /// Counts the successful operations that were due in an interval. Due times are used because a stalled runner

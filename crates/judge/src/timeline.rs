@@ -8,7 +8,9 @@
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
+use super::Code;
 use super::load::{Load, Point};
+use super::recovery::PartialOutage;
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
 use super::window::Window;
@@ -20,6 +22,8 @@ pub struct Timeline {
     first_fault: Time,
     /// Disjoint intervals in order.
     faulted: Vec<(Time, Time)>,
+    /// Whether service was seen to be back after the last fault. Otherwise the last successes are no recovered phase.
+    is_back: bool,
 }
 
 impl Timeline {
@@ -27,12 +31,14 @@ impl Timeline {
     pub fn from_load(load: &Load) -> Timeline {
         let rule = Rule::default();
         let outages = service::outages(load, rule.window);
-        let mut spans = vec![];
+        let (mut spans, mut is_back) = (vec![], true);
         for fault in &load.record.faults {
             let Some(injected) = &fault.injected else { continue };
             let end = fault.healed.as_ref().map_or(load.ended_at, |healed| {
                 let next = load.next_fault(healed.effective);
-                match service::first_back(load, &outages, healed.effective, next, &rule) {
+                let found = service::first_back(load, &outages, healed.effective, next, &rule);
+                is_back &= next < load.ended_at || !is_down(load, &rule, healed.effective, found);
+                match found {
                     ServiceReturn::Back { at, .. } => at,
                     ServiceReturn::NoOperations => next,
                     // The successes after the last sign of an outage would dilute the phase.
@@ -48,7 +54,7 @@ impl Timeline {
             });
             spans.push((injected.issued, end));
         }
-        Timeline::from_spans(load.first_fault, spans)
+        Timeline { is_back, ..Timeline::from_spans(load.first_fault, spans) }
     }
 
     /// Determines the phases of a drill, which may have no load.
@@ -75,7 +81,7 @@ impl Timeline {
                 _ => faulted.push((from, to)),
             }
         }
-        Timeline { first_fault, faulted }
+        Timeline { first_fault, faulted, is_back: true }
     }
 
     /// Returns the phase at a given time; never [`When::All`].
@@ -92,7 +98,8 @@ impl Timeline {
 
     /// Returns the parts of the time from `from` to `to` that belong to a phase.
     pub fn spans(&self, when: When, from: Time, to: Time) -> Vec<(Time, Time)> {
-        let next_faults = self.faulted.iter().skip(1).map(|(start, _)| *start).chain([to]);
+        let next_faults = self.faulted.iter().skip(1).map(|(start, _)| *start);
+        let next_faults = next_faults.chain(self.is_back.then_some(to));
         let spans = match when {
             When::All => vec![(from, to)],
             When::Steady => vec![(from, self.first_fault)],
@@ -103,9 +110,26 @@ impl Timeline {
         spans.filter(|(start, end)| start < end).collect()
     }
 
+    /// The doubt of a check of this phase, if the phase never began after the last fault.
+    pub fn doubt(&self, when: When) -> Option<Code> {
+        (when == When::Recovered && !self.is_back).then_some(Code::TooShort)
+    }
+
     /// Whether a given time belongs to the phase that a check asks for.
     pub fn is_in_phase(&self, at: Time, when: When) -> bool {
         when == When::All || self.phase(at) == when
+    }
+}
+
+/// Whether service may still be down at the end of the load. `found`: its first return after the heal.
+fn is_down(load: &Load, rule: &Rule, healed: Time, found: ServiceReturn) -> bool {
+    match found {
+        ServiceReturn::Back { at, .. } => {
+            PartialOutage::find(load, rule, [healed, at, load.ended_at])
+                .is_some_and(|outage| !outage.has_ended)
+        }
+        ServiceReturn::NotBack { .. } => true,
+        ServiceReturn::TooShort | ServiceReturn::NoOperations => false,
     }
 }
 
@@ -129,5 +153,13 @@ pub fn within(when: When) -> String {
     match when {
         When::All => String::new(),
         when => format!(" in the {} phase", phase_name(when)),
+    }
+}
+
+/// Follows a figure within its limit, for [`Timeline::doubt`].
+pub fn explain(code: Code) -> &'static str {
+    match code {
+        Code::TooShort => "; but service was not back when the load ended: raise `recover`",
+        _ => "",
     }
 }

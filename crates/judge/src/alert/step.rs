@@ -140,7 +140,7 @@ impl<'a> Window<'a> {
             || {
                 // Without the fault, the alert has no reason to fire.
                 let healed = self.fault.healed.as_ref().map_or(self.end, |heal| heal.issued);
-                self.missing(self.end.min(healed).since(origin))
+                self.missing(states, origin, self.end.min(healed))
             },
             |sample| self.compare(states, sample, origin),
         );
@@ -167,7 +167,7 @@ impl<'a> Window<'a> {
         };
         let mut later = states.between(last.at, self.end);
         let result = match later.find(|sample| is_firing(sample) == Some(false)) {
-            None => self.missing(self.end.since(origin)),
+            None => self.missing(states, origin, self.end),
             Some(resolved) => match states.gap(last.at, resolved.at).filter(|_| states.is_polled) {
                 // After a restart, Prometheus lists no alert until it has evaluated its rules again.
                 Some(reason) => return (Code::AlertUnknown, Outcome::Unknown(reason)),
@@ -190,8 +190,12 @@ impl<'a> Window<'a> {
         Some((Code::AlertUnknown, Outcome::Unknown(reason)))
     }
 
-    fn missing(&self, waited: Duration) -> (Code, Outcome) {
-        let claim = Claim::at_least(waited, self.limit, Code::TooShort);
+    fn missing(&self, states: &States, origin: Time, end: Time) -> (Code, Outcome) {
+        let waited = end.since(origin);
+        // The state may have changed after the last sample.
+        let last = states.between(origin, end).next_back().map_or(origin, |sample| sample.at);
+        let least = if states.is_polled { last.since(origin) } else { waited };
+        let claim = Claim::at_least(least, self.limit, Code::TooShort);
         (claim.judge(Code::AlertMissing), Outcome::TimedOut(waited))
     }
 

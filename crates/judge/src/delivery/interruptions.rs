@@ -146,11 +146,6 @@ impl Measurement<'_> {
             let (during, later): (Vec<_>, Vec<_>) = ends.partition(|at| *at <= back);
             recovery.disconnected += usize::from(during.len() + later.len() > 0);
             let first = measure(origin, during.last().copied());
-            if self.spec.from == Since::Injection && recovery.helped_by.is_none() {
-                let was_interrupted = !during.is_empty() || first.least > UNINTERRUPTED;
-                let has_received = |heal| first.to.is_some_and(|to| to < heal);
-                recovery.helped_by = window.helped_by(has_received, |_| was_interrupted);
-            }
             // After a disconnection just before the end of the load, there may be no message to wait for.
             let silent_since =
                 |at| self.first_unanswered(subscriber, at).unwrap_or(at).clamp(back, at);
@@ -159,8 +154,21 @@ impl Measurement<'_> {
             let later = later.chain(silences.map(|from| measure(from, None)));
             let is_owed = self.first_unanswered(subscriber, NEVER).is_some();
             let least = self.spec.within.0.min(if is_owed { UNINTERRUPTED } else { Duration::MAX });
-            let later = later.filter(|other| other.to.is_some() || other.least > least);
-            let longest = later.chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
+            let later =
+                Vec::from_iter(later.filter(|other| other.to.is_some() || other.least > least));
+            if self.spec.from == Since::Injection && recovery.helped_by.is_none() {
+                let is_silent_at = |heal: Time| {
+                    let mut begun = later.iter().filter(|other| other.from + UNINTERRUPTED < heal);
+                    begun.any(|other| other.to.is_none_or(|to| to >= heal))
+                };
+                let was_interrupted = !during.is_empty() || first.least > UNINTERRUPTED;
+                recovery.helped_by = window.helped_by(
+                    |heal| first.to.is_some_and(|to| to < heal) && !is_silent_at(heal),
+                    |heal| was_interrupted || is_silent_at(heal),
+                );
+            }
+            let longest =
+                later.into_iter().chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
             recovery.interruptions.extend(longest);
         }
         Some(recovery)

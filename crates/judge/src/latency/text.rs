@@ -15,6 +15,8 @@ pub const NO_HISTOGRAM: &str = "no histogram could be made";
 pub const STALLED: &str = "; longer times are those of a stall of the runner: repeat the drill \
                            on a machine with less other load";
 
+pub const ALL_FAILED: &str = "; but no operation succeeded while a fault was in effect";
+
 /// Says that there is no figure.
 pub fn no_success(when: When) -> String {
     format!("no operation succeeded{}", timeline::within(when))

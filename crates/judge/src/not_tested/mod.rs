@@ -191,8 +191,13 @@ fn backup_schedule(run: &Run, passed: &[Passed]) -> Option<String> {
     let is_judged = passed
         .iter()
         .any(|(check, _)| matches!(check, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
-    (is_judged && restores(run).next().is_some() && backups(run).count() == 1)
-        .then(|| text::BACKUP_SCHEDULE.into())
+    let sizes: Vec<u64> = backups(run).map(|(_, size)| size).collect();
+    let repeated = sizes.windows(2).filter(|pair| pair[0] == pair[1] && pair[0] > 0).count();
+    match sizes.len() {
+        _ if !is_judged || restores(run).next().is_none() => None,
+        1 => Some(text::BACKUP_SCHEDULE.into()),
+        count => (repeated > 0).then(|| text::repeated_backups(repeated, count)),
+    }
 }
 
 fn unknown_outcomes(run: &Run, passed: &[Passed]) -> Option<String> {

@@ -44,3 +44,10 @@ pub fn unknown_dequeues(count: usize) -> String {
     let elements = count_of(count, "missing element");
     format!("small losses: dequeues of unknown outcome may have taken {elements}")
 }
+
+pub fn repeated_backups(repeated: usize, all: usize) -> String {
+    format!(
+        "the schedule of backups: only the latest one was restored, and {repeated} of {all} had \
+         the size of the one before, so they may have had no newer data"
+    )
+}

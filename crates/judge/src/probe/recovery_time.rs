@@ -46,6 +46,8 @@ pub enum Outcome<'a> {
     Back(Duration, Duration, Reading<'a>),
     /// Still bad after this time.
     NotBack(Duration, Reading<'a>),
+    /// It was back in time, but not after the heal.
+    AfterHeal(Box<Outcome<'a>>),
 }
 
 /// The time after a change in which the probe has to return.
@@ -70,6 +72,8 @@ pub fn measure<'a>(
     let first = first_injection(record);
     let steady = all.iter().filter(|r| Some(r.returned) < first && r.is_good == Some(true));
     let baseline = steady.filter_map(|reading| worst_figure(spec, reading)).reduce(f64::max);
+    let was_good =
+        all.iter().rfind(|r| Some(r.returned) < first).is_some_and(|r| r.is_good == Some(true));
     let after = |fault: &'a FaultSpan| {
         let (change, missing, what) = match from {
             Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
@@ -84,8 +88,24 @@ pub fn measure<'a>(
         let heal = fault.healed.as_ref().filter(|_| from == Since::Injection);
         let end = heal.map_or(next, |heal| heal.issued.min(next));
         let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));
-        Window { origin, end, within, baseline, readings: until_next.collect() }
-            .judge(spec, readings)
+        let window = Window { origin, end, within, baseline, readings: until_next.collect() };
+        let result = window.judge(spec, readings);
+        // An outage that the heal causes has the same limit.
+        let heal = heal.filter(|heal| result.0 == Code::Ok && was_good && heal.issued < next);
+        let after_heal = heal.map(|heal| {
+            let readings_after = window.readings.iter().copied().filter(|r| r.at >= heal.issued);
+            Window { origin: heal.issued, end: next, readings: readings_after.collect(), ..window }
+                .judge(spec, readings)
+        });
+        match after_heal {
+            Some((code @ Code::ProbeTooSlow, outcome)) => {
+                (code, Outcome::AfterHeal(outcome.into()))
+            }
+            Some((code, outcome @ Outcome::NotBack(..))) if next == readings.ended_at => {
+                (code, Outcome::AfterHeal(outcome.into()))
+            }
+            _ => result,
+        }
     };
     let recoveries = record.faults.iter().map(|fault| {
         let (code, outcome) = after(fault);
@@ -128,6 +148,9 @@ impl<'a> Window<'a> {
         let last_not_good = inside.iter().rposition(|reading| reading.is_good != Some(true));
         let bad = inside.iter().rfind(|reading| reading.is_good == Some(false));
         let good = &inside[last_not_good.map_or(0, |at| at + 1)..];
+        // With an exact lag, the first readings show only the time before the change.
+        let stale = good.partition_point(|r| timing.is_exact() && r.at < origin + timing.lag);
+        let good = if stale < good.len() { &good[stale..] } else { good };
         let Some(first_good) = good.first() else {
             return self.not_back(inside, later, timing.lag);
         };
@@ -207,16 +230,10 @@ impl<'a> Window<'a> {
         let not_good = later.iter().take_while(|reading| reading.is_good != Some(true));
         let bad = inside.iter().chain(not_good).filter(|r| r.is_good == Some(false)).last();
         let length = self.end.since(self.origin);
-        // If the window ends with the limit, its last reading comes shortly before the limit.
-        let tolerance = if length >= self.within {
-            FINE_RESOLUTION.min(self.within / 5)
-        } else {
-            Duration::ZERO
-        };
         let not_back =
             |bad: &Reading<'a>| Outcome::NotBack(bad.returned.since(self.origin).max(length), *bad);
         match (bad, inside.last()) {
-            (Some(bad), _) if bad.at + tolerance > self.origin + self.within + lag => {
+            (Some(bad), _) if bad.at > self.origin + self.within + lag => {
                 (Code::ProbeTooSlow, not_back(bad))
             }
             (Some(bad), Some(Reading { is_good: Some(false), .. })) => {

@@ -129,14 +129,33 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         (None, _) => format!("{name}: always within its limits"),
     };
     let lag = lag_remark(readings);
-    let summary = format!("{measured}{lag}; required {limits}within {within} of the {since}");
+    let remedy = match deciding.map(|recovery| (recovery.code, &recovery.outcome)) {
+        Some((Code::TooShort, Outcome::NotBack(..))) if !lag.is_empty() && since == "injection" => {
+            "; let the fault last longer than `within` and the lag together"
+        }
+        _ => "",
+    };
+    let summary =
+        format!("{measured}{lag}; required {limits}within {within} of the {since}{remedy}");
     Finding::new(deciding.map_or(Code::Ok, |recovery| recovery.code), summary)
         .during(deciding.map(|recovery| recovery.fault))
         .with_evidence(recoveries.0.iter().map(|recovery| after_fault(spec, recovery)))
 }
 
 fn after_fault(spec: &Probe, recovery: &Recovery) -> String {
-    let outcome = match &recovery.outcome {
+    format!(
+        "{}: {} {}",
+        describe::fault(recovery.fault),
+        spec.name,
+        outcome(spec, &recovery.outcome)
+    )
+}
+
+fn outcome(spec: &Probe, found: &Outcome) -> String {
+    match found {
+        Outcome::AfterHeal(found) => {
+            format!("was back in time, but after the heal {}", outcome(spec, found))
+        }
         Outcome::Missing(what) => format!("there was no {what}"),
         Outcome::Unproven(what, reason) => format!("its {what} was not proven: {reason}"),
         Outcome::NoData(None) => "no sample: take samples more often (`every`)".into(),
@@ -166,8 +185,7 @@ fn after_fault(spec: &Probe, recovery: &Recovery) -> String {
         Outcome::NotBack(waited, last) => {
             format!("not back after {}: {} at {}", ms(*waited), value(spec, last), last.at)
         }
-    };
-    format!("{}: {} {outcome}", describe::fault(recovery.fault), spec.name)
+    }
 }
 
 fn requirement(spec: &Probe) -> String {

@@ -157,7 +157,11 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Du
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
     let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
     let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
-    Some((interval.0 + least, interval.0.max(longest) + longest + most))
+    // A backup that changed no file, although others did, may have saved nothing.
+    let wrote: Vec<bool> = backups().map(|backup| !backup.files.is_empty()).collect();
+    let idle = wrote.split(|wrote| *wrote).map(<[bool]>::len).max().filter(|n| *n < wrote.len());
+    let intervals = interval.0.max(longest) * (1 + idle.unwrap_or_default() as u32);
+    Some((interval.0 + least, intervals + longest + most))
 }
 
 /// A restored system that answers none of the final reads has failed.

@@ -142,6 +142,11 @@ fn worst_moment_of_the_backup_interval_counts() {
     let codes = [20, 30, 60].map(|interval| code(60, interval));
     assert_eq!(codes, [Code::Ok, Code::TooUncertain, Code::DataLossTooHigh]);
     assert_eq!(code(45, 20), Code::DataLossTooHigh, "the backup was 15 s behind");
+    let idle = Observation::Backup { from: at(40.0), to: at(40.5), error: None, files: vec![] };
+    let run = with(set(&DISASTER, |e| e <= 60 || e > 70), [idle, backup(60.5, None)]);
+    let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
+    let finding = ProtectionCheck::DataLoss(spec).check(&run);
+    assert_eq!(finding.code, Code::TooUncertain, "a backup wrote nothing");
     assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
 

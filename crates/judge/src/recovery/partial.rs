@@ -24,39 +24,53 @@ pub struct PartialOutage {
     pub has_ended: bool,
 }
 
-impl PartialOutage {
-    /// Like [`PartialOutage::find`], but only an outage that may have lasted beyond the deadline.
-    pub fn find_late(load: &Load, rule: &Rule, [from, deadline, to]: [Time; 3]) -> Option<Self> {
-        let outage = PartialOutage::find(load, rule, from, to)?;
-        let is_late = !outage.has_ended || outage.last_failure > deadline;
-        (outage.share < 1.0 && is_late).then_some(outage)
-    }
+/// The times of a recovery: its start, the first sign of service, and the end of the observation.
+pub type Times = [Time; 3];
 
-    /// Examines the operations that were sent and answered in an interval. `None`: chance, or the end of a full outage,
+impl PartialOutage {
+    /// Examines the operations that were sent and answered in these times. `None`: chance, or the end of a full outage,
     /// explains the latest failures.
-    pub fn find(load: &Load, rule: &Rule, from: Time, to: Time) -> Option<PartialOutage> {
+    pub fn find(load: &Load, rule: &Rule, [from, back, to]: Times) -> Option<PartialOutage> {
         let is_settled = |p: &&Point| {
             !p.is_dropped() && p.returned() <= to && (p.is_ok() || !load.has_met_stall(p))
         };
         let points: Vec<&Point> = load.between(from, to).iter().filter(is_settled).collect();
         let failed: Vec<usize> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
-        let mut bursts = failed.chunk_by(|a, b| a + 1 == *b).peekable();
-        let was_full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).is_some();
-        if bursts.count() <= if was_full { STRAGGLERS_MAX } else { 1 } {
-            return None;
-        }
-        let (last, earlier) = failed.split_last()?;
-        // The lowest rate among the latest failures, because a full outage may have preceded the partial one.
-        let series =
-            earlier.iter().rev().zip(1..).skip(GAPS_MIN.min(earlier.len()).checked_sub(1)?);
-        let series = series.map(|(first, count)| (f64::from(count), (last - first) as f64));
-        let (count, length) = series.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
-        let tolerated = length * (1.0 - rule.success * load.steady_ratio);
-        let (share, successes) = (count / length, (points.len() - 1 - last) as f64);
-        (count > tolerated + 2.0 * tolerated.sqrt()).then(|| PartialOutage {
-            share,
-            last_failure: points[*last].at(),
-            has_ended: (1.0 - share).powf(successes) <= CHANCE_MAX,
-        })
+        let (last, tolerated) = (*failed.last()?, 1.0 - rule.success * load.steady_ratio);
+        let first = points.partition_point(|point| point.at() < back);
+        let later = &failed[failed.partition_point(|at| *at < first)..];
+        let length = points.len() - first;
+        let is_frequent = bursts(later).count() > 1
+            && later.len() > rule.allowed(length, load.steady_ratio) as usize;
+        let share = share_of_series(&failed, tolerated)
+            .or(is_frequent.then(|| later.len() as f64 / length as f64))?;
+        let successes = (points.len() - 1 - last) as f64;
+        let has_ended = (1.0 - share).powf(successes) <= CHANCE_MAX;
+        Some(PartialOutage { share, last_failure: points[last].at(), has_ended })
     }
+
+    /// Whether it may have lasted beyond this time.
+    pub fn may_outlast(&self, deadline: Time) -> bool {
+        self.share < 1.0 && (!self.has_ended || self.last_failure > deadline)
+    }
+}
+
+fn bursts(failed: &[usize]) -> impl Iterator<Item = &[usize]> {
+    failed.chunk_by(|a, b| a + 1 == *b)
+}
+
+/// Returns the rate of the latest failures, if it is clearly above the tolerated one. `failed` has their positions.
+fn share_of_series(failed: &[usize], tolerated: f64) -> Option<f64> {
+    let mut bursts = bursts(failed).peekable();
+    let was_full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).is_some();
+    if bursts.count() <= if was_full { STRAGGLERS_MAX } else { 1 } {
+        return None;
+    }
+    let (last, earlier) = failed.split_last()?;
+    // The lowest rate of any series, because a full outage may have preceded the partial one.
+    let series = earlier.iter().rev().zip(1..).skip(GAPS_MIN.min(earlier.len()).checked_sub(1)?);
+    let series = series.map(|(first, count)| (f64::from(count), (last - first) as f64));
+    let (count, length) = series.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
+    let expected = length * tolerated;
+    (count > expected + 2.0 * expected.sqrt()).then_some(count / length)
 }

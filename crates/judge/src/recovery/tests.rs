@@ -194,3 +194,22 @@ fn partial_outage_needs_enough_successes_before_the_heal() {
     let code = |end| judge(&drill("register", &Call::Read { key: 0 }, 10, 6000.0..end), 20).code;
     assert_eq!([12_000.0, 15_900.0].map(code), [Code::Ok, Code::EndedByHeal]);
 }
+
+#[test]
+fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
+    let code = |check, every, down| {
+        let record = drill("register", &Call::Read { key: 0 }, every, down);
+        serde_yaml::from_str::<Spec>(check).unwrap().build().check(&record).code
+    };
+    let recovered = "availability: {at_least: 99%, when: recovered}";
+    assert_eq!(code(recovered, 10, 6000.0..20_000.0), Code::Ok);
+    assert_eq!(code(recovered, 10, 6000.0..29_900.0), Code::TooShort);
+
+    let mut record = mix(2, 0.0..0.0);
+    let is_faulted = |at| (ms(6000.0)..ms(16_000.0)).contains(&at);
+    for operation in record.operations.iter_mut().filter(|o| is_faulted(o.invoked)) {
+        operation.outcome = Outcome::Fail("status 503".into());
+    }
+    let spec: Spec = serde_yaml::from_str("latency: {p99: 1s, when: faulted}").unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::NoSuccess);
+}

@@ -110,6 +110,8 @@ enum Noise {
     Outlier(f64),
     /// Half of the runs differ from the median by at least this amount.
     Excessive(f64),
+    /// This percentage of the operations got no answer, which is far more than in the baseline.
+    Unanswered(f64),
 }
 
 impl Comparison {
@@ -230,11 +232,14 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
     } else {
         Noise::Ordinary
     };
+    let noise = hidden_slowdown(metric, figures, baseline).map_or(noise, Noise::Unanswered);
     let code = match limit {
         Some(limit) if value > limit => Code::Regression,
         _ if figure.at_least => Code::TooShort,
         _ if figure.ended_by_heal && !needed_heal => Code::EndedByHeal,
-        _ if is_atypical || matches!(noise, Noise::Excessive(_)) => Code::TooUncertain,
+        _ if is_atypical || matches!(noise, Noise::Excessive(_) | Noise::Unanswered(_)) => {
+            Code::TooUncertain
+        }
         // No noise excuses twice the tolerated time.
         _ if metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin => {
             Code::TooUncertain
@@ -246,6 +251,24 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
     };
     let limit = limit.map(|limit| sign * limit);
     Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code, noise }
+}
+
+/// Returns the percentage of unanswered operations, if the additional ones could reach a percentile of the latency. An
+/// outage of up to twice the length has up to twice as many.
+fn hidden_slowdown(metric: Metric, figures: &KeyFigures, baseline: &Baseline) -> Option<f64> {
+    let above = match metric {
+        Metric::LatencyP50 => 50.0,
+        Metric::LatencyP99 => 1.0,
+        _ => return None,
+    };
+    // Earlier releases did not record the share, but it is at most that of all failures.
+    let earlier = baseline.runs.iter().filter_map(|BaselineRun { figures, .. }| {
+        figures
+            .unanswered_percent
+            .or_else(|| Some(100.0 - figures.get(Metric::Availability)?.value))
+    });
+    let usual = earlier.fold(0.0, f64::max);
+    figures.unanswered_percent.filter(|percent| *percent > 2.0 * usual + above)
 }
 
 /// Whether a load was so much longer than another that the same outage weighs less. The arguments are the resolutions

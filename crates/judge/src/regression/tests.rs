@@ -157,3 +157,14 @@ fn heal_must_not_end_an_outage_that_ended_by_itself_before() {
     assert_eq!(check(times.map(recovery)).check(&healed(1_100.0)).code, Code::EndedByHeal);
     assert_eq!(check(times.map(healed)).check(&healed(1_100.0)).code, Code::Ok);
 }
+
+#[test]
+fn time_outs_must_not_hide_a_higher_latency() {
+    let run = |percent| KeyFigures {
+        unanswered_percent: Some(percent),
+        ..figures(Metric::LatencyP99, Figure::new(30.0, 1.0))
+    };
+    let codes =
+        [4.0, 12.0].map(|percent| check([1.0, 2.0, 2.0].map(run)).check(&run(percent)).code);
+    assert_eq!(codes, [Code::Ok, Code::TooUncertain]);
+}

@@ -78,6 +78,10 @@ pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Compar
              write a new baseline on a machine with less other load",
             metric.format(*deviation)
         ),
+        (Code::TooUncertain, Noise::Unanswered(percent)) => format!(
+            "; but {percent:.1}% of the operations timed out or found no worker, far more than in \
+             the baseline: raise the workload's `timeout` to measure them"
+        ),
         _ => remedy.into(),
     };
     let (median, runs) = (metric.format(*median), count(*runs, "run"));

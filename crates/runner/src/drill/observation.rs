@@ -32,7 +32,6 @@ pub enum Awaited {
 
 /// The times from which the checks count.
 struct Origins {
-    injected: Time,
     healed: Time,
     end_of_plan: Time,
 }
@@ -47,7 +46,7 @@ pub(super) fn remaining(
 ) -> Option<Duration> {
     let injected = spans.iter().filter_map(|span| Some(span.injected.as_ref()?.effective)).max()?;
     let healed = spans.iter().filter_map(|span| Some(span.healed.as_ref()?.effective)).max()?;
-    let origins = Origins { injected, healed, end_of_plan };
+    let origins = Origins { healed, end_of_plan };
     let is_firing = |values: &[SampleValue]| values.first() == Some(&SampleValue::Number(1.0));
     let before = |deadline: Time| Some(deadline.since(now)).filter(|left| !left.is_zero());
     let remaining = checks.iter().filter_map(|check| match check {
@@ -79,10 +78,11 @@ fn last_needed(spec: &spec::Probe, series: &Series, origins: &Origins) -> Option
     let is_back = series.worst(spec).next_back().and_then(|(_, v)| spec.is_good(v)) == Some(true);
     match (spec.within, spec.from.unwrap_or_default()) {
         // A probe that is good now can still get bad before the limit.
-        (Some(within), Since::Heal) => Some(origins.healed + within.0 + lag),
-        (Some(within), Since::Injection) if !is_back => Some(origins.injected + within.0 + lag),
+        (Some(within), Since::Heal) => {
+            Some((origins.healed + within.0).max(origins.end_of_plan) + lag)
+        }
+        (Some(within), Since::Injection) if !is_back => Some(origins.healed + within.0 + lag),
         _ if lag.is_zero() || spec.when == Some(When::Steady) => None,
-        (Some(_), Since::Injection) => Some(origins.healed + lag),
-        (None, _) => Some(origins.end_of_plan + lag),
+        _ => Some(origins.end_of_plan + lag),
     }
 }

@@ -2,6 +2,7 @@
 //! failover or the heal, and resume after their last message.
 
 use std::convert::Infallible;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use firedrill::history::run::Run;
@@ -19,6 +20,8 @@ use crate::simulator::{self, Millis, NEVER, Simulation};
 
 /// The time between two attempts to connect.
 const BACKOFF: Millis = 100.0;
+/// The time from the failover until a stall begins.
+const STALL_DELAY: Millis = 1_000.0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {
@@ -31,10 +34,13 @@ pub enum Defect {
     SlowReconnect,
     /// Subscribers can connect only after the heal.
     NeverReconnects,
+    /// Subscribers connect again, but a little later they receive nothing until the heal.
+    StallsUntilHeal,
 }
 
 pub const DELIVERY_DEFECTS: [Defect; 3] = [Defect::Loses, Defect::Duplicates, Defect::Reorders];
-pub const RECONNECT_DEFECTS: [Defect; 2] = [Defect::SlowReconnect, Defect::NeverReconnects];
+pub const RECONNECT_DEFECTS: [Defect; 3] =
+    [Defect::SlowReconnect, Defect::NeverReconnects, Defect::StallsUntilHeal];
 
 #[derive(Debug, Clone)]
 pub struct Setup {
@@ -143,9 +149,19 @@ impl Subscriber for Connection {
                 if self.platform.faults().len() > faults.len() {
                     return Err(Error::NoNodes);
                 }
-                entries = self.take_new_entries();
+                let is_stalled = self.platform.faults().last().is_some_and(|fault| {
+                    self.broker.setup.stall(fault).contains(&self.platform.now())
+                });
+                entries = if is_stalled { vec![] } else { self.take_new_entries() };
             }
         })
+    }
+}
+
+impl Setup {
+    fn stall(&self, fault: &Range<Millis>) -> Range<Millis> {
+        let stalls = self.defect == Some(Defect::StallsUntilHeal);
+        (if stalls { fault.start + self.failover + STALL_DELAY } else { NEVER })..fault.end
     }
 }
 
@@ -201,6 +217,13 @@ impl Simulation for Setup {
         let pause = 8_000.0 * f64::from(self.channels) / self.schedule.rate;
         let mut reconnect = truth_of_time(self.failover, self.reconnect_limit, BACKOFF + pause);
         reconnect.worst += BACKOFF;
+        for stall in faults.iter().map(|fault| self.stall(fault)).filter(|stall| !stall.is_empty())
+        {
+            let is_visible =
+                stall.end - stall.start > 600.0 + pause && self.schedule.interference.is_none();
+            reconnect.worst = NEVER;
+            reconnect.best = if is_visible { NEVER } else { reconnect.best };
+        }
         let truths = vec![
             ("delivery", Truth::of_count(violations, violations, 0)),
             ("reconnect", reconnect),

@@ -25,13 +25,16 @@ const ALERT_INTERVAL: Millis = 1_000.0;
 pub enum Defect {
     ErrorsLastLong,
     ErrorsUntilHeal,
+    /// The errors end in time, but return for good at the first heal.
+    ErrorsAfterHeal,
     FiresLate,
     NeverFires,
     ResolvesLate,
     NeverResolves,
 }
 
-pub const PROBE_DEFECTS: [Defect; 2] = [Defect::ErrorsLastLong, Defect::ErrorsUntilHeal];
+pub const PROBE_DEFECTS: [Defect; 3] =
+    [Defect::ErrorsLastLong, Defect::ErrorsUntilHeal, Defect::ErrorsAfterHeal];
 pub const ALERT_DEFECTS: [Defect; 4] =
     [Defect::FiresLate, Defect::NeverFires, Defect::ResolvesLate, Defect::NeverResolves];
 
@@ -74,13 +77,14 @@ impl fmt::Debug for Monitor {
 
 impl Probe for Monitor {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, probe::Error>> {
-        let Setup { times, lag, .. } = self.setup;
+        let Setup { times, lag, defect, .. } = self.setup;
         let (now, faults) = (self.platform.now(), self.platform.faults());
         let is_shown = |fault: &&Range<Millis>| match self.is_alert {
             true => {
                 let fires_at = fault.start + times.fires;
                 fires_at < fault.end && (fires_at..fault.end + times.resolves).contains(&now)
             }
+            false if defect == Some(Defect::ErrorsAfterHeal) && now - lag >= fault.end => true,
             false => {
                 (fault.start..fault.end.min(fault.start + times.errors)).contains(&(now - lag))
             }
@@ -111,6 +115,9 @@ impl Setup {
         let mut errors = truth_of_time(times.errors, limits.errors, 2.0 * every);
         let mut fires = truth_of_time(times.fires, limits.fires, ALERT_INTERVAL);
         let mut resolves = truth_of_time(times.resolves, limits.resolves, ALERT_INTERVAL);
+        if self.defect == Some(Defect::ErrorsAfterHeal) {
+            (errors.best, errors.worst) = (NEVER, NEVER);
+        }
         let fired = faults.iter().filter(|fault| fault.start + times.fires < fault.end).count();
         if fired == 0 {
             (resolves.best, resolves.worst) = (0.0, NEVER);

@@ -8,7 +8,7 @@ pub enum Defect {
     NeverFailsOver,
     /// A failover takes many seconds.
     SlowFailover,
-    /// While a member is away, the gateways still send every tenth request to it.
+    /// While a member is away, the gateways still send one request in 10 or 40 to it.
     KeepsDeadBackend,
     /// When a member goes away, the leader answers nothing for a while.
     Stalls,

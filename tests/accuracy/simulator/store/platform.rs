@@ -114,8 +114,10 @@ impl Platform {
             let next_transition = {
                 let mut cluster = self.cluster();
                 if cluster.is_serving() {
-                    let is_tenth = self.0.routed.fetch_add(1, Ordering::Relaxed).is_multiple_of(10);
-                    if is_tenth
+                    let backends = if cluster.system.defect_size < 3_000.0 { 10 } else { 40 };
+                    let is_its_turn =
+                        self.0.routed.fetch_add(1, Ordering::Relaxed).is_multiple_of(backends);
+                    if is_its_turn
                         && cluster.system.has(Defect::KeepsDeadBackend)
                         && cluster.has_absent_member()
                     {

@@ -70,11 +70,13 @@ impl Facts<'_> {
         let periods: Vec<_> = periods.collect();
         let rest = self.next_injection(0.0).min(self.load.end)..self.load.end;
         let (short, long) = (self.during(&periods), self.during(&[rest]));
-        let has_answer = short.requests.iter().any(|r| r.result == RequestResult::Answered);
         let (short, long) = (measure(&short), measure(&long));
         // Requests that a stalled store answers late need not show that it was down.
         let faults = self.faults.iter().map(|fault| fault.period());
         let shortest = measure(&self.during(&Vec::from_iter(faults)));
+        let active = Vec::from_iter(self.faults.iter().map(|f| f.injection.end..f.heal.start));
+        let has_answer =
+            self.during(&active).requests.iter().any(|r| r.result == RequestResult::Answered);
         Truth {
             best: short.best.min(long.best).min(shortest.best),
             worst: short.worst.max(long.worst).max(shortest.worst),
