@@ -1,12 +1,35 @@
 //! Finds files of a package that import each other in a circle. A file may use its own parent modules (`super::`), so
-//! only circles among other files count. Names that a module re-exports belong to the file that defines them.
+//! only circles among other files count. Names that a module re-exports belong to the file that defines them. A
+//! module also imports what its children import from its siblings, so a circle between folders counts, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Source, is_within, only_for_tests, repository};
 
-/// Groups of files that still import each other in a circle: the folder, and the files in it.
-const ALLOWED: &[(&str, &[&str])] = &[];
+/// Modules that still import each other in a circle: their parent folder, and their names.
+const ALLOWED: &[(&str, &[&str])] = &[
+    ("src/cli", &["args", "commands", "display", "error", "steering"]),
+    (
+        "crates/consistency/src",
+        &[
+            "describe",
+            "explanation",
+            "fifo",
+            "finding",
+            "linearizable",
+            "linearized",
+            "log",
+            "objects",
+        ],
+    ),
+    ("crates/consistency/src/objects", &["models", "monitor"]),
+    ("crates/judge/src", &["protection", "run_check"]),
+    ("crates/kubernetes/src", &["error", "permissions", "pod", "selection"]),
+    ("crates/record/src/history", &["foreign", "transactions"]),
+    ("crates/report/src", &["html", "runs", "text"]),
+    ("crates/scenario/src", &["fault", "node_commands", "target"]),
+    ("crates/store/src", &["election_timer", "peer"]),
+];
 
 /// A module of a package, read from one file.
 #[derive(Debug, Default)]
@@ -78,8 +101,17 @@ impl Package {
 
     /// The groups of files that import each other in a circle, each sorted.
     fn cycles(&self) -> Vec<Vec<String>> {
-        let edges: BTreeMap<&Path, BTreeSet<&Path>> =
+        let mut edges: BTreeMap<&Path, BTreeSet<&Path>> =
             self.0.keys().map(|from| (from, self.imports(from))).collect();
+        for from in self.0.keys() {
+            for to in self.imports(from) {
+                let common = from.iter().zip(to).take_while(|(a, b)| a == b).count();
+                let sibling = |path: &Path| Some(self.0.get_key_value(path.get(..=common)?)?.0);
+                if let Some((a, b)) = sibling(from).zip(sibling(to)) {
+                    edges.entry(a).or_default().insert(b);
+                }
+            }
+        }
         let reached: BTreeMap<&Path, BTreeSet<&Path>> =
             edges.keys().map(|from| (*from, reach(&edges, from))).collect();
         let mut cycles = BTreeSet::new();
@@ -242,11 +274,14 @@ fn cycles(files: &[(String, String)]) -> Vec<Vec<String>> {
 }
 
 fn is_allowed(cycle: &[String]) -> bool {
-    let is_in = |folder: &str, files: &[&str], path: &str| {
-        let file = path.strip_prefix(folder).and_then(|rest| rest.strip_prefix('/'));
-        file.is_some_and(|file| files.contains(&file.trim_end_matches(".rs")))
-    };
-    ALLOWED.iter().any(|(folder, files)| cycle.iter().all(|path| is_in(folder, files, path)))
+    ALLOWED.iter().any(|(folder, names)| {
+        let module = |path: &String| {
+            let rest = path.strip_prefix(folder)?.strip_prefix('/')?;
+            names.iter().find(|name| rest.split(['/', '.']).next() == Some(name))
+        };
+        let modules: Option<BTreeSet<_>> = cycle.iter().map(module).collect();
+        modules.is_some_and(|modules| modules.len() > 1)
+    })
 }
 
 #[test]
@@ -286,6 +321,16 @@ fn circle_of_imports_is_reported() {
             (b, "pub(crate) use super::a::A as B;\nfn f(b: B) {}"),
         ],
         &[&[a, b]],
+    );
+}
+
+#[test]
+fn circle_between_folders_is_reported() {
+    let (x, y) = ("src/x/mod.rs", "src/y/mod.rs");
+    let children = [("src/x/a.rs", "use crate::y::Y;"), ("src/y/b.rs", "use crate::x::X;")];
+    assert_cycles(
+        &[(x, "pub struct X;"), (y, "pub struct Y;"), children[0], children[1]],
+        &[&[x, y]],
     );
 }
 

@@ -36,3 +36,6 @@ pub use search::{Finding, Search};
 pub use space::{Space, Support};
 pub use topology::Topology;
 pub use trial::{Doubt, Outcome, Proposal, Stage, Trial};
+
+/// The subfolder of a search that has the runs of its trials.
+pub const TRIALS: &str = "trials";

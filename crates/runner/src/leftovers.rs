@@ -2,25 +2,15 @@
 //!
 //! The journal has no secrets. So its entry starts firedrill again, with a file that leads to the run's scenario.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Cause, CopyError};
 use crate::journal::Undo;
-use crate::other_target::{self, OtherTarget};
-use crate::{Runner, assemble, folder, prepare, secrets};
-use firedrill_agent::command::{self, CommandEnv};
 use firedrill_core::secret::files;
-use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::run::{Run, find_history};
-use firedrill_record::history::{Key, Outcome};
-use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_scenario::Scenario;
-use firedrill_scenario::fault::Spec;
+use firedrill_record::inventory::NodeId;
 use firedrill_target::provider::{Prepared, RunPaths};
 
 /// The time limit of a removal.
@@ -36,12 +26,13 @@ pub(crate) enum Leftover {
     Copy(usize, Vec<String>),
 }
 
+/// The file that leads to the run's scenario.
 #[derive(Serialize, Deserialize)]
-struct Job {
-    run: String,
-    file: PathBuf,
-    target: String,
-    leftover: Leftover,
+pub(crate) struct Job {
+    pub run: String,
+    pub file: PathBuf,
+    pub target: String,
+    pub leftover: Leftover,
 }
 
 impl Leftover {
@@ -67,93 +58,5 @@ impl Leftover {
                 ),
             }),
         })
-    }
-}
-
-impl Job {
-    /// The scenario of the run. If secrets were removed from its copy, the original has them.
-    fn scenario(&self, run: &Path) -> Result<Scenario, Cause> {
-        let read = |path: &Path| -> Result<Scenario, Cause> {
-            let (source, set) =
-                (firedrill_record::history::encoding::read(path)?, folder::overrides(run));
-            let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
-            let kinds = scenario.targets.iter().map(|target| target.kind());
-            if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {
-                let _ = scenario.retarget(kind); // it has this target
-            }
-            secrets::resolve(&mut scenario, &self.file)?;
-            Ok(scenario)
-        };
-        read(&run.join(folder::SCENARIO_FILE)).or_else(|_| read(&self.file))
-    }
-}
-
-/// The credentials that were granted, or may have been, and not revoked.
-fn granted(run: &Path) -> Result<Vec<Key>, Cause> {
-    let (run, _) = Run::read_intact(&find_history(run).ok_or("the run has no record")?)?;
-    let mut all = BTreeSet::new();
-    for operation in run.record.operations {
-        match (AccessCall::of(&operation.call), operation.outcome) {
-            (Some(AccessCall::Grant(key)), Outcome::Ok(_) | Outcome::Unknown(_)) => all.insert(key),
-            (Some(AccessCall::Revoke(key)), Outcome::Ok(_)) => all.remove(&key),
-            _ => false,
-        };
-    }
-    Ok(all.into_iter().collect())
-}
-
-impl Runner {
-    /// Removes what this file in a run's folder describes.
-    pub async fn remove_leftovers(&self, file: &Path) -> Result<(), Cause> {
-        let (job, folder): (Job, _) =
-            (serde_json::from_slice(&fs::read(file)?)?, file.with_file_name(""));
-        let scenario = job.scenario(&folder)?;
-        let other = |target| OtherTarget::new(self.clone(), &scenario, &job.file, target);
-        let source = other(scenario.target.value.clone());
-        let addresses = match &job.leftover {
-            Leftover::Credentials(addresses) => addresses,
-            Leftover::Copy(position, argv) => {
-                if let Some((_, fault)) = scenario.all_faults().nth(*position)
-                    && let Spec::RestoreCopy(copy) = &fault.value
-                    && let Some(copy) = copy.into.target().map(other)
-                    && let Some(shared) = source
-                        .resources(&job.run)
-                        .await?
-                        .intersection(&copy.resources("").await?)
-                        .next()
-                {
-                    return Err(CopyError::Shares(shared.clone()).into());
-                }
-                return Ok(command::run(argv.clone(), LIMIT, CommandEnv::default()).await?);
-            }
-        };
-        let mut book = AddressBook::default();
-        addresses.iter().for_each(|(node, endpoints)| _ = book.write(node, endpoints.clone()));
-        let is_running = !scenario.target.is_created();
-        // Faults may have changed the addresses, and forwarded ports have ended with the runner.
-        let (run, folder_of_logs) = (format!("{}-heal", job.run), folder.join("heal"));
-        let paths = RunPaths {
-            run,
-            folder: folder_of_logs.clone(),
-            data: folder_of_logs,
-            binary: self.binary.clone(),
-        };
-        let target = if is_running { Some(source.create(&paths).await?) } else { None };
-        let removal = async {
-            if let Some(target) = &target {
-                let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_ref());
-                let port = group.map_or("client".into(), |group| scenario.group_port(group));
-                let nodes = Vec::from_iter(addresses.keys().cloned());
-                book = other_target::start(target.as_ref()).await?.view(Some(&nodes), &port);
-            }
-            let driver = assemble::scenario_driver(&scenario, None, &job.run)(&book)?;
-            Ok(driver.remove_credentials(Some(granted(&folder)?)).await?)
-        };
-        let removed = removal.await;
-        if let Some(target) = target {
-            target.stop().await;
-        }
-        let _ = firedrill_agent::tree::remove(&paths.folder);
-        removed
     }
 }

@@ -43,6 +43,7 @@ pub mod folder;
 pub mod generators;
 pub mod journal;
 pub mod judge;
+mod leftover_removal;
 mod leftovers;
 pub mod live;
 mod log_excerpts;

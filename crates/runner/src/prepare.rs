@@ -313,8 +313,7 @@ fn find_programs(scenario: &mut Scenario, file: &Path) {
 fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
     let (sources, has_setup) = (scenario.sources.clone(), !scenario.setup.is_empty());
     let commands = scenario.local_recovery_commands().into_iter().filter(|_| !has_setup);
-    let missing =
-        commands.filter(|argv| !argv[0].contains('{') && !crate::run::is_installed(&argv[0]));
+    let missing = commands.filter(|argv| !argv[0].contains('{') && !is_installed(&argv[0]));
     let help = "paths are relative to the current folder, or else to that of the scenario";
     let errors: Vec<_> = missing
         .map(|argv| {
@@ -326,6 +325,14 @@ fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
         })
         .collect();
     if errors.is_empty() { Ok(()) } else { Err(errors) }
+}
+
+pub(crate) fn is_installed(program: &str) -> bool {
+    match program.contains('/') {
+        true => Path::new(program).exists(),
+        false => std::env::var_os("PATH")
+            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file())),
+    }
 }
 
 #[cfg(test)]

@@ -264,14 +264,7 @@ pub fn not_run(prepared: &Prepared, reason: &str) -> RunReport {
 
 /// Describes a program that the scenario requires but that is not installed, if there is one.
 pub fn missing_program(prepared: &Prepared) -> Option<String> {
-    let missing = prepared.scenario.requires.iter().find(|program| !is_installed(program))?;
+    let missing =
+        prepared.scenario.requires.iter().find(|program| !crate::prepare::is_installed(program))?;
     Some(format!("`{missing}` is not installed"))
-}
-
-pub(crate) fn is_installed(program: &str) -> bool {
-    match program.contains('/') {
-        true => Path::new(program).exists(),
-        false => std::env::var_os("PATH")
-            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file())),
-    }
 }

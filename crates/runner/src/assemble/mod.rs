@@ -8,6 +8,7 @@ mod http;
 mod messages;
 #[cfg(feature = "mysql")]
 mod mysql;
+pub(crate) mod preflight;
 mod probes;
 mod tls_probe;
 
@@ -254,6 +255,8 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         protection: Some(drill::protection::Options {
             prepared: shared.clone(),
             paths: paths.clone(),
+            driver,
+            preflight: |prepared, binary| Box::pin(preflight::ask(prepared, binary)),
         }),
         folder: paths.folder.clone(),
         header,

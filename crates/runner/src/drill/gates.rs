@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::Drill;
 use super::timeline::Timeline;
 use crate::error::{Abort, Refusal};
-use crate::shared::preflight;
 use firedrill_core::event::EventKind;
 use firedrill_judge::spec::{Spec, When};
 use firedrill_record::history::Time;
@@ -117,7 +116,8 @@ impl Drill {
         let (Some(options), from) = (&self.options.protection, self.clock.now()) else {
             return Ok(());
         };
-        let answer = self.unless_stopped(preflight::ask(&options.prepared, &options.paths.binary));
+        let answer =
+            self.unless_stopped((options.preflight)(&options.prepared, &options.paths.binary));
         answer.await?.map_err(|why| Abort::failed(Refusal::Preflight(why)))?;
         timeline.preflight_at = self.clock.now();
         timeline.shift(timeline.preflight_at.since(from));

@@ -17,7 +17,6 @@ mod entry;
 mod handover;
 mod machine;
 mod permit;
-pub(crate) mod preflight;
 mod registration;
 mod store;
 

@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf};
 use super::error::ExploreError;
 use crate::cli::CliError;
 use firedrill_core::secret::files;
-use firedrill_explore::{Exploration, Shard, report};
+use firedrill_explore::{Exploration, Shard, TRIALS, report};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::journal;
 
-/// The folder of the trials' runs.
-pub const TRIALS: &str = "trials";
 const STATE_FILE: &str = "exploration.json";
 
 /// A folder that no other process searches in.

@@ -12,7 +12,6 @@ use std::path::Path;
 
 use self::error::ExploreError;
 use self::folder::Folder;
-pub use self::folder::TRIALS;
 use self::trials::Trials;
 use super::run::{confirm, signals};
 use crate::cli::args::Verbosity;

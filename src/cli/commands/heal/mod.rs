@@ -243,7 +243,8 @@ pub fn runs(out: &Path) -> Result<Option<Vec<PathBuf>>, CliError> {
         Err(e) => return Err(CliError::invalid(CliError::of(out.display(), e))),
     };
     let mut found: Vec<PathBuf> = entries.filter_map(|e| Some(e.ok()?.path())).collect();
-    let trials = found.iter().flat_map(|search| fs::read_dir(search.join(super::explore::TRIALS)));
+    let trials =
+        found.iter().flat_map(|search| fs::read_dir(search.join(firedrill_explore::TRIALS)));
     found.extend(Vec::from_iter(trials.flatten().flatten().map(|entry| entry.path())));
     found.retain(|folder| folder.join(journal::FILE).is_file());
     found.sort();

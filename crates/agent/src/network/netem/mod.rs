@@ -25,7 +25,6 @@ use std::time::{Duration, Instant};
 use rustix::io::Errno;
 
 use self::qdisc::Settings;
-pub(super) use self::qdisc::filter_applies_loss;
 use super::devices::{bring_up, create_veth_pair, index_of, remove};
 use super::interfaces::DEVICE_PREFIX;
 use super::netfilter::Lane as LaneDevices;

@@ -8,6 +8,7 @@ use std::io;
 use std::time::Duration;
 
 use super::probability::{Bursts, Probability};
+use crate::network::netfilter::filter_applies_loss;
 use crate::network::netlink::{ACK, CREATE, Family, Messages, Netlink, REPLACE, REQUEST};
 use firedrill_core::condition::Link;
 
@@ -90,14 +91,6 @@ impl Settings {
         let queue = Duration::from_secs_f64(f64::from(self.limit) * (FRAME_BITS / 8) as f64 / rate);
         self.latency + self.jitter + queue
     }
-}
-
-/// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
-/// a frame, they cancel out and one copy passes.
-pub(in crate::network) fn filter_applies_loss(link: &Link) -> bool {
-    let certain = link.loss == firedrill_record::quantity::Ratio::ALL;
-    let is_independent = link.correlation.fraction() == 0.0 || certain;
-    link.loss.fraction() > 0.0 && link.duplicate.fraction() > 0.0 && is_independent
 }
 
 /// Configures the token bucket. It splits oversized frames, and limits the rate if netem's own limit is not enough.

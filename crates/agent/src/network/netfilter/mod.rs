@@ -35,7 +35,7 @@ use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
 use super::protocol::{LinkFault, Watched};
 use crate::{AgentError, KernelOperation};
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
-pub(super) use rules::{Attachment, Device, Lane};
+pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
 
 /// The agent's rules. Dropping this removes them.
 #[derive(Debug)]

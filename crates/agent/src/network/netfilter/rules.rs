@@ -6,9 +6,16 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Expressions, Refusal, Transport, Version};
 use super::selector::{Selector, selectors};
 use crate::network::interfaces::Interface;
-use crate::network::netem::filter_applies_loss;
 use crate::network::protocol::{Direction, LinkFault};
-use firedrill_core::condition::Delivery;
+use firedrill_core::condition::{Delivery, Link};
+
+/// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
+/// a frame, they cancel out and one copy passes.
+pub(in crate::network) fn filter_applies_loss(link: &Link) -> bool {
+    let certain = link.loss == firedrill_record::quantity::Ratio::ALL;
+    let is_independent = link.correlation.fraction() == 0.0 || certain;
+    link.loss.fraction() > 0.0 && link.duplicate.fraction() > 0.0 && is_independent
+}
 
 /// Base of the mark that shaped frames carry on their second pass through an interface, so that they are not shaped
 /// again. The interface index is added to it, so that a lane returns each frame to the interface it came from. The

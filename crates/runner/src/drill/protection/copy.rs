@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Options;
+use crate::Runner;
 use crate::drill::Drill;
 use crate::drill::commands::Purpose;
 use crate::drill::groups::Systems;
@@ -20,7 +21,6 @@ use crate::error::{Abort, CopyError};
 use crate::journal::Undo;
 use crate::leftovers::{self, Leftover};
 use crate::other_target::{self, OtherTarget};
-use crate::{Runner, assemble};
 use firedrill_core::secret::files;
 use firedrill_judge::spec;
 use firedrill_record::history::protection::{Observation, Source};
@@ -70,7 +70,7 @@ fn addresses(book: &AddressBook) -> impl Iterator<Item = String> + use<> {
 
 impl Restored<'_> {
     fn other(&self, target: firedrill_scenario::Target) -> OtherTarget {
-        let Options { prepared, paths } = self.options;
+        let Options { prepared, paths, .. } = self.options;
         let runner =
             Runner { binary: paths.binary.clone(), providers: self.drill.safety.providers.clone() };
         OtherTarget::new(runner, &prepared.scenario, Path::new(&prepared.file), target)
@@ -148,7 +148,7 @@ impl Restored<'_> {
         let Some(book) = self.book.as_ref().map(|book| book.view(None, "client")) else {
             return Ok(None);
         };
-        let new = || assemble::driver(&self.options.prepared, &self.options.paths.run)(&book);
+        let new = || (self.options.driver)(&self.options.prepared, &self.options.paths.run)(&book);
         let driver = self.systems.workload.driver.for_copy(&book).unwrap_or_else(new);
         Ok(Some(
             self.drill.reader(&driver.map_err(|error| CopyError::Read(error.to_string()))?, &book),
@@ -273,7 +273,8 @@ impl Restored<'_> {
 
     /// The entry of the journal for `cleanup`.
     async fn journal_cleanup(&self) -> Result<Option<u32>, Abort> {
-        let (Some(argv), Options { prepared, paths }) = (&self.spec.cleanup, self.options) else {
+        let (Some(argv), Options { prepared, paths, .. }) = (&self.spec.cleanup, self.options)
+        else {
             return Ok(None);
         };
         let is_this = |spec: &Spec| matches!(spec, Spec::RestoreCopy(copy) if copy == self.spec);

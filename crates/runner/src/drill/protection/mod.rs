@@ -15,9 +15,11 @@ mod restore;
 mod search;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
@@ -56,6 +58,10 @@ pub struct Options {
     pub prepared: Arc<Prepared>,
     /// The folders.
     pub paths: RunPaths,
+    /// Creates the driver of a restored copy, for the run of this name.
+    pub driver: fn(&Prepared, &str) -> super::MakeDriver,
+    /// Asks the scenario's `preflight` again. Its argument is the path of firedrill, and its error the first refusal.
+    pub preflight: for<'a> fn(&'a Prepared, &'a Path) -> BoxFuture<'a, Result<(), String>>,
 }
 
 /// The parts of a drill's state that only this module uses.
@@ -127,7 +133,9 @@ impl Drill {
 
     /// Prepares all that must exist before the first write. Returns the journal's entry for credentials.
     pub(super) async fn prepare_protection(&self, systems: &Systems) -> Result<Option<u32>, Abort> {
-        let Some(Options { prepared, paths }) = &self.options.protection else { return Ok(None) };
+        let Some(Options { prepared, paths, .. }) = &self.options.protection else {
+            return Ok(None);
+        };
         let (scenario, workload) = (&prepared.scenario, &systems.workload);
         if scenario.has_backups() {
             files::create_folder(&backups_in(&paths.data)).map_err(Abort::failed)?;
