@@ -188,7 +188,9 @@ impl<'a> Load<'a> {
     /// Whether a stall of the runner may have delayed this operation, so that it is no sign of an outage.
     pub fn has_met_stall(&self, point: &Point) -> bool {
         let timeout = self.record.header.workload.timeout.0;
-        self.has_stall(point.at(), point.returned().min(point.at() + timeout))
+        // The operations that were due in a stall take all workers after it.
+        let from = if point.is_dropped() { point.at() - timeout } else { point.at() };
+        self.has_stall(from, point.returned().min(point.at() + timeout))
     }
 
     /// Returns when the next injection after this time starts, or the end of the load.

@@ -285,11 +285,11 @@ impl Recovery {
             outage: None,
         };
         let back = result.recovery().filter(|_| self.0.from == Since::Injection);
-        result.helped_by = back.and_then(|(elapsed, _)| {
+        result.helped_by = back.and_then(|(elapsed, resolution)| {
             let back = origin + elapsed;
             window.helped_by(
                 |heal| service.was_served(origin, back, heal),
-                |heal| heal <= back && service.was_disturbed(origin, heal),
+                |heal| heal <= back + resolution && service.was_disturbed(origin, heal),
             )
         });
         if let RecoveryOutcome::Back { elapsed, .. } = result.outcome {

@@ -70,14 +70,15 @@ pub fn review(simulation: &impl Simulation) -> Review {
     let checks = reality.truths.iter().map(|(name, _)| *name).collect();
     let mut review = Review { facts: reality.description, checks, ..Review::default() };
     let must_pass = simulation.defect().is_none() && reality.is_well_designed;
-    let (mut are_all_clear, mut open) = (true, vec![]);
+    let (mut are_all_clear, mut broken) = (true, vec![]);
     for (index, (name, truth)) in reality.truths.iter().enumerate() {
         let finding = &verdicts.checks[index];
         review.compare(name, truth, finding, verdicts.passes(index), must_pass);
         are_all_clear &= truth.is_clear;
         // More failures can narrow the range of a time, and so decide a requirement that was met.
-        if finding.verdict == Verdict::Fail || finding.verdict != Verdict::Pass && !truth.is_met() {
-            open.push(index);
+        if finding.verdict == Verdict::Fail || truth.is_broken() && finding.verdict != Verdict::Pass
+        {
+            broken.push(index);
         }
         let expected = defects::found_by(&drill.checks[index]);
         let has_defect = simulation.defect().is_some_and(|defect| expected.contains(&defect));
@@ -90,7 +91,7 @@ pub fn review(simulation: &impl Simulation) -> Review {
         review.add(Law::HealthySystemPasses, "validity", message);
     }
     review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
-    review.judge_worse_drills(simulation, &mut drill, &verdicts, &open);
+    review.judge_worse_drills(simulation, &mut drill, &verdicts, &broken);
     review
 }
 
@@ -125,18 +126,15 @@ impl Review {
         }
     }
 
-    /// Applies law 4 to the checks with the indexes in `open`. Changes the record.
+    /// Applies law 4. Changes the record, which must not help the checks with the indexes in `broken`.
     fn judge_worse_drills(
         &mut self,
         simulation: &impl Simulation,
         drill: &mut Drill,
         before: &Verdicts,
-        open: &[usize],
+        broken: &[usize],
     ) {
-        if open.is_empty() {
-            return;
-        }
-        let mut expect_no_pass = |change: &str, run: &Run, checks: &[RunCheck]| {
+        let mut expect_no_pass = |change: &str, run: &Run, checks: &[RunCheck], open: &[usize]| {
             let checks: Vec<_> = open.iter().map(|index| checks[*index].clone()).collect();
             let after = Verdicts::new(drill::judge(run, &checks));
             for (position, index) in open.iter().enumerate().filter(|(i, _)| after.passes(*i)) {
@@ -145,10 +143,15 @@ impl Review {
                 self.add(Law::WorseNeverPasses, self.checks[*index], message);
             }
         };
-        let stricter = simulation.stricter().checks();
-        expect_no_pass("a stricter limit", &drill.run, &stricter);
-        let change = simulation.worsen(&mut drill.run, open);
-        expect_no_pass(change, &drill.run, &drill.checks);
+        let open = (0..before.checks.len()).filter(|i| before.checks[*i].verdict != Verdict::Pass);
+        let open: Vec<usize> = open.collect();
+        if !open.is_empty() {
+            expect_no_pass("a stricter limit", &drill.run, &simulation.stricter().checks(), &open);
+        }
+        if !broken.is_empty() {
+            let change = simulation.worsen(&mut drill.run, broken);
+            expect_no_pass(change, &drill.run, &drill.checks, broken);
+        }
     }
 }
 

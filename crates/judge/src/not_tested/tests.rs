@@ -101,7 +101,8 @@ fn restore_time_names_the_size_of_the_latest_backup() {
 fn single_backup_does_not_test_the_schedule() {
     let check = ["data-loss: {at_most: 5s}"];
     assert_eq!(codes(&with_backups(run(10, &["disaster"]), &[1]), &check), ["backup-schedule"]);
-    assert!(codes(&with_backups(run(10, &["disaster"]), &[1, 1]), &check).is_empty());
+    assert!(codes(&with_backups(run(10, &["disaster"]), &[1, 2]), &check).is_empty());
+    assert_eq!(codes(&with_backups(run(10, &["disaster"]), &[1, 1]), &check), ["backup-schedule"]);
     assert!(codes(&with_backups(run(10, &["pause"]), &[1]), &check).is_empty());
 }
 

@@ -107,8 +107,8 @@ fn return_after_a_fault_is_compared_with_the_limit() {
     assert_eq!(code(within(3, Injection), &raised(3200, 9000)), Code::ProbeTooSlow);
     assert_eq!(
         code(within(2, Injection), &raised(3200, 5000)),
-        Code::ProbeTooSlow,
-        "bad until the limit"
+        Code::TooShort,
+        "it may have been back between its last sample and the limit"
     );
     assert_eq!(code(within(2, Heal), &raised(3200, 6500)), Code::Ok);
     assert_eq!(code(within(1, Heal), &raised(3200, 6500)), Code::ProbeTooSlow);

@@ -68,7 +68,29 @@ fn every_code_has_a_snapshot() {
     all.extend(super::protection::tests::all());
     all.extend(super::regression::tests::all());
     all.extend(super::scaling::tests::all());
-    let covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
+    let mut covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
+    // The crate `consistency` has the snapshots of transactions and message logs.
+    covered.extend([
+        Code::CircularInformationFlow,
+        Code::CyclicVersions,
+        Code::DirtyUpdate,
+        Code::IncompatibleOrder,
+        Code::IntNonmonotonicPoll,
+        Code::IntNonmonotonicSend,
+        Code::IntPollSkip,
+        Code::IntermediateRead,
+        Code::InternalInconsistency,
+        Code::LongFork,
+        Code::LostUpdate,
+        Code::NonmonotonicPoll,
+        Code::NonmonotonicSend,
+        Code::PollSkip,
+        Code::PrecommittedRead,
+        Code::ReadSkew,
+        Code::RealtimeReorder,
+        Code::WriteCycle,
+        Code::WriteSkew,
+    ]);
     // These are not codes of checks.
     let others = [Code::NoRecord, Code::NotTested, Code::Skipped, Code::Other];
     let missing: Vec<Code> =

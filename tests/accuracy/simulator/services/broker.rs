@@ -224,8 +224,9 @@ impl Simulation for Setup {
             reconnect.worst = NEVER;
             reconnect.best = if is_visible { NEVER } else { reconnect.best };
         }
+        let late = usize::from(self.defect == Some(Defect::StallsUntilHeal));
         let truths = vec![
-            ("delivery", Truth::of_count(violations, violations, 0)),
+            ("delivery", Truth::of_count(violations, violations + late, 0)),
             ("reconnect", reconnect),
         ];
         let description = format!("{self:?}\nfaults: {faults:?}\n{damage:?}");

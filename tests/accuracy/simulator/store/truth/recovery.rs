@@ -37,7 +37,10 @@ impl Facts<'_> {
             truth.is_clear &= from_heal || fault.is_restart || outlasts_outage;
             truth.figures.extend(self.recovery_figure(fault, from_heal, early.max(late)));
         }
-        if self.has_too_few_workers() {
+        // A stalled runner can heal one fault and inject the next at the same instant.
+        let is_tie =
+            |fault: &Fault| self.others(fault).any(|o| o.injection.start == fault.heal.start);
+        if self.has_too_few_workers() || self.faults.iter().any(is_tie) {
             truth.worst = NEVER;
         }
         if self.setup.system.has(Defect::KeepsDeadBackend) {
