@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod import_cycles;
+mod passes;
 mod sentences;
 
 use std::collections::BTreeSet;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::spec;
-use super::{Check, Code, Finding, Verdict};
+use super::{Check, Code, Finding, claim};
 use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue};
 use step::{Outcome, States, Step, Window};
 
@@ -97,11 +97,7 @@ impl Check for Alert {
 impl Alert {
     /// `diagnoses`: the name of the samples that explain why the alert does not fire or arrive.
     fn summarize(&self, results: &[StepResult], record: &Record, diagnoses: &str) -> Finding {
-        let verdict =
-            results.iter().map(|result| result.code.verdict()).max().unwrap_or(Verdict::Pass);
-        let deciding = results.iter().find(|result| result.code.verdict() == verdict);
-        let deciding = deciding.filter(|_| verdict != Verdict::Pass);
-        let code = deciding.map_or(Code::Ok, |result| result.code);
+        let (code, deciding) = claim::combine(results, |result| result.code);
         let cause = deciding.and_then(|result| diagnosis(record, diagnoses, result));
         let mut finding = Finding::new(code, text::summary(&self.0, results, deciding, cause))
             .about(self.0.selector())

@@ -7,8 +7,10 @@
 //! | inconclusive | otherwise |
 //!
 //! A doubt widens the range or removes the witnesses. So it can prevent a pass, but never hides a violation.
+//!
+//! Invariant: no check names a pass itself, which `tests/tidy` enforces.
 
-use super::Code;
+use super::{Code, Finding, Verdict};
 
 /// A measured range with its upper limit. Lower values are better.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +63,27 @@ impl<T: PartialOrd + Copy> Claim<T> {
     }
 }
 
+impl Claim<usize> {
+    /// Claims that there was no violation, where the check has found this many.
+    pub fn violations(count: usize) -> Claim<usize> {
+        Claim::exact(count, 0)
+    }
+
+    /// Returns the finding with this summary.
+    pub fn finding(self, violation: Code, summary: String) -> Finding {
+        Finding::new(self.judge(violation), summary)
+    }
+}
+
+/// Combines the results of all faults: the first one with the worst verdict decides. Returns its code, and the result
+/// itself unless all have passed.
+pub fn combine<T>(results: &[T], code: impl Fn(&T) -> Code) -> (Code, Option<&T>) {
+    let deciding = results.iter().rev().max_by_key(|result| code(result).verdict());
+    let deciding = deciding.filter(|result| code(result).verdict() != Verdict::Pass);
+    let none = if results.is_empty() { Code::NoFault } else { Code::Ok };
+    (deciding.map_or(none, code), deciding)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -71,6 +94,13 @@ mod tests {
     fn only_a_range_on_one_side_of_the_limit_decides() {
         let codes = [2, 3, 4, 5].map(|limit| Claim::new(3, Some(5), limit).judge(SLOW));
         assert_eq!(codes, [SLOW, Code::TooUncertain, Code::TooUncertain, Code::Ok]);
+    }
+
+    #[test]
+    fn first_of_the_worst_results_decides() {
+        let code = |all: &[Code]| combine(all, |code| *code).0;
+        assert_eq!(code(&[Code::Ok, Code::TooShort, SLOW, Code::NotRecovered]), SLOW);
+        assert_eq!([code(&[Code::Ok]), code(&[])], [Code::Ok, Code::NoFault]);
     }
 
     #[test]

@@ -30,7 +30,7 @@ fn case(fault: &FaultSpan, name: String, kind: CaseKind, change: &Option<Change>
     }
     let finding = finding.during(Some(fault));
     let seconds = change.as_ref().map_or(0.0, |c| c.measured.since(c.issued).as_secs_f64());
-    Case { name, kind, line: Some(fault.line).filter(|line| *line > 0), finding, seconds }
+    Case { name, kind, line: fault.planned_line(), finding, seconds }
 }
 
 fn duration_ms(change: &Change) -> f64 {

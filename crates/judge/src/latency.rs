@@ -15,9 +15,8 @@ use hdrhistogram::Histogram;
 
 use super::claim::Claim;
 use super::load::{Load, Point};
-use super::spec::{self, When};
+use super::spec;
 use super::timeline::{self, Timeline};
-use super::window::Window;
 use super::{Check, Code, Finding};
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::Span;
@@ -42,6 +41,9 @@ const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
 
 /// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
 const TIMEOUT_SHARE: f64 = 0.9;
+
+/// With more failures for each operation that has a latency, the latencies are not those of the phase.
+const FAILURES_PER_ANSWER_MAX: u64 = 9;
 
 impl Check for Latency {
     fn name(&self) -> &'static str {
@@ -146,11 +148,8 @@ impl Latency {
     fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Finding {
         let millis = |micros: u64| micros as f64 / 1e3;
         let unmet = timeline::unmet_fault(load, self.0.when);
-        // The few answers around a full outage say nothing about the time of its fault.
-        let is_unanswered = self.0.when == When::Faulted
-            && all.unanswered == 0
-            && !Window::all(load.record)
-                .any(|window| window.witnesses(load).iter().any(Point::is_ok));
+        // The few answers around a full outage say nothing about its time.
+        let is_unanswered = all.left_out as u64 > FAILURES_PER_ANSWER_MAX * all.best.len();
         let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
             let limit = limit?;
             let slow = all.failures.iter().filter(|time| u128::from(**time) > limit.0.as_micros());

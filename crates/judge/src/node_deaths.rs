@@ -1,6 +1,7 @@
 //! Limits the number of nodes that died of another cause than firedrill. Without this check, any such death makes the
 //! drill inconclusive (`validity`).
 
+use super::claim::Claim;
 use super::validity::{deaths, text};
 use super::{Check, Code, Finding, spec};
 use firedrill_record::history::Record;
@@ -17,7 +18,7 @@ impl Check for NodeDeaths {
     fn check(&self, record: &Record) -> Finding {
         let deaths = deaths(record);
         let (n, max) = (deaths.len(), self.0.max);
-        let code = if n as u64 <= max { Code::Ok } else { Code::TooManyNodeDeaths };
+        let code = Claim::exact(n as u64, max).judge(Code::TooManyNodeDeaths);
         let lines = deaths.iter().map(|(event, cause)| text::death(record, event, cause));
         let node = deaths.first().map(|(event, _)| event.node.to_string());
         let finding = Finding { object: node, ..Finding::new(code, text::deaths_allowed(n, max)) };

@@ -14,7 +14,7 @@ mod text;
 
 use std::time::Duration;
 
-use super::claim::Claim;
+use super::claim::{self, Claim};
 use super::member_status::{MemberOutcome, MemberStatuses};
 use super::window::{first_injection, next_injection};
 use super::{Check, Code, Finding, Verdict, spec};
@@ -173,7 +173,10 @@ impl<'a> Evaluator<'a> {
                 result(code, RedundancyOutcome::Back { elapsed, resolution, last })
             }
             found => match (self.at_most(quiet), found) {
-                (Some(most), _) => result(Code::Ok, RedundancyOutcome::AtMost(most)),
+                (Some(most), _) => {
+                    let claim = Claim::new(Duration::ZERO, Some(most), self.within);
+                    result(claim.judge(Code::RedundancyTooSlow), RedundancyOutcome::AtMost(most))
+                }
                 (None, ClusterState::NotBack(members)) if observed > self.within => result(
                     self.failure_code(healed, &members),
                     RedundancyOutcome::NotBack { members, waited },
@@ -269,19 +272,17 @@ impl<'a> Evaluator<'a> {
     }
 
     fn summarize(&self, results: &[FaultResult]) -> Finding {
-        let verdict = Verdict::worst(results.iter().map(|o| o.code.verdict()));
         let slowest = results.iter().filter_map(FaultResult::elapsed).max();
-        let deciding =
-            results.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
+        let (code, deciding) = claim::combine(results, |result| result.code);
         let unknown = |member: &NodeId| {
             let outcome = self.statuses.outcome(member, Time(0), Time(u64::MAX));
             matches!(outcome, MemberOutcome::Unknown(_))
         };
-        let lacks_states = verdict == Verdict::Inconclusive && self.statuses.members().any(unknown);
+        let lacks_states =
+            code.verdict() == Verdict::Inconclusive && self.statuses.members().any(unknown);
         let client = lacks_states.then_some(self.record.header.workload.client.as_str());
         let summary = text::summary(deciding, slowest, self.within, client);
-        let mut finding = Finding::new(deciding.map_or(Code::Ok, |result| result.code), summary)
-            .during(deciding.map(|result| result.fault));
+        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
         finding.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
         let mut figure = |name: String, (elapsed, margin): (Duration, Duration)| {
             finding.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);

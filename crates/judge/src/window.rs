@@ -1,6 +1,6 @@
 //! The time of a fault: its injection, its heal, and the faults that overlap it.
 
-use super::load::{Load, Point};
+use super::load::Load;
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
 
 /// The faults that restore a backup.
@@ -79,16 +79,11 @@ impl<'a> Window<'a> {
 
     /// Whether an operation was sent while the fault was certainly in effect.
     pub fn has_witness(&self, load: &Load) -> bool {
-        !self.witnesses(load).is_empty()
-    }
-
-    /// Those operations.
-    pub fn witnesses<'l>(&self, load: &'l Load) -> &'l [Point<'l>] {
         let (from, to) = match &self.fault.healed {
             Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
             heal => (self.injected.issued, heal.as_ref().map_or(Time(u64::MAX), |h| h.effective)),
         };
-        load.between(from, to)
+        !load.between(from, to).is_empty()
     }
 
     /// The first fault that no operation of a load has met. All later operations meet the data of a restore.

@@ -72,9 +72,11 @@ pub use error::{Error, InvalidScenario, Rejection};
 pub use events::{Subscriber, subscribe};
 pub use firedrill_core::event::{Event, EventKind};
 pub use firedrill_target::provider::Prepared;
-pub use prepare::{Overrides, check_unread_rules, read_for_cleanup, read_scenario};
+pub use prepare::{
+    Overrides, check_unread_rules, missing_program, read_for_cleanup, read_scenario,
+};
 pub use providers::Providers;
-pub use run::{RunOptions, missing_program, not_run};
+pub use run::{RunOptions, not_run};
 pub use scenario_folders::{find_scenarios, scenario_files, skipped_subfolders};
 
 /// Prepares and runs drills.

@@ -122,7 +122,7 @@ fn accept(
     is_first: bool,
 ) -> Result<Prepared, InvalidScenario> {
     secrets::resolve(&mut prepared.scenario, file)?;
-    if crate::missing_program(&prepared).is_none() {
+    if missing_program(&prepared).is_none() {
         check_programs(&mut prepared.scenario)
             .map_err(|all| InvalidScenario::from_diagnostics(file, &all))?;
     }
@@ -327,7 +327,13 @@ fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
     if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
-pub(crate) fn is_installed(program: &str) -> bool {
+/// Describes a program that the scenario requires but that is not installed, if there is one.
+pub fn missing_program(prepared: &Prepared) -> Option<String> {
+    let missing = prepared.scenario.requires.iter().find(|program| !is_installed(program))?;
+    Some(format!("`{missing}` is not installed"))
+}
+
+fn is_installed(program: &str) -> bool {
     match program.contains('/') {
         true => Path::new(program).exists(),
         false => std::env::var_os("PATH")

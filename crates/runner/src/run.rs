@@ -261,10 +261,3 @@ pub fn not_run(prepared: &Prepared, reason: &str) -> RunReport {
         .with_set(&prepared.set)
         .with_target(&prepared.plan.target)
 }
-
-/// Describes a program that the scenario requires but that is not installed, if there is one.
-pub fn missing_program(prepared: &Prepared) -> Option<String> {
-    let missing =
-        prepared.scenario.requires.iter().find(|program| !crate::prepare::is_installed(program))?;
-    Some(format!("`{missing}` is not installed"))
-}

@@ -110,7 +110,7 @@ fn known_parts(session: &Session, state: &State, snapshot: &Snapshot) -> Value {
         "description": session.scenario.description,
         "is_held": state.status.is_held,
         "is_open_ended": state.status.is_open_ended,
-        "has_plan": !state.status.is_open_ended || all().any(|fault| fault.span.line > 0),
+        "has_plan": !state.status.is_open_ended || all().any(|fault| fault.span.is_planned()),
         "cards": Vec::from_iter(cards),
         "faults": Vec::from_iter(listed.iter().map(|fault| fault_row(state, fault))),
         "more_faults": state.faults.len() - listed.len(),
@@ -177,7 +177,7 @@ fn fault_row(state: &State, fault: &Fault) -> Value {
         [&span.healed, &span.injected].into_iter().flatten().find_map(|c| c.unproven.as_ref());
     let remark = match (unproven, state.heal_in(span.id)) {
         (Some(why), _) => format!("not proven: {why}"),
-        (None, Some(time)) if state.status.is_held || span.line == 0 => {
+        (None, Some(time)) if state.status.is_held || !span.is_planned() => {
             format!("at most {} more", countdown(time))
         }
         (None, Some(time)) => format!("heals in {}", countdown(time)),

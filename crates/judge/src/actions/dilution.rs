@@ -33,7 +33,7 @@ pub(super) fn needed_time(
     let LoadSpan { began, ended } = run.record.load?;
     let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
     let (added, has_plan) =
-        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.line > 0));
+        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.is_planned()));
     let is_added = |at: Time| {
         // Faults on demand lengthen this phase wherever they are.
         let active = run
@@ -76,7 +76,8 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
     {
         return None;
     }
-    let (planned, demanded): (Vec<_>, Vec<_>) = run.record.faults.iter().partition(|f| f.line > 0);
+    let (planned, demanded): (Vec<_>, Vec<_>) =
+        run.record.faults.iter().partition(|f| f.is_planned());
     let changes = planned.iter().flat_map(|fault| {
         [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
     });

@@ -61,7 +61,7 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
         let code = if confirmed { Code::Ok } else { Code::HypothesisRefuted };
         let finding = Finding::new(code, text::hypothesis(expected, action, confirmed));
         let name = format!("hypothesis of fault {}", fault.number());
-        let line = Some(fault.line).filter(|line| *line > 0);
+        let line = fault.planned_line();
         Some(Case {
             name,
             kind: CaseKind::Check,
@@ -118,7 +118,7 @@ pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
 fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
     let length = heal.at.since(fault.injected.as_ref()?.effective);
     // `firedrill inject` plans a day for a fault that lasts until a person heals it.
-    let is_planned = fault.line > 0 && fault.planned_for < Duration::from_secs(24 * 3600);
+    let is_planned = fault.is_planned() && fault.planned_for < Duration::from_secs(24 * 3600);
     (is_planned && length < fault.planned_for).then_some(length)
 }
 

@@ -16,7 +16,7 @@ pub(super) fn span(fault: &FaultSpan) -> Option<Range<Time>> {
 fn measure(a: &FaultSpan, b: &FaultSpan) -> Option<[Duration; 2]> {
     let end = |fault: &FaultSpan| fault.planned_at + fault.planned_for;
     let planned = end(a).min(end(b)).saturating_sub(a.planned_at.max(b.planned_at));
-    let (a, b) = span(a).zip(span(b)).filter(|_| a.id != b.id && b.line > 0)?;
+    let (a, b) = span(a).zip(span(b)).filter(|_| a.id != b.id && b.is_planned())?;
     Some([planned, a.end.min(b.end).since(a.start.max(b.start))])
 }
 

@@ -12,7 +12,7 @@ pub(crate) fn review(
     judge: impl Fn(&Run) -> Finding,
 ) -> Finding {
     if finding.verdict == Verdict::Fail {
-        let planned = run.record.faults.iter().filter(|fault| fault.line > 0);
+        let planned = run.record.faults.iter().filter(|fault| fault.is_planned());
         let finding = finding.with_evidence(overlap::unplanned(run).map(text::joined));
         return finding.with_evidence(planned.filter_map(|fault| {
             let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);

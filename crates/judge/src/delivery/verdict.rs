@@ -3,6 +3,7 @@
 use super::arrivals::{Kind, Problem};
 use super::totals::{PHASES, Tally, Totals, count};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, text};
+use crate::claim::Claim;
 use crate::timeline::phase_name;
 use crate::{Code, Finding, describe};
 
@@ -38,7 +39,8 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
     } else if let Some(problem) = unsure(Kind::Untested) {
         Finding::new(Code::TooShort, text::problem(facts, spec, problem))
     } else {
-        Finding::pass(summary() + &text::highest_lags(&totals) + text::undisturbed(facts))
+        let summary = summary() + &text::highest_lags(&totals) + text::undisturbed(facts);
+        Claim::violations(violations().count()).finding(Code::LostMessage, summary)
     };
     with_figures(finding.with_evidence(text::evidence(facts, spec, &totals)), facts, &totals)
 }

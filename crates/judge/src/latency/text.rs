@@ -15,7 +15,7 @@ pub const NO_HISTOGRAM: &str = "no histogram could be made";
 pub const STALLED: &str = "; longer times are those of a stall of the runner: repeat the drill \
                            on a machine with less other load";
 
-pub const ALL_FAILED: &str = "; but no operation succeeded while a fault was in effect";
+pub const ALL_FAILED: &str = "; but nine in ten operations failed, and have no latency";
 
 /// Says that there is no figure.
 pub fn no_success(when: When) -> String {

@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
+use crate::claim::Claim;
 use crate::spec::{self, Since};
 use crate::window::{first_injection, next_injection};
-use crate::{Code, Finding, Verdict};
+use crate::{Code, Finding};
 use firedrill_record::history::{FaultSpan, Record, SampleValue, Time, Timing};
 use firedrill_record::quantity::Level;
 
@@ -164,12 +165,17 @@ impl<'a> Window<'a> {
             Outcome::Back(upper_bound, upper_bound.saturating_sub(lower_bound), *last)
         };
         let last_not_good = last_not_good.map(|at| &inside[at]);
-        match (bad, last_not_good) {
-            (Some(bad), _) if lower_bound > within => return (Code::ProbeTooSlow, back(bad)),
-            _ if upper_bound <= within => {}
-            (_, Some(bad)) if bad.is_good.is_some() => return (Code::TooUncertain, back(bad)),
-            (_, Some(unknown)) => return (Code::ProbeWithoutData, Outcome::NoData(Some(*unknown))),
-            (_, None) => return (Code::TooUncertain, Outcome::Coarse(upper_bound)),
+        let code = Claim::new(lower_bound, Some(upper_bound), within).judge(Code::ProbeTooSlow);
+        match (code, bad, last_not_good) {
+            (Code::ProbeTooSlow, Some(bad), _) => return (code, back(bad)),
+            (Code::TooUncertain, _, Some(bad)) if bad.is_good.is_some() => {
+                return (code, back(bad));
+            }
+            (Code::TooUncertain, _, Some(unknown)) => {
+                return (Code::ProbeWithoutData, Outcome::NoData(Some(*unknown)));
+            }
+            (Code::TooUncertain, _, None) => return (code, Outcome::Coarse(upper_bound)),
+            _ => {}
         }
         // Readings after the heal cannot show a return, but they can show that the probe stayed good until the heal.
         let is_stale = last.at < origin + timing.lag;
@@ -190,7 +196,7 @@ impl<'a> Window<'a> {
             {
                 (Code::TooUncertain, Outcome::Coarse(coarse))
             }
-            _ => (Code::Ok, last_not_good.map_or(Outcome::Never, back)),
+            _ => (code, last_not_good.map_or(Outcome::Never, back)),
         }
     }
 
@@ -244,15 +250,7 @@ impl<'a> Window<'a> {
     }
 }
 
-impl<'a> Recoveries<'a> {
-    /// Returns the first fault with the worst verdict. `None`: all passed.
-    pub fn first_worst(&self) -> Option<&Recovery<'a>> {
-        let verdict = Verdict::worst(self.0.iter().map(|recovery| recovery.code.verdict()));
-        self.0
-            .iter()
-            .find(|recovery| verdict != Verdict::Pass && recovery.code.verdict() == verdict)
-    }
-
+impl Recoveries<'_> {
     /// Returns the longest time until the probe was back, with its resolution.
     pub fn longest(&self) -> Option<(Duration, Duration)> {
         self.times().flatten().max()

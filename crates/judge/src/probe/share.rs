@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
+use crate::claim::Claim;
 use crate::spec::{self, When};
 use crate::timeline::Timeline;
 use crate::{Code, Finding};
@@ -63,22 +64,24 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     let worst = bad.max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value))).copied();
     let is_complete = record.load.is_none() || record.end.as_ref().is_some_and(is_regular);
     let length: Duration = phase.iter().map(|(from, to)| to.since(*from)).sum();
-    let fits = |time: Duration| time.min(length) <= length.min(times.all).mul_f64(allowed);
+    let budget = length.min(times.all).mul_f64(allowed);
+    let fits = |time: Duration| time.min(length) <= budget;
     let possibly_bad = times.bad + times.changing + resolution;
     let mut code = match () {
         () if inside.is_empty() && !lag.is_zero() && !all.is_empty() => Code::TooShort,
         () if inside.iter().all(|reading| reading.is_good.is_none()) => Code::ProbeWithoutData,
-        () if allowed <= 0.0 && worst.is_some() => Code::ProbeFailed,
-        () if allowed <= 0.0 => match inside.iter().all(|reading| reading.is_good.is_some()) {
-            true => Code::Ok,
-            false => Code::ProbeWithoutData,
-        },
+        () if allowed <= 0.0 => {
+            let count = |state| inside.iter().filter(|reading| reading.is_good == state).count();
+            Claim::violations(count(Some(false)))
+                .without_witnesses((count(None) > 0).then_some(Code::ProbeWithoutData))
+                .judge(Code::ProbeFailed)
+        }
         // The rest of the drill could have made up for the bad time.
         () if !is_complete && !fits(possibly_bad + times.unknown) => Code::Aborted,
         () if times.bad > times.all.mul_f64(allowed) => Code::ProbeFailed,
-        () if fits(possibly_bad + times.unknown) => Code::Ok,
-        () if fits(possibly_bad) => Code::ProbeWithoutData,
-        () => Code::TooUncertain,
+        () => Claim::new(Duration::ZERO, Some(possibly_bad.min(length)), budget)
+            .unbounded((!fits(possibly_bad + times.unknown)).then_some(Code::ProbeWithoutData))
+            .judge(Code::ProbeFailed),
     };
     let mut unobserved = None;
     if code == Code::Ok && matches!(when, When::All | When::Faulted) {

@@ -116,7 +116,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         Some(_) => format!("{} ", requirement(spec)),
         None => String::new(),
     };
-    let deciding = recoveries.first_worst();
+    let (code, deciding) = crate::claim::combine(&recoveries.0, |recovery| recovery.code);
     let has_left = |recovery: &Recovery| matches!(recovery.outcome, Outcome::Back(..));
     let measured = match (deciding, recoveries.longest()) {
         (Some(deciding), _) => after_fault(spec, deciding),
@@ -137,7 +137,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
     };
     let summary =
         format!("{measured}{lag}; required {limits}within {within} of the {since}{remedy}");
-    Finding::new(deciding.map_or(Code::Ok, |recovery| recovery.code), summary)
+    Finding::new(code, summary)
         .during(deciding.map(|recovery| recovery.fault))
         .with_evidence(recoveries.0.iter().map(|recovery| after_fault(spec, recovery)))
 }

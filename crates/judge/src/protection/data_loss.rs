@@ -117,14 +117,11 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
                 Finding::new(Code::TooUncertain, text::newer_copy(fault, age))
             }
             age => {
-                let finding = match unlucky_loss(run, &loss, spec) {
-                    None => Finding::pass(summary),
-                    Some((best, worst)) => {
-                        let code =
-                            Claim::new(best, Some(worst), limit.0).judge(Code::DataLossTooHigh);
-                        Finding::new(code, summary + &text::unlucky(best, worst))
-                    }
-                };
+                let unlucky = unlucky_loss(run, &loss, spec);
+                let (best, most) = unlucky.unwrap_or((loss.time, worst.time));
+                let code = Claim::new(best, Some(most), limit.0).judge(Code::DataLossTooHigh);
+                let remark = unlucky.map(|(best, most)| text::unlucky(best, most));
+                let finding = Finding::new(code, summary + &remark.unwrap_or_default());
                 finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
             }
         },

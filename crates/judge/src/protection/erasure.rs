@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::facts::{self, Sighting};
 use super::{Injected, have_ceased, injected, last_before, text, writes};
+use crate::claim::Claim;
 use crate::operations::reply;
 use crate::{Code, Finding};
 use firedrill_record::history::protection::{Observation, Source};
@@ -124,7 +125,8 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             Some(fault) => {
                 Finding::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault))
             }
-            None => Finding::pass(text::erased(erased.len(), failures.len(), within)),
+            None => Claim::violations(sightings.len())
+                .finding(Code::ErasedDataFound, text::erased(erased.len(), failures.len(), within)),
         },
     };
     finding

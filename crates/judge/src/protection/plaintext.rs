@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{facts, text};
+use crate::claim::Claim;
 use crate::{Code, Finding};
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::history::run::Run;
@@ -42,7 +43,8 @@ pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
         (_, Some((place, _))) => Finding::new(Code::NotExamined, text::nothing_examined(*place)),
         _ => match links {
             Some(bytes) => Finding::new(Code::NotExamined, text::little_traffic(bytes, writes)),
-            None => Finding::pass(text::no_plaintext(&examined)),
+            None => Claim::violations(all_found.len())
+                .finding(Code::PlaintextFound, text::no_plaintext(&examined)),
         },
     };
     let finding = finding

@@ -6,6 +6,7 @@ use std::time::Duration;
 pub use super::facts::Step;
 use super::facts::{backups, destruction};
 use super::{Injected, ProtectionCheck, injected, text, writes};
+use crate::claim::Claim;
 use crate::spec::Since;
 use crate::{Case, CaseKind, Code, Finding, RunCheck, Spec, Verdict, describe};
 use firedrill_record::history::protection::{Observation, Source};
@@ -70,10 +71,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         let total: Duration = steps.iter().map(|step| step.time).sum();
         let name = format!("fault {} {}: restored", span.number(), span.fault);
         let finding = finding.with_figure("restore_ms", total.as_secs_f64() * 1e3);
-        Some(Case {
-            seconds: total.as_secs_f64(),
-            ..case(name, Some(span.line).filter(|line| *line > 0), finding)
-        })
+        Some(Case { seconds: total.as_secs_f64(), ..case(name, span.planned_line(), finding) })
     });
     backups
         .map(|finding| case("backups".into(), None, finding))
@@ -162,8 +160,7 @@ pub(crate) fn with_restores(run: &Run, spec: &Spec, finding: Finding) -> Finding
         return finding;
     };
     let code = match time {
-        Some(time) if time <= rule.within.0 => Code::Ok,
-        Some(_) => Code::RecoveryTooSlow,
+        Some(time) => Claim::exact(time, rule.within.0).judge(Code::RecoveryTooSlow),
         None if fault.is_copy() => Code::NoReads,
         None => Code::Undecided,
     };

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::facts::{self, Use};
 use super::{Injected, have_ceased, injected, last_before, text};
+use crate::claim::Claim;
 use crate::operations::{latest_effect, may_take_effect};
 use crate::{Code, Finding};
 use firedrill_record::history::protection::AccessCall;
@@ -105,13 +106,16 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             Some(fault) => {
                 Finding::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault))
             }
-            None => Finding::pass(text::revoked(
-                revoked.len(),
-                late.len(),
-                anonymous().count(),
-                granted.len(),
-                within,
-            )),
+            None => Claim::violations(accepted_count + lost_count).finding(
+                Code::RevokedAccess,
+                text::revoked(
+                    revoked.len(),
+                    late.len(),
+                    anonymous().count(),
+                    granted.len(),
+                    within,
+                ),
+            ),
         },
     };
     let backup =

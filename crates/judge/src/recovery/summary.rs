@@ -3,18 +3,15 @@
 use std::time::Duration;
 
 use super::{FaultResult, Recovery, millis, text};
-use crate::{Code, Finding, Verdict};
+use crate::{Finding, claim};
 
 impl Recovery {
     pub(super) fn summarize(&self, results: Vec<FaultResult>) -> Finding {
-        let verdict = Verdict::worst(results.iter().map(|o| o.code.verdict()));
         let within = self.0.within;
         let worst = results.iter().max_by_key(|result| result.recovery());
-        let deciding =
-            results.iter().find(|o| o.code.verdict() == verdict && verdict != Verdict::Pass);
+        let (code, deciding) = claim::combine(&results, |result| result.code);
         let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
         let summary = text::summary(deciding, worst, after_heal, within);
-        let code = deciding.map_or(Code::Ok, |result| result.code);
         let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
         if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
             finding = finding

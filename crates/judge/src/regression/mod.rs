@@ -11,6 +11,7 @@ mod text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::claim::Claim;
 use super::figures::{Figure, KeyFigures, Metric};
 use super::statistics::{median, prediction_limit};
 use super::{Code, Finding};
@@ -233,22 +234,16 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
         Noise::Ordinary
     };
     let noise = hidden_slowdown(metric, figures, baseline).map_or(noise, Noise::Unanswered);
-    let code = match limit {
-        Some(limit) if value > limit => Code::Regression,
-        _ if figure.at_least => Code::TooShort,
-        _ if figure.ended_by_heal && !needed_heal => Code::EndedByHeal,
-        _ if is_atypical || matches!(noise, Noise::Excessive(_) | Noise::Unanswered(_)) => {
-            Code::TooUncertain
-        }
-        // No noise excuses twice the tolerated time.
-        _ if metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin => {
-            Code::TooUncertain
-        }
-        _ if metric == Metric::Availability && is_diluted(figure.resolution, resolution) => {
-            Code::BaselineUnusable
-        }
-        _ => Code::Ok,
-    };
+    // No noise excuses twice the tolerated time.
+    let is_doubled = metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin;
+    let is_noisy = matches!(noise, Noise::Excessive(_) | Noise::Unanswered(_));
+    let is_diluted = metric == Metric::Availability && is_diluted(figure.resolution, resolution);
+    let code = Claim::exact(value, limit.unwrap_or(f64::INFINITY))
+        .unbounded(figure.at_least.then_some(Code::TooShort))
+        .unbounded((figure.ended_by_heal && !needed_heal).then_some(Code::EndedByHeal))
+        .unbounded((is_atypical || is_noisy || is_doubled).then_some(Code::TooUncertain))
+        .unbounded(is_diluted.then_some(Code::BaselineUnusable))
+        .judge(Code::Regression);
     let limit = limit.map(|limit| sign * limit);
     Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code, noise }
 }
@@ -261,14 +256,13 @@ fn hidden_slowdown(metric: Metric, figures: &KeyFigures, baseline: &Baseline) ->
         Metric::LatencyP99 => 1.0,
         _ => return None,
     };
-    // Earlier releases did not record the share, but it is at most that of all failures.
+    // Earlier releases did not record the share. That of all failures stands in for twice the share.
     let earlier = baseline.runs.iter().filter_map(|BaselineRun { figures, .. }| {
-        figures
-            .unanswered_percent
-            .or_else(|| Some(100.0 - figures.get(Metric::Availability)?.value))
+        let failed = figures.get(Metric::Availability).map(|available| 100.0 - available.value);
+        figures.unanswered_percent.map(|percent| 2.0 * percent).or(failed)
     });
-    let usual = earlier.fold(0.0, f64::max);
-    figures.unanswered_percent.filter(|percent| *percent > 2.0 * usual + above)
+    let allowed = earlier.fold(0.0, f64::max) + above;
+    figures.unanswered_percent.filter(|percent| *percent > allowed)
 }
 
 /// Whether a load was so much longer than another that the same outage weighs less. The arguments are the resolutions

@@ -189,6 +189,16 @@ impl FaultSpan {
     pub fn number(&self) -> u64 {
         u64::from(self.id) + 1
     }
+
+    /// Returns its line in the scenario. `None`: a person or a program has asked for it during the drill.
+    pub fn planned_line(&self) -> Option<u32> {
+        (self.line > 0).then_some(self.line)
+    }
+
+    /// Whether it is a fault of the scenario's plan.
+    pub fn is_planned(&self) -> bool {
+        self.planned_line().is_some()
+    }
 }
 
 /// A measured injection or heal.

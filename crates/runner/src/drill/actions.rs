@@ -46,7 +46,7 @@ impl Drill {
                 let is_over = timeline
                     .spans
                     .get(&fault)
-                    .is_some_and(|span| span.line == 0 && span.healed.is_some());
+                    .is_some_and(|span| !span.is_planned() && span.healed.is_some());
                 if !is_over || !timeline.released.insert(fault) {
                     return Err(Rejection::Fault { id: fault, state: "has not expired" });
                 }

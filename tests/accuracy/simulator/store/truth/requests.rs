@@ -58,6 +58,8 @@ impl Facts<'_> {
         let refusal = self.slowest_answer() + self.setup.system.refusal_time;
         let is_clear =
             worst <= 0.8 * limit && limit.max(refusal / 0.8) < self.setup.scenario.timeout;
+        let answered = self.requests.iter().filter(|r| r.result == RequestResult::Answered).count();
+        let is_clear = is_clear && answered * 5 > self.requests.len();
         Truth { best, worst, limit, is_clear, figures: vec![] }
     }
 
@@ -74,14 +76,11 @@ impl Facts<'_> {
         // Requests that a stalled store answers late need not show that it was down.
         let faults = self.faults.iter().map(|fault| fault.period());
         let shortest = measure(&self.during(&Vec::from_iter(faults)));
-        let active = Vec::from_iter(self.faults.iter().map(|f| f.injection.end..f.heal.start));
-        let has_answer =
-            self.during(&active).requests.iter().any(|r| r.result == RequestResult::Answered);
         Truth {
             best: short.best.min(long.best).min(shortest.best),
             worst: short.worst.max(long.worst).max(shortest.worst),
             limit: short.limit,
-            is_clear: has_answer && short.is_clear && long.is_clear,
+            is_clear: short.is_clear && long.is_clear && shortest.is_clear,
             figures: vec![],
         }
     }
