@@ -39,13 +39,17 @@ impl Availability {
             Some(phases) => phases,
             None => &Timeline::from_load(&load),
         };
-        let counts = count(&load, phases);
+        phases.judge(self.0.when, |phases| self.judge(&load, phases))
+    }
+
+    fn judge(&self, load: &Load, phases: &Timeline) -> Finding {
+        let counts = count(load, phases);
         let (total, ok) = phase_counts(&counts, self.0.when);
         if total == 0 {
             return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
         }
         let ratio = ok as f64 / total as f64;
-        let unmet = timeline::unmet_fault(&load, self.0.when);
+        let unmet = timeline::unmet_fault(load, self.0.when);
         // A claim has an upper limit, so both shares are negative.
         let code = Claim::exact(-ratio, -self.0.at_least.fraction())
             .without_witnesses(unmet.map(|_| Code::NoWitness))
@@ -54,12 +58,12 @@ impl Availability {
         let finding =
             Finding::new(code, text::summary(&self.0, total, ok) + timeline::explain(code))
                 .without_witness(unmet);
-        let finding = finding.with_evidence(text::evidence(&counts, dropped(&load)));
-        figures(finding, &load, &counts)
+        let finding = finding.with_evidence(text::evidence(&counts, dropped(load)));
+        figures(finding, load, &counts)
             .with_figure("availability_percent", ratio * 100.0)
             .with_figure(
                 "availability_resolution_percent",
-                count_at_boundaries(&load) as f64 / total as f64 * 1e2,
+                count_at_boundaries(load) as f64 / total as f64 * 1e2,
             )
     }
 }

@@ -93,13 +93,13 @@ impl Latency {
             Some(phases) => phases,
             None => &Timeline::from_load(&load),
         };
-        match self.measure(&load, phases) {
+        phases.judge(self.0.when, |phases| match self.measure(&load, phases) {
             None => Finding::inconclusive(text::NO_HISTOGRAM),
             Some(all) if all.best.is_empty() => {
                 Finding::new(Code::NoSuccess, text::no_success(self.0.when))
             }
             Some(all) => self.judge(&load, phases, &all),
-        }
+        })
     }
 
     fn measure(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {

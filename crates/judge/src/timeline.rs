@@ -8,12 +8,14 @@
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
-use super::Code;
+use std::time::Duration;
+
 use super::load::{Load, Point};
 use super::recovery::PartialOutage;
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
 use super::window::Window;
+use super::{Code, Finding, Verdict};
 use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// The phases of a load.
@@ -24,12 +26,34 @@ pub struct Timeline {
     faulted: Vec<(Time, Time)>,
     /// Whether service was seen to be back after the last fault. Otherwise the last successes are no recovered phase.
     is_back: bool,
+    /// The phases if service counts as back with half of its operations, if they differ much.
+    narrow: Option<Box<Timeline>>,
 }
 
 impl Timeline {
     /// Determines the phases of a load.
     pub fn from_load(load: &Load) -> Timeline {
-        let rule = Rule::default();
+        let mut phases = Timeline::with_rule(load, Rule::default());
+        let narrow = Timeline::with_rule(load, Rule { success: 0.5, rate: 0.5, ..Rule::default() });
+        let length = |phases: &Timeline| -> Duration {
+            phases.faulted.iter().map(|(from, to)| to.since(*from)).sum()
+        };
+        if length(&phases) > length(&narrow) + Rule::default().window {
+            phases.narrow = Some(Box::new(narrow));
+        }
+        phases
+    }
+
+    /// Judges a phase. Errors that continue after a heal lengthen the faulted phase, and the successes between them
+    /// must not make up for the fault. So a pass must also hold until half of the operations succeed again.
+    pub fn judge(&self, when: When, check: impl Fn(&Timeline) -> Finding) -> Finding {
+        let finding = check(self);
+        let needs_narrow = when == When::Faulted && finding.verdict == Verdict::Pass;
+        let narrow = self.narrow.as_deref().filter(|_| needs_narrow).map(check);
+        narrow.filter(|narrow| narrow.verdict != Verdict::Pass).unwrap_or(finding)
+    }
+
+    fn with_rule(load: &Load, rule: Rule) -> Timeline {
         let outages = service::outages(load, rule.window);
         let (mut spans, mut is_back) = (vec![], true);
         for fault in &load.record.faults {
@@ -81,7 +105,7 @@ impl Timeline {
                 _ => faulted.push((from, to)),
             }
         }
-        Timeline { first_fault, faulted, is_back: true }
+        Timeline { first_fault, faulted, is_back: true, narrow: None }
     }
 
     /// Returns the phase at a given time; never [`When::All`].

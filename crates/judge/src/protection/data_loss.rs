@@ -12,11 +12,15 @@ use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
 use crate::claim::Claim;
 use crate::{Code, Finding, Verdict};
+use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Outcome, Stage, Time};
 
 /// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// A short backup may take this much longer than usual without hanging.
+const HANG_MARGIN: Duration = Duration::from_secs(1);
 
 pub(super) fn check(run: &Run, spec: &DataLoss) -> Finding {
     let faults = injected(&run.record);
@@ -118,8 +122,8 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
             }
             age => {
                 let unlucky = unlucky_loss(run, &loss, spec);
-                let (best, most) = unlucky.unwrap_or((loss.time, worst.time));
-                let code = Claim::new(best, Some(most), limit.0).judge(Code::DataLossTooHigh);
+                let (best, most) = unlucky.unwrap_or((loss.time, Some(worst.time)));
+                let code = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
                 let remark = unlucky.map(|(best, most)| text::unlucky(best, most));
                 let finding = Finding::new(code, summary + &remark.unwrap_or_default());
                 finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
@@ -140,7 +144,7 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
 
 /// The range of the loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the
 /// restore had data from after the latest backup.
-fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Duration)> {
+fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Option<Duration>)> {
     let interval =
         spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?;
     let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
@@ -158,7 +162,13 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Du
     let wrote: Vec<bool> = backups().map(|backup| !backup.files.is_empty()).collect();
     let idle = wrote.split(|wrote| *wrote).map(<[bool]>::len).max().filter(|n| *n < wrote.len());
     let intervals = interval.0.max(longest) * (1 + idle.unwrap_or_default() as u32);
-    Some((interval.0 + least, intervals + longest + most))
+    // A backup that took far longer than all others before it was interrupted may never have ended.
+    let has_hung = run.protection.iter().any(|observation| {
+        matches!(observation, Observation::BackupInterrupted { from, to }
+            if *from < loss.fault.to && to.since(*from) > 2 * longest + HANG_MARGIN)
+    });
+    let best = (interval.0 + least).max(loss.time);
+    Some((best, (!has_hung).then_some(best.max(intervals + longest + most))))
 }
 
 /// A restored system that answers none of the final reads has failed.

@@ -147,6 +147,10 @@ fn worst_moment_of_the_backup_interval_counts() {
     let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
     let finding = ProtectionCheck::DataLoss(spec).check(&run);
     assert_eq!(finding.code, Code::TooUncertain, "a backup wrote nothing");
+    let hung = Observation::BackupInterrupted { from: at(62.0), to: at(70.5) };
+    let run = with(set(&DISASTER, |e| e <= 60 || e > 70), [backup(60.5, None), hung]);
+    let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(2)) };
+    assert_eq!(ProtectionCheck::DataLoss(spec).check(&run).code, Code::TooUncertain, "one hung");
     assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
 

@@ -461,7 +461,10 @@ pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
 }
 
 /// Follows the measured loss, if backups run at intervals.
-pub fn unlucky(best: Duration, worst: Duration) -> String {
+pub fn unlucky(best: Duration, worst: Option<Duration>) -> String {
+    let Some(worst) = worst else {
+        return "; but a backup hung, so a later fault could have lost more".into();
+    };
     let [best, worst] = [best, worst].map(|time| time.as_secs_f64());
     format!(
         "; with `backup.every`, a fault just before the next backup loses {best:.1} to {worst:.1} s"

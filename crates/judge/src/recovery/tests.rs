@@ -212,4 +212,11 @@ fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     }
     let spec: Spec = serde_yaml::from_str("latency: {p99: 1s, when: faulted}").unwrap();
     assert_eq!(spec.build().check(&record).code, Code::NoSuccess);
+
+    // Errors after the heal must not dilute the faulted phase.
+    for operation in record.operations.iter_mut().skip(3200).step_by(25) {
+        operation.outcome = Outcome::Fail("status 503".into());
+    }
+    let spec: Spec = serde_yaml::from_str("availability: {at_least: 50%, when: faulted}").unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::AvailabilityTooLow);
 }
