@@ -80,8 +80,7 @@ impl Claim<usize> {
 pub fn combine<T>(results: &[T], code: impl Fn(&T) -> Code) -> (Code, Option<&T>) {
     let deciding = results.iter().rev().max_by_key(|result| code(result).verdict());
     let deciding = deciding.filter(|result| code(result).verdict() != Verdict::Pass);
-    let none = if results.is_empty() { Code::NoFault } else { Code::Ok };
-    (deciding.map_or(none, code), deciding)
+    (deciding.map_or(Code::Ok, code), deciding)
 }
 
 #[cfg(test)]
@@ -100,7 +99,7 @@ mod tests {
     fn first_of_the_worst_results_decides() {
         let code = |all: &[Code]| combine(all, |code| *code).0;
         assert_eq!(code(&[Code::Ok, Code::TooShort, SLOW, Code::NotRecovered]), SLOW);
-        assert_eq!([code(&[Code::Ok]), code(&[])], [Code::Ok, Code::NoFault]);
+        assert_eq!(code(&[Code::Ok]), Code::Ok);
     }
 
     #[test]

@@ -24,7 +24,7 @@ pub struct Timeline {
     first_fault: Time,
     /// Disjoint intervals in order.
     faulted: Vec<(Time, Time)>,
-    /// Whether service was seen to be back after the last fault. Otherwise the last successes are no recovered phase.
+    /// Whether service was seen to be back after each fault. Otherwise the last successes are no recovered phase.
     is_back: bool,
     /// The phases if service counts as back with half of its operations, if they differ much.
     narrow: Option<Box<Timeline>>,
@@ -62,6 +62,11 @@ impl Timeline {
                 let next = load.next_fault(healed.effective);
                 let found = service::first_back(load, &outages, healed.effective, next, &rule);
                 is_back &= next < load.ended_at || !is_down(load, &rule, healed.effective, found);
+                // Service also had time to return before the next fault, unless another one kept it down.
+                let had_time = next.since(healed.effective) >= 3 * rule.window
+                    && Window::of(load.record, fault)
+                        .is_some_and(|w| w.last_overlapping_heal().is_none());
+                is_back &= !had_time || !matches!(found, ServiceReturn::NotBack { .. });
                 match found {
                     ServiceReturn::Back { at, .. } => at,
                     ServiceReturn::NoOperations => next,
@@ -134,7 +139,7 @@ impl Timeline {
         spans.filter(|(start, end)| start < end).collect()
     }
 
-    /// The doubt of a check of this phase, if the phase never began after the last fault.
+    /// The doubt of a check of this phase, if the phase never began after some fault.
     pub fn doubt(&self, when: When) -> Option<Code> {
         (when == When::Recovered && !self.is_back).then_some(Code::TooShort)
     }
@@ -183,7 +188,7 @@ pub fn within(when: When) -> String {
 /// Follows a figure within its limit, for [`Timeline::doubt`].
 pub fn explain(code: Code) -> &'static str {
     match code {
-        Code::TooShort => "; but service was not back when the load ended: raise `recover`",
+        Code::TooShort => "; but service was not back after each fault: leave it more time",
         _ => "",
     }
 }

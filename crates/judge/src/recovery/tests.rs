@@ -204,6 +204,10 @@ fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     let recovered = "availability: {at_least: 99%, when: recovered}";
     assert_eq!(code(recovered, 10, 6000.0..20_000.0), Code::Ok);
     assert_eq!(code(recovered, 10, 6000.0..29_900.0), Code::TooShort);
+    let mut record = drill("register", &Call::Read { key: 0 }, 2, 6000.0..23_000.0);
+    record.faults.push(kill(1, ms(22_000.0), ms(23_000.0)));
+    let spec: Spec = serde_yaml::from_str(recovered).unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::TooShort, "not back between two faults");
 
     let mut record = mix(2, 0.0..0.0);
     let is_faulted = |at| (ms(6000.0)..ms(16_000.0)).contains(&at);
