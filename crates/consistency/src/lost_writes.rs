@@ -91,7 +91,7 @@ impl LostWrites {
             Finding::new(Code::OverwrittenUnread, text::overwritten(loss.acknowledged))
         } else if let Some(fault) = unread_fault {
             Finding::new(Code::OverwrittenUnread, text::unread_fault(fault))
-        } else if (min_lost > 0 || is_strict) && max_lost as u64 > max {
+        } else if (min_lost > 0 || is_strict || model == "queue") && max_lost as u64 > max {
             let remedy = (is_strict && model == "counter").then(|| text::COUNTER_REMEDY.into());
             Finding::new(Code::TooUncertain, summary).with_evidence(remedy)
         } else {

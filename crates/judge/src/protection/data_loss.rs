@@ -158,10 +158,7 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Op
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
     let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
     let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
-    // A backup that changed no file, although others did, may have saved nothing.
-    let wrote: Vec<bool> = backups().map(|backup| !backup.files.is_empty()).collect();
-    let idle = wrote.split(|wrote| *wrote).map(<[bool]>::len).max().filter(|n| *n < wrote.len());
-    let intervals = interval.0.max(longest) * (1 + idle.unwrap_or_default() as u32);
+    let intervals = interval.0.max(longest) * (1 + stale_backups_in_a_row(backups()));
     // A backup that took far longer than all others before it was interrupted may never have ended.
     let has_hung = run.protection.iter().any(|observation| {
         matches!(observation, Observation::BackupInterrupted { from, to }
@@ -169,6 +166,23 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Op
     });
     let best = (interval.0 + least).max(loss.time);
     Some((best, (!has_hung).then_some(best.max(intervals + longest + most))))
+}
+
+/// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or
+/// exactly as much as the one before. Only the latest backup was restored, so only its size is known to be normal.
+fn stale_backups_in_a_row<'a>(backups: impl Iterator<Item = facts::Backup<'a>>) -> u32 {
+    let size = |backup: facts::Backup| backup.files.iter().map(|file| file.1 as f64).sum();
+    let sizes: Vec<f64> = backups.map(size).collect();
+    let repeats = |at: usize| at > 0 && sizes[at] == sizes[at - 1];
+    let Some(latest) = sizes.len().checked_sub(1) else { return 0 };
+    // If the data grows evenly from nothing, the first of n backups has 1/n of the size of the latest.
+    let smallest = sizes[latest] / sizes.len() as f64 / 10.0;
+    let is_stale = |at: usize| sizes[at] < smallest || repeats(at) && !repeats(latest);
+    let series = (0..latest).scan(0, |length, at| {
+        *length = if is_stale(at) { *length + 1 } else { 0 };
+        Some(*length)
+    });
+    series.max().unwrap_or_default()
 }
 
 /// A restored system that answers none of the final reads has failed.

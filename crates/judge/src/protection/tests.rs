@@ -155,6 +155,21 @@ fn worst_moment_of_the_backup_interval_counts() {
 }
 
 #[test]
+fn backups_that_may_have_saved_nothing_lengthen_the_interval() {
+    let code = |sizes: [u64; 3]| {
+        let backups = [0, 1, 2].map(|index| {
+            let (from, files) = (20.5 + 20.0 * index as f64, vec![("dump".into(), sizes[index])]);
+            Observation::Backup { from: at(from), to: at(from + 0.1), error: None, files }
+        });
+        let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(20)) };
+        let run = with(set(&DISASTER, |element| element <= 60 || element > 70), backups);
+        ProtectionCheck::DataLoss(spec).check(&run).code
+    };
+    assert_eq!([[1000, 2000, 3000], [4096; 3], [9000, 100, 110]].map(code), [Code::Ok; 3]);
+    assert_eq!([[1000, 2, 3000], [1000, 1000, 3000]].map(code), [Code::TooUncertain; 2]);
+}
+
+#[test]
 fn write_during_the_injection_of_a_disaster_is_no_loss_of_an_earlier_fault() {
     let mut run = set(&[("kill", 20.5), ("disaster", 70.0)], |e| !(61..=70).contains(&e));
     run.record.faults[0] = kill(0, at(20.5), at(90.0));

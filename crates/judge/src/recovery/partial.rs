@@ -7,9 +7,9 @@ use firedrill_record::history::Time;
 
 /// The failure rate is estimated from at least this many gaps between failures, if there are as many.
 const GAPS_MIN: usize = 3;
-/// So many failures in a row are a full outage.
+/// The number of failures in a row from which an outage counts as full.
 const FULL_OUTAGE: usize = 5;
-/// So many separate bursts of failures are usual after a full outage.
+/// The maximum number of separate bursts of failures that is usual after a full outage.
 const STRAGGLERS_MAX: usize = 2;
 /// An outage has ended if it would have spared the later operations with at most this probability.
 const CHANCE_MAX: f64 = 0.005;

@@ -256,7 +256,7 @@ fn hidden_slowdown(metric: Metric, figures: &KeyFigures, baseline: &Baseline) ->
         Metric::LatencyP99 => 1.0,
         _ => return None,
     };
-    // Earlier releases did not record the share. That of all failures stands in for twice the share.
+    // Earlier releases did not record the share. For their runs, the limit is the share of all failures.
     let earlier = baseline.runs.iter().filter_map(|BaselineRun { figures, .. }| {
         let failed = figures.get(Metric::Availability).map(|available| 100.0 - available.value);
         figures.unanswered_percent.map(|percent| 2.0 * percent).or(failed)

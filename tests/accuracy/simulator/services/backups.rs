@@ -21,7 +21,7 @@ const WITHIN: Millis = 1_000.0;
 pub enum Defect {
     /// Backups are made of a replica that is many seconds behind.
     LaggingBackup,
-    /// A restore brings back what was erased or revoked after the backup.
+    /// A restore brings back the items that were erased or revoked after the backup.
     ForgetsRemovals,
     /// The data files are not encrypted.
     ClearText,

@@ -16,7 +16,7 @@ impl Facts<'_> {
         // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
         let certain = match self.setup.scenario.model {
             Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
-            Model::Counter | Model::Queue if self.has_unknown_outcome() => 0,
+            Model::Counter if self.has_unknown_outcome() => 0,
             Model::Counter => self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0),
             _ => lost,
         };
