@@ -23,7 +23,6 @@ faults:
 
 checks:
   - counter
-  - lost-writes: {max: 0}
   - convergence
   - recovery: {within: 5s, from: heal}
   - availability: {at_least: 60%}

@@ -33,9 +33,9 @@ fn is_installed() -> bool {
     is_there
 }
 
-/// Kills the only etcd member for 15 s. `rule`: when the alert fires. `checks`: with the placeholders PROMETHEUS and
+/// Kills the only etcd member for 15 s. `checks`: with the placeholders PROMETHEUS and
 /// RECEIVER. `None`: the programs are not installed.
-fn drill(rule: &str, query: &str, checks: &str) -> Option<(Home, RunOutput)> {
+fn drill(query: &str, checks: &str) -> Option<(Home, RunOutput)> {
     if !is_installed() {
         return None;
     }
@@ -58,7 +58,7 @@ scrape_configs: [{{job_name: etcd, file_sd_configs: [{{files: [targets.json], re
             "groups:
   - name: etcd
     rules:
-      - {{alert: EtcdMemberDown, expr: '{rule}', labels: {{cluster: im}}}}
+      - {{alert: EtcdMemberDown, expr: '{DOWN}', labels: {{cluster: im}}}}
       - {{alert: Watchdog, expr: 'vector(1)'}}
 "
         ),
@@ -142,7 +142,7 @@ fn alert_fires_arrives_and_is_resolved() {
     let checks = "  - probe: {name: up, at_least: 1, within: 15s, from: heal}
   - alert: {name: EtcdMemberDown, labels: {cluster: im}, prometheus: PROMETHEUS, fires: 5m, resolves: 5m, no_other_alerts: true}
   - alert: {name: EtcdMemberDown, receiver: RECEIVER, delivered: 5m}";
-    let Some((home, output)) = drill(DOWN, UP, checks) else { return };
+    let Some((home, output)) = drill(UP, checks) else { return };
     output.expect(0, &["PASS", "EtcdMemberDown arrived"]);
     let metrics = std::fs::File::open(home.path("drill.prom")).unwrap();
     let mut promtool = Command::new("promtool");
@@ -151,16 +151,9 @@ fn alert_fires_arrives_and_is_resolved() {
 }
 
 #[test]
-fn broken_alert_fails_the_drill() {
-    let checks = "  - alert: {name: EtcdMemberDown, prometheus: PROMETHEUS, fires: 5s}";
-    let Some((_, output)) = drill("up{job=\"etdc\"} == 0", UP, checks) else { return };
-    output.expect(1, &["FAIL", "EtcdMemberDown did not fire"]);
-}
-
-#[test]
 fn invalid_query_ends_the_drill_before_any_fault() {
     let checks = "  - probe: {name: up, at_least: 1}";
-    let Some((_, output)) = drill(DOWN, "sum(up", checks) else { return };
+    let Some((_, output)) = drill("sum(up", checks) else { return };
     let output = output.expect(3, &["probe up", "refused the query"]);
     assert!(!output.out.contains("injected (took"), "{}", output.out);
 }

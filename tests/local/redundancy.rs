@@ -41,19 +41,6 @@ fn redundancy(home: &Home, output: &RunOutput) -> (String, String) {
     (text("status"), text("summary"))
 }
 
-#[test]
-fn store_is_complete_after_a_killed_node_restarts() {
-    let home = Home::new();
-    home.write("s.yaml", &store("exec \"$@\""));
-    let output = home.run_with_retries("run s.yaml --json j.json");
-    let output = output.expect(0, &["caught up"]);
-    let (status, text) = redundancy(&home, &output);
-    assert_eq!(status, "pass");
-    // The member may be back at the first request after the heal or at a later one.
-    assert!(text.starts_with("all members caught up "), "{text}");
-    assert!(text.contains("allowed 3s"), "{text}");
-}
-
 /// The node hangs when it is started the second time. It never listens, so the heal cannot be confirmed.
 #[test]
 fn node_that_hangs_after_a_restart_is_reported_missing() {

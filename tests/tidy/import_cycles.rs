@@ -23,7 +23,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/consistency/src/objects", &["models", "monitor"]),
-    ("crates/judge/src", &["protection", "run_check"]),
     ("crates/kubernetes/src", &["error", "permissions", "pod", "selection"]),
     ("crates/record/src/history", &["foreign", "transactions"]),
     ("crates/report/src", &["html", "runs", "text"]),

@@ -110,7 +110,9 @@ pub fn judge_allowed(
     budget: Budget,
     refuse: &dyn Fn(&Spec) -> Option<String>,
 ) -> Judgement {
-    firedrill_judge::judge_record(record, checks, budget, refuse)
+    let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
+    let checks: Vec<_> = checks.iter().map(unscoped).collect();
+    judge_run(&Run::from(record.clone()), &checks, budget, refuse)
 }
 
 /// Like [`judge_allowed`], with checks that may be limited to a group or to a kind of operation.

@@ -75,6 +75,14 @@ fn valid_histories_pass() {
 }
 
 #[test]
+fn histories_that_may_hide_a_violation_are_inconclusive() {
+    for path in recorded("inconclusive") {
+        let (finding, _) = judge_file(&path);
+        assert_eq!(finding.verdict, Verdict::Inconclusive, "{}: {finding:#?}", path.display());
+    }
+}
+
+#[test]
 fn invalid_histories_fail_with_the_expected_finding() {
     let mut mismatches = vec![];
     for path in recorded("fail") {

@@ -76,10 +76,8 @@ impl LostWrites {
         }
         let summary = text::summary(record, &loss, max);
         let model = record.header.workload.model.as_str();
-        let is_strict = !queue::excuses(record);
-        let unread_fault = (is_strict && model == "register")
-            .then(|| registers::first_unread_fault(record))
-            .flatten();
+        let unread_fault =
+            (model == "register").then(|| registers::first_unread_fault(record)).flatten();
         let finding = if min_lost as u64 > max {
             Finding::new(Code::LostWrite, summary)
         } else if loss.acknowledged == 0 {
@@ -91,8 +89,8 @@ impl LostWrites {
             Finding::new(Code::OverwrittenUnread, text::overwritten(loss.acknowledged))
         } else if let Some(fault) = unread_fault {
             Finding::new(Code::OverwrittenUnread, text::unread_fault(fault))
-        } else if (min_lost > 0 || is_strict || model == "queue") && max_lost as u64 > max {
-            let remedy = (is_strict && model == "counter").then(|| text::COUNTER_REMEDY.into());
+        } else if max_lost as u64 > max {
+            let remedy = (model == "counter").then(|| text::COUNTER_REMEDY.into());
             Finding::new(Code::TooUncertain, summary).with_evidence(remedy)
         } else {
             Finding::pass(summary)

@@ -73,9 +73,9 @@ pub struct Missing<'a> {
     pub drained: Option<&'a Operation>,
 }
 
-/// Whether a check may pass although operations of unknown outcome could hide a loss, such as dequeues that may have
-/// taken the missing elements. Not over HTTP: behind a proxy, each write during an outage has an unknown outcome.
-pub fn excuses(record: &Record) -> bool {
+/// Whether dequeues of unknown outcome explain missing elements. Not over HTTP: behind a proxy, each dequeue during an
+/// outage has an unknown outcome.
+fn excuses(record: &Record) -> bool {
     record.header.workload.client != "http"
 }
 

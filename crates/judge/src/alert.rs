@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::spec;
 use super::{Check, Code, Finding, claim};
 use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue};
-use step::{Outcome, States, Step, Window};
+use step::{Outcome, States, Step};
 
 /// Compares the times of an alert with their limits.
 #[derive(Debug)]
@@ -75,13 +75,8 @@ impl Check for Alert {
         for fault in &record.faults {
             for (step, limit, states) in steps {
                 let Some(limit) = limit.map(|limit| limit.0) else { continue };
-                let (code, outcome) = match Window::for_step(record, fault, step, limit) {
-                    None => (Code::FaultNotProven, Outcome::NoProvenChange),
-                    Some(window) if step == Step::Resolves => {
-                        window.measure_resolution(states, &polled)
-                    }
-                    Some(window) => window.measure_firing(states, &polled),
-                };
+                let (code, outcome) =
+                    step::measure(record, fault, (step, limit), [states, &polled]);
                 results.push(StepResult { fault, step, limit, code, outcome });
             }
         }

@@ -1,5 +1,4 @@
-//! The times in which the program of an `exec` client, or a generator, was slow or did not run, as samples of
-//! [`Sample::CLIENT_DELAY`].
+//! The times in which the program of an `exec` client, or a generator, was slow or did not run.
 //!
 //! Such a program also causes timeouts, which look like an outage of the system. As with [`super::saturation`], a
 //! failed check of service counts only if it also fails on the best record that a faster program could have made.
@@ -7,12 +6,12 @@
 use std::time::Duration;
 
 use super::load::Point;
-use super::saturation::{Interval, instant_success, intervals};
-use firedrill_record::history::{Outcome, Record, Reply, Sample, Stage, Time};
+use super::saturation::instant_success;
+use firedrill_record::history::{Delay, Delayer, Outcome, Record, Reply, Stage, Time};
 
 /// The intervals in order, each with the delay that the program may have added to an operation.
 pub struct ClientDelays {
-    intervals: Vec<Interval>,
+    intervals: Vec<Delay>,
     timeout: Duration,
 }
 
@@ -20,15 +19,15 @@ impl ClientDelays {
     /// Reads the intervals of a record.
     pub fn from_record(record: &Record) -> ClientDelays {
         let timeout = record.header.workload.timeout.0;
-        ClientDelays { intervals: intervals(record, Sample::CLIENT_DELAY), timeout }
+        ClientDelays { intervals: record.delays(Delayer::Client).collect(), timeout }
     }
 
     /// Returns the longest delay while an operation was in flight.
     pub fn during(&self, point: Point) -> Option<Duration> {
-        let first = self.intervals.partition_point(|(_, to, _)| *to < point.due());
+        let first = self.intervals.partition_point(|delay| delay.to < point.due());
         let end = point.returned().min(point.at() + self.timeout);
-        let overlapping = self.intervals[first..].iter().take_while(|(from, ..)| *from <= end);
-        overlapping.map(|(.., delay)| *delay).max()
+        let overlapping = self.intervals[first..].iter().take_while(|delay| delay.from <= end);
+        overlapping.map(|delay| delay.length).max()
     }
 
     /// Whether an operation did not succeed, and the program alone can have caused that.

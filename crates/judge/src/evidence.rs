@@ -8,94 +8,57 @@ mod text;
 use std::collections::BTreeMap;
 
 use super::operations::{client_operations, latest_effect};
-use super::{Check, Code, Finding, Names, Spec, Verdict};
+use super::requirement::{RequiredReads, Subject};
+use super::{Code, Finding, Verdict};
 use firedrill_record::history::{
     Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Stage, Step, Time,
 };
 
-/// The reads that must have succeeded, in addition to a write.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum RequiredReads {
-    /// The check has its own rule.
-    CheckSpecific,
-    /// One after the first acknowledged write and the last injection.
-    AfterFaults,
-    /// One of each object after its last acknowledged write.
-    EachObject,
-}
-
-/// A check that is inconclusive instead of passing a drill without evidence.
-struct WithEvidence {
-    check: Box<dyn Check>,
-    reads: RequiredReads,
-}
-
-/// Adds the requirement of evidence, if this check judges data.
-pub fn require(spec: &Spec, check: Box<dyn Check>) -> Box<dyn Check> {
-    let reads = match spec {
-        Spec::Counter | Spec::Set | Spec::Log => RequiredReads::EachObject,
-        Spec::Linearizable | Spec::Sessions(_) | Spec::QueueOf(_) => RequiredReads::AfterFaults,
-        Spec::Bank | Spec::ListAppend | Spec::LostWrites(_) => RequiredReads::AfterFaults,
-        Spec::Convergence => RequiredReads::CheckSpecific,
-        _ => return check,
+/// Replaces the pass of a check of data that has no witnesses. Histories of other tools have no load, and are judged
+/// as they are.
+pub fn require(subject: Subject, record: &Record, finding: Finding) -> Finding {
+    let missing = match subject {
+        Subject::Data(reads) if finding.verdict == Verdict::Pass && record.load.is_some() => {
+            missing(reads, record)
+        }
+        _ => None,
     };
-    Box::new(WithEvidence { check, reads })
-}
-
-impl Check for WithEvidence {
-    fn name(&self) -> &'static str {
-        self.check.name()
-    }
-
-    fn check(&self, record: &Record) -> Finding {
-        self.check_named(record, Names::none())
-    }
-
-    fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        let finding = self.check.check_named(record, names);
-        // Histories of other tools have no load. They are judged as they are.
-        if finding.verdict != Verdict::Pass || record.load.is_none() {
-            return finding;
-        }
-        match self.missing_evidence(record) {
-            Some(missing) => Finding { figures: finding.figures, ..missing },
-            None => finding,
-        }
+    match missing {
+        Some(missing) => Finding { figures: finding.figures, ..missing },
+        None => finding,
     }
 }
 
-impl WithEvidence {
-    fn missing_evidence(&self, record: &Record) -> Option<Finding> {
-        let writes = || client_operations(record).filter(|o| has_written(o));
-        let reads = || client_operations(record).filter(|o| has_read(o));
-        let Some(first) = writes().map(latest_effect).min() else {
-            return Some(Finding::new(Code::NoSuccess, text::NO_WRITE));
-        };
-        if self.reads == RequiredReads::CheckSpecific {
-            return None;
-        }
-        let last_read = reads().map(|o| o.invoked).max().unwrap_or_default();
-        if last_read < first {
-            return Some(Finding::new(Code::NotReadAtEnd, text::NO_READ));
-        }
-        let is_later = |fault: &&FaultSpan| {
-            fault.injected.as_ref().is_some_and(|change| change.issued > last_read)
-        };
-        if let Some(fault) = record.faults.iter().find(is_later) {
-            let finding = Finding::new(Code::NotReadAtEnd, text::no_read_after(fault));
-            return Some(finding.during(Some(fault)));
-        }
-        if self.reads != RequiredReads::EachObject {
-            let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
-            let was_answered = |call: &Call| finals().any(|o| o.outcome.is_ok() && o.call == *call);
-            let is_blind = finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call));
-            return is_blind.then(|| Finding::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
-        }
-        let written = latest(writes().filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
-        let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));
-        let (key, _) = written.iter().find(|(key, at)| read.get(key) < Some(at))?;
-        Some(Finding::new(Code::NotReadAtEnd, text::unread(*key)).about(format!("k{key}")))
+fn missing(required: RequiredReads, record: &Record) -> Option<Finding> {
+    let writes = || client_operations(record).filter(|o| has_written(o));
+    let reads = || client_operations(record).filter(|o| has_read(o));
+    let Some(first) = writes().map(latest_effect).min() else {
+        return Some(Finding::new(Code::NoSuccess, text::NO_WRITE));
+    };
+    if required == RequiredReads::CheckSpecific {
+        return None;
     }
+    let last_read = reads().map(|o| o.invoked).max().unwrap_or_default();
+    if last_read < first {
+        return Some(Finding::new(Code::NotReadAtEnd, text::NO_READ));
+    }
+    let is_later = |fault: &&FaultSpan| {
+        fault.injected.as_ref().is_some_and(|change| change.issued > last_read)
+    };
+    if let Some(fault) = record.faults.iter().find(is_later) {
+        let finding = Finding::new(Code::NotReadAtEnd, text::no_read_after(fault));
+        return Some(finding.during(Some(fault)));
+    }
+    if required != RequiredReads::EachObject {
+        let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
+        let was_answered = |call: &Call| finals().any(|o| o.outcome.is_ok() && o.call == *call);
+        let is_blind = finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call));
+        return is_blind.then(|| Finding::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
+    }
+    let written = latest(writes().filter_map(|o| Some((object(&o.call)?, latest_effect(o)))));
+    let read = latest(reads().filter_map(|o| Some((object(&o.call)?, o.invoked))));
+    let (key, _) = written.iter().find(|(key, at)| read.get(key) < Some(at))?;
+    Some(Finding::new(Code::NotReadAtEnd, text::unread(*key)).about(format!("k{key}")))
 }
 
 /// Returns the latest time of each key.

@@ -4,14 +4,26 @@ use std::time::{Duration, Instant};
 
 use super::fixtures::{add, done, kill, ms, record, unknown, value, whole};
 use super::spec::{self, Availability, LostWrites, Recovery, When};
-use super::{Budget, CaseKind, Code, Judgement, Spec, Verdict, judge_record};
+use super::{
+    Budget, CaseKind, Code, Judgement, RunCheck, Scope, ScopedCheck, Spec, Verdict, judge_all,
+};
 use firedrill_record::history::{
     Call, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
 use firedrill_record::quantity::{Ratio, Span};
 
 pub(super) fn judge(record: &Record, checks: &[(Spec, Option<u32>)]) -> Judgement {
-    judge_record(record, checks, Budget::default(), &|_| None)
+    judge_allowed(record, checks, &|_| None)
+}
+
+pub(super) fn judge_allowed(
+    record: &Record,
+    checks: &[(Spec, Option<u32>)],
+    refuse: &dyn Fn(&Spec) -> Option<String>,
+) -> Judgement {
+    let unscoped = |(spec, line): &(Spec, _)| ScopedCheck::new(spec.clone(), Scope::All, *line);
+    let checks: Vec<_> = checks.iter().map(unscoped).map(RunCheck::Record).collect();
+    judge_all(&record.clone().into(), &checks, Budget::default(), refuse)
 }
 
 pub(super) fn passing_record() -> Record {

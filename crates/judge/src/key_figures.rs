@@ -12,7 +12,7 @@ use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::spec::{self, Since, When};
 use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
-use firedrill_record::history::{RateCurve, Record, SampleValue, Time};
+use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::{Ratio, Span};
 
 /// Latency counts from a scheduled start, and timers have a step of 1 ms.
@@ -30,13 +30,8 @@ impl KeyFigures {
         if workload.has_clients() {
             let load = format!("{}, {}, {}", workload.client, workload.model, workload.rate);
             figures.set_condition("workload", load);
-            let corners = record.samples.iter().filter(|sample| sample.probe == RateCurve::CORNER);
-            let rates = corners.filter_map(|sample| match sample.value {
-                SampleValue::Number(rate) => Some(rate),
-                _ => None,
-            });
             if let Some(peak) =
-                rates.reduce(f64::max).filter(|peak| *peak > workload.rate.per_second())
+                record.planned_peak().filter(|peak| *peak > workload.rate.per_second())
             {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
@@ -219,6 +214,7 @@ pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use firedrill_record::history::SampleValue;
 
     #[test]
     fn probes_have_their_rule_and_a_figure_for_each_fault() {

@@ -3,9 +3,11 @@
 //!
 //! # Modules
 //!
-//! - `judge` runs the checks of a record. `validity`, `injection` and `guards` judge the drill itself, and `evidence`
-//!   keeps a check of data from passing without a write and a later read.
-//! - `claim` has the rule by which a measured range becomes a verdict, and `window` the time of a fault.
+//! - `checks` lists the checks, and `requirement` is their interface. `judge` runs them. `validity`, `injection` and
+//!   `guards` judge the drill itself.
+//! - `claim` has the rule by which a measured range becomes a verdict, and `doubts` applies the doubts that checks
+//!   share. `evidence` has the witnesses of the checks of data.
+//! - `window` has the time of a fault, and `return_time` measures how long something takes to come back.
 //! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
 //! - [`not_tested`] lists what a pass could not have seen.
 //! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
@@ -23,10 +25,12 @@ mod alert;
 mod api_reads;
 mod availability;
 mod build;
+mod checks;
 mod claim;
 mod client_delay;
 mod clients;
 pub mod delivery;
+mod doubts;
 mod evidence;
 mod exec;
 #[cfg(test)]
@@ -56,7 +60,8 @@ mod redundancy;
 #[cfg(test)]
 mod redundancy_tests;
 pub mod regression;
-mod run_check;
+mod requirement;
+mod return_time;
 mod saturation;
 pub mod scaling;
 mod scope;
@@ -69,12 +74,12 @@ mod window;
 #[cfg(test)]
 mod wording;
 
+pub use checks::{RunCheck, SCOPED};
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };
-pub use judge::{judge_all, judge_record};
+pub use judge::judge_all;
 pub use latency::Timeouts;
-pub use run_check::RunCheck;
 pub use scope::{Scope, ScopedCheck};
 pub use spec::Spec;
 pub use window::ends_by_itself;

@@ -125,7 +125,7 @@ impl<'a> Load<'a> {
             first_fault,
             steady_ratio: 1.0,
             rate: record.header.workload.rate.per_second(),
-            curve: RateCurve::from_samples(&record.samples),
+            curve: record.planned_rate(),
         };
         load.rate =
             load.curve.as_ref().map_or(load.rate, |curve| curve.mean(started_at, first_fault));

@@ -118,7 +118,11 @@ proptest! {
         let finding = spec(model).build().check(&record);
         prop_assert_eq!(finding.verdict, Verdict::Pass, "{:?}", finding);
         let finding = lost(&record);
-        prop_assert_eq!(finding.verdict, Verdict::Pass, "{:?}", finding);
+        // An addition of unknown outcome that took no effect looks like one that replaces a lost one.
+        let is_unknown = |outcome: &Outcome| matches!(outcome, Outcome::Unknown(_));
+        let may_hide = model == "counter" && record.operations.iter().any(|o| is_unknown(&o.outcome));
+        let is_excused = may_hide && finding.code == crate::Code::TooUncertain;
+        prop_assert!(finding.verdict == Verdict::Pass || is_excused, "{:?}", finding);
     }
 
     #[test]

@@ -3,8 +3,7 @@
 //!
 //! The time starts at the confirmed heal, or at the last heal if faults overlap. It ends when all members are caught
 //! up and stay so in every poll until the next injection or the last poll. The resolution is the time since the
-//! previous poll. If the next fault strikes too early, the time is an upper bound: the check can then pass but not
-//! fail.
+//! previous poll.
 //!
 //! If a heal is not proven, only members whose process started after it can fail the check, because the fault may
 //! still affect the others. A member that was not caught up before the first fault was not lost because of the
@@ -14,8 +13,9 @@ mod text;
 
 use std::time::Duration;
 
-use super::claim::{self, Claim};
+use super::claim;
 use super::member_status::{MemberOutcome, MemberStatuses};
+use super::return_time::{Period, Seen};
 use super::window::{first_injection, next_injection};
 use super::{Check, Code, Finding, Verdict, spec};
 use firedrill_record::history::{Change, FaultSpan, MemberStatus, NodeEventKind, Record, Time};
@@ -155,40 +155,46 @@ impl<'a> Evaluator<'a> {
         let Some(quiet) = self.quiet(healed.effective) else {
             return result(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
         };
-        let waited = quiet.to.since(quiet.from);
+        let period = Period::among_faults(self.record, quiet.from, self.statuses.until);
+        let time = period.time_until_back(self.within, |_, end| self.observe(quiet, end));
+        let violation = match &time.detail {
+            RedundancyOutcome::NotBack { members, .. } => self.failure_code(healed, members),
+            _ => Code::RedundancyTooSlow,
+        };
+        let at_most = time.most.filter(|_| time.includes_later_faults);
+        result(time.claim.judge(violation), at_most.map_or(time.detail, RedundancyOutcome::AtMost))
+    }
+
+    /// Examines the first quiet interval since `first` that lasts until `end`.
+    fn observe(&self, first: QuietInterval, end: Time) -> Seen<RedundancyOutcome<'a>> {
+        let mut all = std::iter::successors(Some(first), |quiet| self.quiet(quiet.to));
+        let Some(quiet) = all.find(|quiet| quiet.to >= end) else {
+            return Seen::nothing(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
+        };
+        let (waited, poll_interval) = (quiet.to.since(quiet.from), self.statuses.poll_interval);
         // The last poll before the next fault may be one interval old.
-        let is_cut = quiet.to < self.statuses.until;
-        let observed =
-            if is_cut { waited.saturating_sub(self.statuses.poll_interval) } else { waited };
-        let too_short = waited < self.statuses.poll_interval;
+        let before_fault = quiet.to < self.statuses.until;
+        let observed_until = if before_fault { quiet.to - poll_interval } else { quiet.to };
         match self.cluster_state(quiet) {
             ClusterState::Unknown(member, reason) => {
-                result(Code::MemberStateUnknown, RedundancyOutcome::Unknown(member, reason))
+                Seen::nothing(Code::MemberStateUnknown, RedundancyOutcome::Unknown(member, reason))
             }
-            ClusterState::Back { at, resolution, last } if !too_short => {
+            ClusterState::Back { at, resolution, last } if waited >= poll_interval => {
                 let elapsed = at.since(quiet.from);
-                let code =
-                    Claim::new(elapsed.saturating_sub(resolution), Some(elapsed), self.within)
-                        .judge(Code::RedundancyTooSlow);
-                result(code, RedundancyOutcome::Back { elapsed, resolution, last })
+                Seen::back(
+                    at - resolution,
+                    at,
+                    RedundancyOutcome::Back { elapsed, resolution, last },
+                )
             }
-            found => match (self.at_most(quiet), found) {
-                (Some(most), _) => {
-                    let claim = Claim::new(Duration::ZERO, Some(most), self.within);
-                    result(claim.judge(Code::RedundancyTooSlow), RedundancyOutcome::AtMost(most))
-                }
-                (None, ClusterState::NotBack(members)) if observed > self.within => result(
-                    self.failure_code(healed, &members),
-                    RedundancyOutcome::NotBack { members, waited },
-                ),
-                _ => {
-                    let before_fault = is_cut;
-                    result(
-                        Code::TooShort,
-                        RedundancyOutcome::TooShort { left: waited, before_fault },
-                    )
-                }
-            },
+            ClusterState::NotBack(members) if observed_until > quiet.from + self.within => {
+                let outcome = RedundancyOutcome::NotBack { members, waited };
+                Seen::not_back(observed_until, Code::TooShort, outcome)
+            }
+            _ => Seen::nothing(
+                Code::TooShort,
+                RedundancyOutcome::TooShort { left: waited, before_fault },
+            ),
         }
     }
 
@@ -232,18 +238,6 @@ impl<'a> Evaluator<'a> {
             (true, Some((member, reason))) => ClusterState::Unknown(member, reason),
             (true, None) => ClusterState::Back { at: back.0, resolution: back.1, last: back.2 },
         }
-    }
-
-    /// Returns an upper bound within the limit: the time until all members were caught up after later faults, too.
-    fn at_most(&self, first: QuietInterval) -> Option<Duration> {
-        let mut quiet = first;
-        while quiet.to < self.statuses.until && quiet.to.since(first.from) <= self.within {
-            quiet = self.quiet(quiet.to)?;
-            if let ClusterState::Back { at, .. } = self.cluster_state(quiet) {
-                return Some(at.since(first.from)).filter(|most| *most <= self.within);
-            }
-        }
-        None
     }
 
     /// Returns the code for members that are not back: whether the system is responsible.

@@ -1,29 +1,13 @@
-//! The times in which the runner, not the system, kept the workers busy. The load engine measures them, and records
-//! each as a sample of [`Sample::SATURATION`].
+//! The times in which the runner, not the system, kept the workers busy. The load engine measures them.
 //!
-//! Latency alone cannot tell a slow runner from a slow system. So `judge` repeats a failed check of service on the best
-//! record that a faster runner could have made, and keeps the failure only if that record fails, too.
+//! Latency alone cannot tell a slow runner from a slow system. So `doubts` repeats a failed check of service on the
+//! best record that a faster runner could have made, and keeps the failure only if that record fails, too.
 
 use std::time::Duration;
 
 use firedrill_record::history::{
-    Call, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage, Time,
+    Call, Delay, Delayer, Operation, Outcome, Record, Reply, Stage, Time,
 };
-
-/// A start, an end, and the delay that may have been added to each operation between them.
-pub type Interval = (Time, Time, Duration);
-
-/// Returns the intervals that the samples with this name mark.
-pub fn intervals(record: &Record, name: &str) -> Vec<Interval> {
-    let samples = record.samples.iter().filter(|sample| sample.probe == name);
-    let intervals = samples.filter_map(|sample| match sample.value {
-        SampleValue::Number(seconds) => {
-            Some((sample.at, sample.returned, Duration::try_from_secs_f64(seconds).ok()?))
-        }
-        _ => None,
-    });
-    intervals.collect()
-}
 
 /// Returns an operation that replaces a dropped one in a best case.
 pub fn instant_success(due: Time) -> Operation {
@@ -31,18 +15,18 @@ pub fn instant_success(due: Time) -> Operation {
 }
 
 /// The intervals in order, each with the delay that the runner may have added to an operation.
-pub struct Saturation(Vec<Interval>);
+pub struct Saturation(Vec<Delay>);
 
 impl Saturation {
     /// Reads the intervals of a record.
     pub fn from_record(record: &Record) -> Saturation {
-        Saturation(intervals(record, Sample::SATURATION))
+        Saturation(record.delays(Delayer::Runner).collect())
     }
 
     /// Returns the runner's delay, if it was saturated at this time.
     pub fn at(&self, time: Time) -> Option<Duration> {
-        let (from, _, delay) = self.0.get(self.0.partition_point(|(_, to, _)| *to <= time))?;
-        (*from <= time).then_some(*delay)
+        let delay = self.0.get(self.0.partition_point(|delay| delay.to <= time))?;
+        (delay.from <= time).then_some(delay.length)
     }
 
     /// Returns the best record that a faster runner could have made: the operations that it dropped succeed at once,

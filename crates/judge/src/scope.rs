@@ -2,11 +2,7 @@
 
 use std::time::Duration;
 
-use super::availability::Availability;
-use super::latency::{Latency, Timeouts};
-use super::load::Load;
-use super::timeline::Timeline;
-use super::{Budget, Check, Finding, Spec, api_reads};
+use super::{Spec, Timeouts, api_reads};
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Run};
 use firedrill_record::history::{
     MemberStatus, Membership, NodeEventKind, Operation, Record, Stage,
@@ -50,19 +46,6 @@ impl ScopedCheck {
     pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
         ScopedCheck { spec, scope, line, timeouts: Timeouts::Count }
     }
-
-    /// Creates the check for its part of a record.
-    pub(super) fn build(&self, record: &Record, budget: Budget) -> Box<dyn Check> {
-        let is_part = matches!(self.scope, Scope::Operation(_));
-        let load = is_part.then(|| Load::from_record(record)).flatten();
-        match (&self.spec, load) {
-            (_, Some(load)) => {
-                Box::new(InPhases { check: self.clone(), phases: Timeline::from_load(&load) })
-            }
-            (Spec::Latency(spec), None) => Box::new(Latency(spec.clone(), self.timeouts)),
-            (spec, None) => spec.build_within(budget),
-        }
-    }
 }
 
 impl Scope {
@@ -74,41 +57,22 @@ impl Scope {
         }
     }
 
-    /// Returns that part of a run's record. `Ok(None)`: all of it. `Err`: the run has no group of this name.
-    pub(super) fn select(&self, run: &Run) -> Result<Option<Record>, &str> {
+    /// Returns that part of a run's record. `Ok(None)`: all of it. `Err`: why the run has no such part.
+    pub(super) fn select(&self, run: &Run) -> Result<Option<Record>, String> {
         match self {
             Scope::All => Ok(None),
             Scope::VisibleWithin(lag) => Ok(api_reads::adapt(&run.record, *lag)),
             Scope::Group(name) => match run.groups.iter().find(|group| group.name == *name) {
                 Some(group) => Ok(Some(of_group(&run.record, group))),
-                None => Err(name),
+                None => Err(unknown_group(name)),
             },
             Scope::Operation(name) => Ok(Some(of_operation(run, name))),
         }
     }
 }
 
-/// A check of one kind of operation in the phases of the whole load. In its own phases, a rare kind would count as
-/// faulted until its first operations after the heal, and pass with them.
-struct InPhases {
-    check: ScopedCheck,
-    phases: Timeline,
-}
-
-impl Check for InPhases {
-    fn name(&self) -> &'static str {
-        self.check.spec.name()
-    }
-
-    fn check(&self, part: &Record) -> Finding {
-        match self.check.spec.clone() {
-            Spec::Availability(spec) => Availability(spec).check_in(part, Some(&self.phases)),
-            Spec::Latency(spec) => {
-                Latency(spec, self.check.timeouts).check_in(part, Some(&self.phases))
-            }
-            other => other.build().check(part),
-        }
-    }
+fn unknown_group(name: &str) -> String {
+    format!("the run has no group `{name}`")
 }
 
 /// A copy of a record with other operations, and none that were dropped.

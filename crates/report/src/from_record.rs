@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use firedrill_judge::{Case, CaseKind, Finding, Judgement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{
-    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, RateCurve,
-    Record, Stage, Time,
+    Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage,
+    Time,
 };
 use firedrill_record::inventory::NodeId;
 
@@ -51,7 +51,8 @@ impl RunReport {
                 model: workload.model.clone(),
                 workers: workload.workers,
                 rate_per_s: workload.rate.per_second(),
-                peak_rate_per_s: RateCurve::from_samples(&record.samples)
+                peak_rate_per_s: record
+                    .planned_rate()
                     .and_then(|curve| curve.corners().map(|(_, rate)| rate).reduce(f64::max))
                     .filter(|peak| *peak > workload.rate.per_second()),
                 keys: workload.keys,

@@ -233,7 +233,7 @@ pub struct FaultReport {
     pub fault: String,
     /// Description of the fault and the affected nodes.
     pub what: String,
-    /// Its line in the scenario, from 1.
+    /// Its line in the scenario, from 1. 0 if it was requested during the drill.
     pub line: u32,
     /// The affected nodes.
     pub nodes: Vec<String>,

@@ -5,10 +5,11 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{BaselineError, InvalidScenario};
+use firedrill_judge::RunCheck;
 use firedrill_judge::regression::{Baseline, FORMAT, RegressionCheck};
 use firedrill_record::history::encoding;
+use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Place;
-use firedrill_scenario::{CheckSpec, Scenario};
 
 /// The copies in a run's folder, by the paths in the scenario.
 pub(crate) const FILE: &str = "baselines.json";
@@ -30,7 +31,7 @@ pub fn checks(
     scenario: &mut Scenario,
 ) -> impl Iterator<Item = (usize, Place, &mut RegressionCheck)> {
     scenario.checks.iter_mut().enumerate().filter_map(|(at, check)| match &mut check.value {
-        CheckSpec::Regression(regression) => Some((at, check.place, regression)),
+        RunCheck::Regression(regression, _) => Some((at, check.place, regression)),
         _ => None,
     })
 }
@@ -54,7 +55,7 @@ pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidSc
 /// The contents of [`FILE`] for a scenario whose baselines are loaded.
 pub(crate) fn copies(scenario: &Scenario) -> BTreeMap<&String, &Baseline> {
     let loaded = scenario.checks.iter().filter_map(|check| match &check.value {
-        CheckSpec::Regression(check) => Some((&check.baseline, check.contents.as_ref()?)),
+        RunCheck::Regression(check, _) => Some((&check.baseline, check.contents.as_ref()?)),
         _ => None,
     });
     loaded.collect()

@@ -155,8 +155,8 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         let firedrill_scenario::fault::Spec::RestoreCopy(copy) = &fault.value else { return None };
         Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))
     });
-    let markers = scenario.checks.iter().filter_map(|check| match &check.scope().value {
-        Scope::Group(name) if check.as_record() == Some(&Spec::Convergence) => {
+    let markers = scenario.checks.iter().filter_map(|check| match check.scope() {
+        Scope::Group(name) if check.spec() == Some(&Spec::Convergence) => {
             scenario.groups.get(name)?.client.as_ref()?;
             Some(format!("`convergence` writes markers to group {name}"))
         }

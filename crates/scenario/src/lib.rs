@@ -75,7 +75,6 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 pub use brokers::{Durable, JetStream, MqttClient, MqttGap, NatsClient, Storage};
-pub use check::CheckSpec;
 pub use config::Config;
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
@@ -121,6 +120,7 @@ pub use workload::{
 use crate::fault::At;
 use firedrill_core::model::Model;
 use firedrill_core::secret;
+use firedrill_judge::RunCheck;
 use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::not_tested::NotTestedCode;
 use firedrill_judge::{Scope, Spec};
@@ -197,7 +197,10 @@ pub struct Scenario {
     pub preflight: Vec<At<Preflight>>,
     /// The requirements to check after the drill.
     #[serde(default)]
-    pub checks: Vec<At<CheckSpec>>,
+    pub checks: Vec<At<RunCheck>>,
+    /// Where each check has its `group` or `of`.
+    #[serde(skip)]
+    pub scope_places: Vec<fault::Place>,
     /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
     #[serde(default)]
     pub accept: Vec<NotTestedCode>,
@@ -335,8 +338,7 @@ impl Scenario {
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
                 (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
-                let checks = scenario.checks.iter_mut().zip(options);
-                checks.for_each(|(check, options)| check.value.set_options(options));
+                scenario.set_check_options(options);
                 config::rebase(&mut scenario);
                 Ok(scenario)
             }
@@ -365,15 +367,13 @@ impl Scenario {
 
     /// The checks of the record, in order. Leaves out other kinds of checks, which the caller must judge separately.
     pub fn record_checks(&self) -> impl Iterator<Item = At<&Spec>> {
-        self.checks
-            .iter()
-            .filter_map(|check| Some(At { value: check.as_record()?, place: check.place }))
+        self.checks.iter().filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
     }
 
     /// The checks of the model `messages`, in order.
     pub fn message_checks(&self) -> impl Iterator<Item = &MessageCheck> {
         self.checks.iter().filter_map(|check| match &check.value {
-            CheckSpec::Messages(check) => Some(check),
+            RunCheck::Messages(check, _) => Some(check),
             _ => None,
         })
     }
@@ -384,11 +384,11 @@ impl Scenario {
             self.groups.get(name).is_none_or(|group| group.client.is_none())
                 && self.client().is_some_and(|client| client.http().is_none())
         };
-        let checks = self.checks.iter().filter(move |check| match &check.scope().value {
+        let checks = self.checks.iter().filter(move |check| match check.scope() {
             Scope::Group(name) => is_served(name),
             _ => true,
         });
-        checks.filter_map(|check| Some(At { value: check.as_record()?, place: check.place }))
+        checks.filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
     }
 
     /// The client of the workload, if there is one.
@@ -429,7 +429,7 @@ impl Scenario {
 
 /// All checks with their summaries and parameters.
 pub fn checks() -> Vec<Entry> {
-    entries::<CheckSpec>()
+    entries::<RunCheck>()
 }
 
 /// All clients with their summaries and parameters.

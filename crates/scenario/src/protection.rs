@@ -6,7 +6,8 @@ use serde::Deserialize;
 use crate::fault::restore::timeout_default;
 use crate::fault::{Argv, At, Nodes, RestoreStep, Spec};
 use crate::placeholders::Variable;
-use crate::{CheckSpec, Initialize, Scenario, Target, bounds};
+use crate::{Initialize, Scenario, Target, bounds};
+use firedrill_judge::RunCheck;
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_record::history::protection::Place;
 use firedrill_record::quantity::Span;
@@ -125,7 +126,7 @@ impl Scenario {
     /// The checks of the protection of data.
     pub fn protection_checks(&self) -> impl Iterator<Item = At<&ProtectionCheck>> {
         self.checks.iter().filter_map(|check| match &check.value {
-            CheckSpec::Protection(value) => Some(At { value, place: check.place }),
+            RunCheck::Protection(value, _) => Some(At { value, place: check.place }),
             _ => None,
         })
     }

@@ -158,7 +158,7 @@ impl Scenario {
             }
         }
         for (i, check) in self.checks.iter().enumerate() {
-            if let Some(Spec::Alert(alert)) = check.as_record()
+            if let Some(Spec::Alert(alert)) = check.spec()
                 && let Some(url) = &alert.prometheus
             {
                 found.push((format!("checks.{i}.alert.prometheus"), url, check.place));

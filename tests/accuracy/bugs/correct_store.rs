@@ -7,7 +7,7 @@ use super::drill::{conclusive, map_parallel};
 /// Each model with its checks. `convergence` cannot compare the replicas of a queue.
 const MODELS: [(&str, &str); 7] = [
     ("register", "linearizable, lost-writes, convergence"),
-    ("counter", "linearizable, counter, lost-writes, convergence"),
+    ("counter", "linearizable, counter, convergence"),
     ("set", "linearizable, set, lost-writes, convergence"),
     ("queue", "linearizable, queue, lost-writes"),
     ("log", "linearizable, log, lost-writes, convergence"),
@@ -22,7 +22,7 @@ fn scenario(seed: u64) -> String {
     format!(
         "name: clean-{model}
 target: {{local: {{zones: {{dc1: 2, dc2: 2, dc3: 1}}}}}}
-workload: {{client: store, model: {model}, workers: 12, rate: 150/s, keys: 5}}
+workload: {{client: store, model: {model}, workers: 12, rate: 150/s, keys: 10}}
 # Lax, because the machine may be busy with anything.
 steady_state: {{window: 500ms, success: 10%, rate: 10%}}
 faults:

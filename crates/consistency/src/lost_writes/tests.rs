@@ -116,8 +116,9 @@ fn additions_of_unknown_outcome_may_hide_lost_ones() {
     let finding = check(&counter(&deltas, 3), 2);
     assert_eq!((finding.code, finding.figures["lost_writes"]), (Code::TooUncertain, 2.0));
     let finding = check(&counter(&deltas, 5), 0);
-    assert_eq!(finding.verdict, Verdict::Pass, "nothing is missing");
-    assert_eq!(finding.figures["lost_writes_at_most"], 1.0);
+    assert_eq!((finding.code, finding.figures["lost_writes_at_most"]), (Code::TooUncertain, 1.0));
+    assert_eq!(check(&counter(&deltas, 6), 0).verdict, Verdict::Pass, "the total has all");
+    assert_eq!(check(&counter(&deltas, 5), 1).verdict, Verdict::Pass, "the limit allows it");
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
 use firedrill_core::secret::Secret;
-use firedrill_judge::Spec;
+use firedrill_judge::{RunCheck, ScopedCheck, Spec};
 use firedrill_scenario::fault::{Argv, Place};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
 use firedrill_target::provider::Prepared;
@@ -135,12 +135,12 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
     }
     for check in &mut scenario.checks {
         // This program runs after the copy is removed, so its addresses cannot follow.
-        if let Some(Spec::Exec(exec)) = check.as_record() {
+        if let Some(Spec::Exec(exec)) = check.spec() {
             let line = exec.command.join(" ");
             let checked = changes.check_docker_command(&line).and_then(|()| changes.check(&line));
             checked.map_err(at(check.place, "this check"))?;
         }
-        if let Some(Spec::Alert(alert)) = check.value.as_record_mut()
+        if let RunCheck::Record(ScopedCheck { spec: Spec::Alert(alert), .. }) = &mut check.value
             && let Some(url) = &mut alert.prometheus
         {
             *url = changes.follow(url).map_err(at(check.place, "this check"))?;

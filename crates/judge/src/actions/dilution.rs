@@ -3,37 +3,30 @@
 use std::time::Duration;
 
 use super::overlap;
-use crate::spec::{self, Spec, When};
+use crate::requirement::{Average, Drill};
+use crate::spec::When;
 use crate::timeline::Timeline;
 use crate::{Finding, Verdict};
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{LoadSpan, Time};
+use firedrill_record::history::{LoadSpan, Record, Time};
 
 /// A step may be this late without any action.
 const SLACK: Duration = Duration::from_millis(500);
 /// At how many instants the load is examined.
 const STEPS: u32 = 10_000;
 
-/// The added time, if a check passes only with it. `judge` repeats the check on another run.
-pub(super) fn needed_time(
-    run: &Run,
-    spec: &Spec,
+/// The added time, if a check passes only with it. `verdict_on` repeats the check on another record.
+pub(crate) fn needed_time(
+    Drill { run, record, .. }: Drill,
+    Average { when, share }: Average,
     finding: &Finding,
-    judge: impl Fn(&Run) -> Finding,
+    verdict_on: impl Fn(&Record) -> Verdict,
 ) -> Option<Duration> {
-    let (when, share) = match spec {
-        Spec::Availability(rule) => (rule.when, Some(("availability_percent", rule.at_least))),
-        Spec::Probe(spec::Probe { within: None, holds: Some(least), when, .. }) => {
-            (when.unwrap_or(When::All), Some(("probe_good_percent", *least)))
-        }
-        Spec::Latency(rule) => (rule.when, None),
-        _ => return None,
-    };
     let LoadSpan { began, ended } = run.record.load?;
-    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
     let (added, has_plan) =
         (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.is_planned()));
+    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
     let is_added = |at: Time| {
         // Faults on demand lengthen this phase wherever they are.
         let active = run
@@ -41,8 +34,9 @@ pub(super) fn needed_time(
             .faults
             .iter()
             .filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
-        let is_demanded =
-            when == When::Faulted && has_plan && active.map(|f| f.line).max() == Some(0);
+        let is_demanded = when == When::Faulted
+            && has_plan
+            && active.map(|f| f.is_planned()).max() == Some(false);
         is_demanded || added.iter().any(|(from, to)| (*from..*to).contains(&at))
     };
     let instants = (0..STEPS).map(|step| began + length / STEPS * step);
@@ -59,9 +53,9 @@ pub(super) fn needed_time(
                 > (1.0 - least.fraction()) * (total - time).as_secs_f64()
         }
         None => {
-            let mut planned = run.clone();
-            planned.record.operations.retain(|operation| !is_added(operation.invoked));
-            judge(&planned).verdict != Verdict::Pass
+            let mut planned = record.clone();
+            planned.operations.retain(|operation| !is_added(operation.invoked));
+            verdict_on(&planned) != Verdict::Pass
         }
     };
     is_needed.then_some(time + merged)

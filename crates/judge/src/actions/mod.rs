@@ -8,7 +8,6 @@ mod overlap;
 #[cfg(test)]
 pub(super) mod tests;
 mod text;
-mod weakened;
 
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Time};
 
-pub(super) use weakened::review;
+pub(super) use dilution::needed_time;
 
 /// How people responded to a fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -51,6 +50,16 @@ pub fn hypothesis_mark(run: &Run, id: u32) -> Option<(&Action, bool)> {
         ActionKind::Hypothesis { fault, confirmed } if fault == id => Some((action, confirmed)),
         _ => None,
     })
+}
+
+/// Says which faults people have lengthened or made overlap, which may explain a failure.
+pub(super) fn changes_of_plan(run: &Run) -> impl Iterator<Item = String> {
+    let planned = run.record.faults.iter().filter(|fault| fault.is_planned());
+    overlap::unplanned(run).map(text::joined).chain(planned.filter_map(|fault| {
+        let (from, to) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
+        let time = dilution::held(run, from, to);
+        (!time.is_zero()).then(|| text::held(fault, time))
+    }))
 }
 
 /// Changes the cases of the faults, and appends one for each marked hypothesis.

@@ -1,6 +1,7 @@
 //! Tests of the verdicts of steered drills.
 
 use super::*;
+use crate::requirement::{Average, Drill};
 use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, fixtures, judge_all, spec};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
@@ -216,9 +217,9 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
         record.faults = vec![planned(0, 20, 20), second_fault];
         let mut run = Run::from(record);
         run.actions.push(Action::new(second(5), None, ActionKind::InjectNow { fault: 1 }));
-        let spec = Spec::Availability(spec::Availability { at_least: Ratio::new(least), when });
+        let average = Average { when, share: Some(("availability_percent", Ratio::new(least))) };
         let finding = Finding::pass("").with_figure("availability_percent", percent);
-        dilution::needed_time(&run, &spec, &finding, |_| finding.clone()).is_some()
+        dilution::needed_time(Drill::of(&run), average, &finding, |_| Verdict::Pass).is_some()
     };
     let merged = [20, 30].map(|at| is_diluted(planned(1, 30, at), spec::When::All, (90.0, 0.85)));
     let demanded = FaultSpan { line: 0, ..planned(1, 5, 5) };

@@ -33,13 +33,6 @@ pub(super) fn expired(fault: &FaultSpan, action: &Action) -> String {
     )
 }
 
-pub(super) fn diluted(added: Duration) -> String {
-    format!(
-        "but not without the {:.0} s by which actions and waits changed the plan",
-        added.as_secs_f64()
-    )
-}
-
 pub(super) fn held(fault: &FaultSpan, time: Duration) -> String {
     format!("a hold lengthened fault {} by {:.1} s", fault.number(), time.as_secs_f64())
 }

@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use crate::claim::Claim;
-use crate::window::next_injection;
-use crate::{Code, Verdict};
-use firedrill_record::history::{Change, Detail, FaultSpan, Record, Sample, SampleValue, Time};
+use crate::Code;
+use crate::return_time::{Period, Seen};
+use crate::spec::Since;
+use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue, Time};
 
 /// How long before the limit the last answer of Prometheus may be, which firedrill asks each second.
 const TOLERANCE: Duration = Duration::from_secs(2);
@@ -48,12 +48,17 @@ pub struct States<'a> {
 }
 
 /// The time in which a step has to happen.
-pub struct Window<'a> {
+struct Window<'a> {
     fault: &'a FaultSpan,
-    change: &'a Change,
+    /// The start of the fault's injection.
+    injected: Time,
+    origin: Time,
     limit: Duration,
     /// The next fault, or the end of the observation.
     end: Time,
+    states: &'a States<'a>,
+    /// The answers of Prometheus, which may be the same states.
+    polled: &'a States<'a>,
 }
 
 /// The state of the alert in a sample.
@@ -104,125 +109,114 @@ impl<'a> States<'a> {
     }
 }
 
-impl<'a> Window<'a> {
-    /// Returns the window of a step. `None`: it has no proven origin.
-    pub fn for_step(
-        record: &Record,
-        fault: &'a FaultSpan,
-        step: Step,
-        limit: Duration,
-    ) -> Option<Self> {
-        let change = if step == Step::Resolves { &fault.healed } else { &fault.injected };
-        let change = change.as_ref().filter(|change| change.unproven.is_none())?;
-        let last = record.samples.iter().map(|sample| sample.returned).max().unwrap_or_default();
-        let ended = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        let end = next_injection(record, change.effective).unwrap_or(ended).min(ended);
-        Some(Window { fault, change, limit, end })
-    }
+/// Measures a step after a fault.
+pub fn measure(
+    record: &Record,
+    fault: &FaultSpan,
+    (step, limit): (Step, Duration),
+    [states, polled]: [&States; 2],
+) -> (Code, Outcome) {
+    let last = record.samples.iter().map(|sample| sample.returned).max().unwrap_or_default();
+    let until = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
+    let period = match step {
+        Step::Resolves => Period::after(record, fault, Since::Heal, until),
+        _ => {
+            Period::after(record, fault, Since::Injection, until).map(Period::without_later_faults)
+        }
+    };
+    let (Ok(period), Some(injected)) = (period, &fault.injected) else {
+        return (Code::FaultNotProven, Outcome::NoProvenChange);
+    };
+    let time = period.time_until_back(limit, |origin, end| {
+        let window =
+            Window { fault, injected: injected.issued, origin, limit, end, states, polled };
+        if step == Step::Resolves { window.resolution() } else { window.firing() }
+    });
+    let outcome = match time.detail {
+        Outcome::After(most, _) => Outcome::After(most, most.saturating_sub(time.least)),
+        other => other,
+    };
+    (time.claim.judge(time.most.map_or(Code::AlertMissing, |_| Code::AlertTooSlow)), outcome)
+}
 
-    /// Measures when the alert fired or arrived. `polled`: the answers of Prometheus, which may be the same states.
-    pub fn measure_firing(&self, states: &States, polled: &States) -> (Code, Outcome) {
-        let (issued, origin) = (self.change.issued, self.change.effective);
-        if let Some(unknown) = self.without_samples(states) {
+impl Window<'_> {
+    /// When the alert fired or arrived.
+    fn firing(&self) -> Seen<Outcome> {
+        let Window { injected, states, polled, .. } = *self;
+        if let Some(unknown) = self.without_samples(injected) {
             return unknown;
         }
-        if states.last_before(issued).and_then(is_firing) == Some(true) {
-            return (Code::AlertAlreadyFiring, Outcome::AlreadyFiring);
+        if states.last_before(injected).and_then(is_firing) == Some(true) {
+            return Seen::nothing(Code::AlertAlreadyFiring, Outcome::AlreadyFiring);
         }
         // A notification says when the alert began to fire. Only Prometheus knows since when it was pending.
         let lead = |sample: &Sample| {
-            let nearby = polled.firing(issued, sample.returned + TOLERANCE);
-            let pending = nearby.map(|answer| polled.lead(answer, issued)).min().flatten();
-            states.lead(sample, issued).or(pending.filter(|_| !states.is_polled))
+            let nearby = polled.firing(injected, sample.returned + TOLERANCE);
+            let pending = nearby.map(|answer| polled.lead(answer, injected)).min().flatten();
+            states.lead(sample, injected).or(pending.filter(|_| !states.is_polled))
         };
-        let found = states.firing(issued, self.end).find(|sample| lead(sample).is_none());
-        let result = found.map_or_else(
-            || {
-                // Without the fault, the alert has no reason to fire.
-                let healed = self.fault.healed.as_ref().map_or(self.end, |heal| heal.issued);
-                self.missing(states, origin, self.end.min(healed))
-            },
-            |sample| self.compare(states, sample, origin),
-        );
-        if result.0 == Code::Ok {
-            return result;
-        }
-        if let Some(lead) = states.firing(issued, self.end).find_map(lead) {
-            return (Code::AlertAlreadyFiring, Outcome::ActiveBefore(lead));
-        }
-        self.inconclusive_if_gap(result, polled, origin)
+        let found = states.firing(injected, self.end).find(|sample| lead(sample).is_none());
+        // Without the fault, the alert has no reason to fire.
+        let healed = self.fault.healed.as_ref().map_or(self.end, |heal| heal.issued);
+        let early = states.firing(injected, self.end).find_map(lead).map(Outcome::ActiveBefore);
+        self.change(found, self.end.min(healed), early)
     }
 
-    /// Measures when the last instance of the alert was resolved.
-    pub fn measure_resolution(&self, states: &States, polled: &States) -> (Code, Outcome) {
-        let origin = self.change.issued;
-        if let Some(unknown) = self.without_samples(states) {
+    /// When the last instance of the alert was resolved.
+    fn resolution(&self) -> Seen<Outcome> {
+        let Window { injected, states, .. } = *self;
+        if let Some(unknown) = self.without_samples(self.origin) {
             return unknown;
         }
-        let injected = self.fault.injected.as_ref().map_or(origin, |change| change.issued);
         let before = states.last_before(injected).filter(|s| is_firing(s) == Some(true));
         // The alert may be resolved for a moment and fire again, so the last change counts.
         let Some(last) = states.firing(injected, self.end).next_back().or(before) else {
-            return (Code::AlertUnknown, Outcome::NeverFired);
+            return Seen::nothing(Code::AlertUnknown, Outcome::NeverFired);
         };
-        let mut later = states.between(last.at, self.end);
-        let result = match later.find(|sample| is_firing(sample) == Some(false)) {
-            None => self.missing(states, origin, self.end),
-            Some(resolved) => match states.gap(last.at, resolved.at).filter(|_| states.is_polled) {
-                // After a restart, Prometheus lists no alert until it has evaluated its rules again.
-                Some(reason) => return (Code::AlertUnknown, Outcome::Unknown(reason)),
-                None => self.compare(states, resolved, origin),
-            },
-        };
-        match before {
-            Some(_) if result.0 != Code::Ok => (Code::AlertAlreadyFiring, Outcome::AlreadyFiring),
-            _ => self.inconclusive_if_gap(result, polled, origin),
+        let resolved = states.between(last.at, self.end).find(|s| is_firing(s) == Some(false));
+        // After a restart, Prometheus lists no alert until it has evaluated its rules again.
+        let gap = resolved.filter(|_| states.is_polled).and_then(|s| states.gap(last.at, s.at));
+        match gap {
+            Some(reason) => Seen::nothing(Code::AlertUnknown, Outcome::Unknown(reason)),
+            None => self.change(resolved, self.end, before.map(|_| Outcome::AlreadyFiring)),
         }
     }
 
-    /// Returns the result if Prometheus never answered in the window.
-    fn without_samples(&self, states: &States) -> Option<(Code, Outcome)> {
-        let mut after = states.between(self.change.issued, self.end);
-        if !states.is_polled || after.any(|sample| is_firing(sample).is_some()) {
+    /// Returns the result if Prometheus never answered since this time.
+    fn without_samples(&self, from: Time) -> Option<Seen<Outcome>> {
+        let mut after = self.states.between(from, self.end);
+        if !self.states.is_polled || after.any(|sample| is_firing(sample).is_some()) {
             return None;
         }
-        let reason = states.gap(self.change.issued, self.end).unwrap_or("no sample".into());
-        Some((Code::AlertUnknown, Outcome::Unknown(reason)))
+        let reason = self.states.gap(from, self.end).unwrap_or("no sample".into());
+        Some(Seen::nothing(Code::AlertUnknown, Outcome::Unknown(reason)))
     }
 
-    fn missing(&self, states: &States, origin: Time, end: Time) -> (Code, Outcome) {
-        let waited = end.since(origin);
-        // The state may have changed after the last sample.
-        let last = states.between(origin, end).next_back().map_or(origin, |sample| sample.at);
-        let least = if states.is_polled { last.since(origin) } else { waited };
-        let claim = Claim::at_least(least, self.limit, Code::TooShort);
-        (claim.judge(Code::AlertMissing), Outcome::TimedOut(waited))
-    }
-
-    /// Compares the time of the first sample with the new state with the limit.
-    fn compare(&self, states: &States, sample: &Sample, origin: Time) -> (Code, Outcome) {
-        let elapsed = sample.returned.since(origin);
-        let lower_bound = match states.is_polled {
-            true => {
-                states.last_before(sample.returned).map_or(Duration::ZERO, |s| s.at.since(origin))
+    /// `found`: the first sample with the new state. Without one, the alert had time until `end`. `early`: how the
+    /// alert was active before the fault, which excuses a late change.
+    fn change(&self, found: Option<&Sample>, end: Time, early: Option<Outcome>) -> Seen<Outcome> {
+        let (origin, states, deadline) = (self.origin, self.states, self.origin + self.limit);
+        if found.is_none_or(|sample| sample.returned > deadline) {
+            if let Some(early) = early {
+                return Seen::nothing(Code::AlertAlreadyFiring, early);
+            } else if let Some(reason) = self.polled.gap(origin, self.end.min(deadline)) {
+                return Seen::nothing(Code::AlertUnknown, Outcome::Unknown(reason));
             }
-            false => elapsed,
+        }
+        // A polled state may have changed right after the previous sample.
+        let unchanged_until = |previous: Option<&Sample>, at| match states.is_polled {
+            true => previous.map_or(origin, |sample| sample.at),
+            false => at,
         };
-        let code = Claim::new(lower_bound, Some(elapsed), self.limit).judge(Code::AlertTooSlow);
-        (code, Outcome::After(elapsed, elapsed.saturating_sub(lower_bound)))
-    }
-
-    fn inconclusive_if_gap(
-        &self,
-        result: (Code, Outcome),
-        polled: &States,
-        origin: Time,
-    ) -> (Code, Outcome) {
-        match polled.gap(origin, self.end.min(origin + self.limit)) {
-            Some(reason) if result.0.verdict() != Verdict::Pass => {
-                (Code::AlertUnknown, Outcome::Unknown(reason))
+        match found.map(|sample| sample.returned) {
+            Some(at) => {
+                let outcome = Outcome::After(at.since(origin), Duration::ZERO);
+                Seen::back(unchanged_until(states.last_before(at), at), at, outcome)
             }
-            _ => result,
+            None => {
+                let until = unchanged_until(states.between(origin, end).next_back(), end);
+                Seen::not_back(until, Code::TooShort, Outcome::TimedOut(end.since(origin)))
+            }
         }
     }
 }

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use super::connections::Connections;
 use super::{Facts, ReconnectCheck};
+use crate::Code;
+use crate::return_time::{NoStart, Period, ReturnTime, Seen};
 use crate::spec::Since;
-use crate::window::{Window, next_injection};
+use crate::window::Window;
 use firedrill_record::history::deliveries::Subscriber;
 use firedrill_record::history::{FaultSpan, Time};
 
@@ -59,7 +61,7 @@ pub struct Measurement<'a> {
     pub load_end: Time,
 }
 
-impl Measurement<'_> {
+impl<'a> Measurement<'a> {
     /// Measures from `from` to the first new message. `lost`: when the subscriber was disconnected.
     fn interruption(
         &self,
@@ -126,14 +128,33 @@ impl Measurement<'_> {
         )
     }
 
-    /// `None`: the fault was not healed.
-    pub fn recovery<'f>(&self, window: Window<'f>, all: &[Connections]) -> Option<Recovery<'f>> {
+    /// Measures the time until all subscribers received again after a fault.
+    pub fn time_until_back(
+        &self,
+        window: Window<'a>,
+        all: &[Connections],
+    ) -> Result<ReturnTime<Recovery<'a>>, NoStart<'a>> {
+        let period = Period::after(self.facts.record, window.fault, self.spec.from, self.load_end)?;
+        Ok(period.time_until_back(self.spec.within.0, |origin, next| {
+            let recovery = self.recovery(window, all, [origin, next]);
+            let certain = recovery.interruptions.iter().filter(|i| !i.is_local);
+            let down_until = origin + certain.map(|i| i.least).max().unwrap_or_default();
+            match recovery.longest().copied() {
+                Some(Interruption { to: Some(_), length, .. }) => {
+                    Seen::back(down_until, origin + length, recovery)
+                }
+                _ => Seen::not_back(down_until, Code::TooShort, recovery),
+            }
+        }))
+    }
+
+    fn recovery(
+        &self,
+        window: Window<'a>,
+        all: &[Connections],
+        [origin, next]: [Time; 2],
+    ) -> Recovery<'a> {
         let Window { fault, injected, .. } = window;
-        let origin = match self.spec.from {
-            Since::Injection => injected.effective,
-            Since::Heal => fault.healed.as_ref()?.issued,
-        };
-        let next = next_injection(self.facts.record, origin).unwrap_or(self.load_end);
         let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
         let mut recovery =
             Recovery { fault, origin, disconnected: 0, helped_by: None, interruptions: vec![] };
@@ -171,6 +192,6 @@ impl Measurement<'_> {
                 later.into_iter().chain([first]).max_by_key(|i| (i.to.is_none(), i.length));
             recovery.interruptions.extend(longest);
         }
-        Some(recovery)
+        recovery
     }
 }

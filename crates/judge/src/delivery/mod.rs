@@ -35,12 +35,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::saturation::intervals;
+use super::requirement::{Drill, Requirement, Subject};
 use super::spec::Since;
 use super::{Code, Finding};
 use firedrill_record::history::deliveries::Subscriptions;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Record, Sample, Time};
+use firedrill_record::history::{Delayer, Record, Time};
 use firedrill_record::quantity::{Rate, Span};
 use publications::Publications;
 
@@ -168,6 +168,24 @@ impl MessageCheck {
     }
 }
 
+impl Requirement for MessageCheck {
+    fn name(&self) -> &'static str {
+        self.name()
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Other
+    }
+
+    fn measure(&self, drill: Drill) -> Finding {
+        self.check(drill.run)
+    }
+
+    fn needs_fault(&self) -> bool {
+        self.needs_fault()
+    }
+}
+
 /// The parts of a run that both checks use.
 struct Facts<'a> {
     record: &'a Record,
@@ -182,9 +200,9 @@ const CLIENT_STALL: Duration = Duration::from_millis(400);
 
 impl<'a> Facts<'a> {
     fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
-        let delays = intervals(record, Sample::CLIENT_DELAY).into_iter();
-        let delays = delays.filter(|(.., delay)| *delay >= CLIENT_STALL);
-        let mut all: Vec<_> = delays.map(|(from, to, _)| (from, to)).collect();
+        let delays = record.delays(Delayer::Client);
+        let delays = delays.filter(|delay| delay.length >= CLIENT_STALL);
+        let mut all: Vec<_> = delays.map(|delay| (delay.from, delay.to)).collect();
         all.extend(&subscriptions.stalls);
         all.sort_unstable();
         let mut stalls: Vec<(Time, Time)> = vec![];

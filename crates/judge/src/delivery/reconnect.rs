@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::connections::Connections;
-use super::interruptions::{Measurement, UNINTERRUPTED};
+use super::interruptions::{Measurement, Recovery, UNINTERRUPTED};
 use super::{Facts, ReconnectCheck, text};
-use crate::claim::Claim;
+use crate::claim::combine;
+use crate::return_time::ReturnTime;
 use crate::spec::Since;
 use crate::window::{Window, first_injection};
 use crate::{Code, Finding, describe};
@@ -33,72 +34,80 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
     let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
     let measurement = Measurement { facts, spec, load_end };
     let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
-    let recoveries: Vec<_> =
-        Window::all(record).filter_map(|window| measurement.recovery(window, &all)).collect();
+    let (mut times, mut unmeasured) = (vec![], None);
+    for window in Window::all(record) {
+        match measurement.time_until_back(window, &all) {
+            Ok(time) => times.push(time),
+            Err(no) => {
+                let summary = format!("{}: {no}", describe::fault(window.fault));
+                unmeasured
+                    .get_or_insert(Finding::new(no.code(), summary).during(Some(window.fault)));
+            }
+        }
+    }
+    let recoveries: Vec<&Recovery> = times.iter().map(|time| &time.detail).collect();
     let interruptions =
-        || recoveries.iter().flat_map(|r| r.interruptions.iter().map(move |i| (r, i)));
+        || recoveries.iter().flat_map(|r| r.interruptions.iter().map(move |i| (*r, i)));
     let first_fault = first_injection(record);
     let worst = interruptions().max_by_key(|(_, i)| (i.to.is_none(), i.length));
     let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
-        return Finding::new(Code::NoFault, text::NO_FAULT);
+        return unmeasured.unwrap_or_else(|| Finding::new(Code::NoFault, text::NO_FAULT));
     };
     let (within, (attempts, peak_at)) = (spec.within.0, peak(facts, first_fault));
     let too_slow = interruptions().filter(|(_, i)| i.least > within);
     let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
     let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);
     let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
-    let is_felt = || {
+    let has_interrupted = {
         let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
         let measurement = Measurement { facts, spec, load_end };
-        let mut effects =
-            Window::all(record).filter_map(|window| measurement.recovery(window, &all));
+        let effects =
+            Window::all(record).flat_map(|window| measurement.time_until_back(window, &all));
         effects
+            .map(|time| time.detail)
             .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
     };
-    let finding = match too_slow {
+    let (code, deciding) = combine(&times, |time: &ReturnTime<Recovery>| {
+        let helped = time.detail.helped_by.filter(|_| has_interrupted);
+        time.claim
+            .unbounded(helped.map(|_| Code::EndedByHeal))
+            .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))
+            .judge(Code::ReconnectTooSlow)
+    });
+    let helped = deciding.and_then(|time| Some((time.detail.fault, time.detail.helped_by?)));
+    let finding = match (code, too_slow, helped, unmeasured) {
         _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
             Finding::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
         }
-        Some((recovery, slow)) if !slow.is_local => {
-            let code = slow.to.map_or(Code::NotReconnected, |_| Code::ReconnectTooSlow);
+        (Code::ReconnectTooSlow, Some((recovery, slow)), ..) => {
+            let code = slow.to.map_or(Code::NotReconnected, |_| code);
             Finding::new(code, summary(recovery, slow)).during(Some(recovery.fault))
         }
         _ if spec.max_rate.is_some_and(|max| attempts as f64 > max.per_second().ceil()) => {
             Finding::new(Code::ReconnectStorm, text::storm(spec, attempts))
                 .during(text::latest_fault(record, peak_at))
         }
-        Some((recovery, slow)) => {
+        (_, Some((recovery, slow)), ..) => {
             Finding::new(Code::RunnerBusy, summary(recovery, slow) + text::MAY_BE_LOCAL)
         }
-        None if facts.subscriptions.drained.is_none() => {
+        _ if facts.subscriptions.drained.is_none() => {
             Finding::new(Code::NotDrained, text::NOT_DRAINED)
         }
-        None => {
-            let helped = recoveries.iter().find_map(|r| Some((r.fault, r.helped_by?)));
-            let has_interrupted = is_felt();
-            let claim = match longest.to {
-                Some(_) => Claim::new(Duration::ZERO, Some(longest.length), within),
-                None => Claim::at_least(Duration::ZERO, within, Code::TooShort),
-            };
-            let code = claim
-                .unbounded(helped.filter(|_| has_interrupted).map(|_| Code::EndedByHeal))
-                .without_witnesses((!has_interrupted).then_some(Code::NotInterrupted))
-                .judge(Code::ReconnectTooSlow);
-            let summary = summary(recovery, longest);
-            match (code, helped) {
-                (Code::TooShort, _) => Finding::new(code, text::unfinished(recovery, longest)),
-                (Code::TooUncertain, _) => Finding::new(code, summary + text::TOO_FEW_MESSAGES),
-                (Code::NotInterrupted, _) => Finding::new(code, text::NOT_INTERRUPTED),
-                (Code::EndedByHeal, Some((fault, healed))) => {
-                    Finding::new(code, summary + &describe::ended_by_heal(healed, spec.within))
-                        .during(Some(fault))
-                }
-                _ => {
-                    let remarks = text::without_disconnections(&recoveries)
-                        + &text::unstable(&all, &recoveries);
-                    Finding::new(code, summary + text::own_delay(facts, &all, longest) + &remarks)
-                }
-            }
+        (.., Some(unmeasured)) => unmeasured,
+        (Code::TooShort, ..) => Finding::new(code, text::unfinished(recovery, longest)),
+        (Code::TooUncertain, ..) => {
+            Finding::new(code, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
+        }
+        (Code::NotInterrupted, ..) => Finding::new(code, text::NOT_INTERRUPTED),
+        (Code::EndedByHeal, _, Some((fault, healed)), _) => {
+            let reason = describe::ended_by_heal(healed, spec.within);
+            Finding::new(code, summary(recovery, longest) + &reason).during(Some(fault))
+        }
+        _ => {
+            let remarks =
+                text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
+            let delay = text::own_delay(facts, &all, longest);
+            Finding::new(code, summary(recovery, longest) + delay + &remarks)
         }
     };
     let finding = finding

@@ -313,7 +313,7 @@ pub fn reconnection(
 }
 
 /// Names the faults that have not tested a reconnection, for example because an earlier one had moved the subscribers.
-pub fn without_disconnections(recoveries: &[Recovery]) -> String {
+pub fn without_disconnections(recoveries: &[&Recovery]) -> String {
     let faults = recoveries.iter().filter(|recovery| recovery.disconnected == 0);
     match faults.map(|recovery| recovery.fault.number()).collect::<Vec<_>>()[..] {
         [] => String::new(),
@@ -323,7 +323,7 @@ pub fn without_disconnections(recoveries: &[Recovery]) -> String {
 }
 
 /// Names a subscriber that is disconnected much more often than the faults explain.
-pub fn unstable(all: &[Connections], recoveries: &[Recovery]) -> String {
+pub fn unstable(all: &[Connections], recoveries: &[&Recovery]) -> String {
     let most = all.iter().map(|connections| connections.ends().count()).zip(0..).max();
     most.filter(|(ends, _)| *ends > 5 * recoveries.len())
         .map(|(ends, number)| format!("; subscriber {number} was disconnected {ends} times"))

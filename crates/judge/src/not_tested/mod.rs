@@ -204,9 +204,8 @@ fn unknown_outcomes(run: &Run, passed: &[Passed]) -> Option<String> {
     let mut cases = passed.iter().filter(|(check, _)| needs_durability(check)).peekable();
     cases.peek()?;
     if run.record.header.workload.model == "queue" {
-        let names = ["excused_elements", "lost_writes_at_most"];
-        let counts = cases.flat_map(|(_, case)| names.map(|name| case.finding.figures.get(name)));
-        let count = counts.flatten().fold(0.0, |a, b| b.max(a)) as usize;
+        let counts = cases.filter_map(|(_, case)| case.finding.figures.get("excused_elements"));
+        let count = counts.fold(0.0, |a, b| b.max(a)) as usize;
         return (count > 0).then(|| text::unknown_dequeues(count));
     }
     let additions = run.record.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));

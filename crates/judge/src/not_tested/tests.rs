@@ -38,7 +38,7 @@ fn entries(run: &Run, checks: &[&str], code: Code) -> Vec<NotTested> {
     };
     let checks: Vec<RunCheck> = checks.iter().map(parse).collect();
     let cases = checks.iter().map(|check| Case {
-        name: check.name_and_line().0,
+        name: check.name().into(),
         kind: CaseKind::Check,
         line: None,
         finding: Finding::new(code, ""),

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
-use crate::claim::Claim;
+use crate::return_time::{NoStart, Period, Seen};
 use crate::spec::{self, Since};
-use crate::window::{first_injection, next_injection};
+use crate::window::first_injection;
 use crate::{Code, Finding};
 use firedrill_record::history::{FaultSpan, Record, SampleValue, Time, Timing};
 use firedrill_record::quantity::Level;
@@ -29,10 +29,7 @@ pub struct Recovery<'a> {
 }
 
 pub enum Outcome<'a> {
-    /// There was no such change (`injection` or `heal`).
-    Missing(&'static str),
-    /// The change was not proven, for this reason.
-    Unproven(&'static str, &'a str),
+    NoStart(NoStart<'a>),
     /// The verdict depends on this reading, which has no result, or there is none.
     NoData(Option<Reading<'a>>),
     /// The probe was good, but observed only for this time, which is less than its lag.
@@ -75,28 +72,33 @@ pub fn measure<'a>(
     let baseline = steady.filter_map(|reading| worst_figure(spec, reading)).reduce(f64::max);
     let was_good =
         all.iter().rfind(|r| Some(r.returned) < first).is_some_and(|r| r.is_good == Some(true));
-    let after = |fault: &'a FaultSpan| {
-        let (change, missing, what) = match from {
-            Since::Injection => (&fault.injected, Code::FaultNotInjected, "injection"),
-            Since::Heal => (&fault.healed, Code::FaultNotHealed, "heal"),
-        };
-        let Some(change) = change else { return (missing, Outcome::Missing(what)) };
-        if let Some(reason) = &change.unproven {
-            return (Code::FaultNotProven, Outcome::Unproven(what, reason));
-        }
-        let origin = if from == Since::Injection { change.effective } else { change.issued };
-        let next = next_injection(record, origin).unwrap_or(readings.ended_at);
-        let heal = fault.healed.as_ref().filter(|_| from == Since::Injection);
-        let end = heal.map_or(next, |heal| heal.issued.min(next));
+    let observe = |origin: Time, end: Time, next: Time| {
         let until_next = all.iter().copied().filter(|r| (origin..next).contains(&r.at));
-        let window = Window { origin, end, within, baseline, readings: until_next.collect() };
-        let result = window.judge(spec, readings);
+        Window { origin, end, within, baseline, readings: until_next.collect() }
+            .observe(spec, readings)
+    };
+    let after = |fault: &'a FaultSpan| {
+        let period = match Period::after(record, fault, from, readings.ended_at) {
+            Ok(period) => period,
+            Err(no) => return (no.code(), Outcome::NoStart(no)),
+        };
+        let heal = fault.healed.as_ref().filter(|_| from == Since::Injection).map(|h| h.issued);
+        let time = period.time_until_back(within, |origin, next| {
+            observe(origin, heal.map_or(next, |heal| heal.min(next)), next)
+        });
+        let outcome = match time.detail {
+            Outcome::Back(most, _, last) => {
+                Outcome::Back(most, most.saturating_sub(time.least), last)
+            }
+            other => other,
+        };
+        let (result, next) = ((time.claim.judge(Code::ProbeTooSlow), outcome), time.end);
         // An outage that the heal causes has the same limit.
-        let heal = heal.filter(|heal| result.0 == Code::Ok && was_good && heal.issued < next);
+        let heal = heal.filter(|heal| result.0 == Code::Ok && was_good && *heal < next);
         let after_heal = heal.map(|heal| {
-            let readings_after = window.readings.iter().copied().filter(|r| r.at >= heal.issued);
-            Window { origin: heal.issued, end: next, readings: readings_after.collect(), ..window }
-                .judge(spec, readings)
+            let period = Period::between(heal, next);
+            let time = period.time_until_back(within, |origin, next| observe(origin, next, next));
+            (time.claim.judge(Code::ProbeTooSlow), time.detail)
         });
         match after_heal {
             Some((code @ Code::ProbeTooSlow, outcome)) => {
@@ -126,7 +128,7 @@ fn worst_figure(spec: &spec::Probe, reading: &Reading) -> Option<f64> {
 }
 
 impl<'a> Window<'a> {
-    fn judge(&self, spec: &spec::Probe, readings: &Readings) -> (Code, Outcome<'a>) {
+    fn observe(&self, spec: &spec::Probe, readings: &Readings) -> Seen<Outcome<'a>> {
         let Window { origin, end, within, .. } = *self;
         let timing = readings.timing;
         // A sample that hangs until the heal does not show a return during the fault.
@@ -141,10 +143,10 @@ impl<'a> Window<'a> {
         let count = self.readings.iter().take_while(|r| r.at < end && !hangs(r)).count();
         let (inside, later) = self.readings.split_at(count);
         if inside.is_empty() && later.first().is_some_and(hangs) {
-            return (Code::TooShort, Outcome::Unanswered);
+            return Seen::nothing(Code::TooShort, Outcome::Unanswered);
         }
         let Some(last) = inside.last() else {
-            return (Code::ProbeWithoutData, Outcome::NoData(None));
+            return Seen::nothing(Code::ProbeWithoutData, Outcome::NoData(None));
         };
         let last_not_good = inside.iter().rposition(|reading| reading.is_good != Some(true));
         let bad = inside.iter().rfind(|reading| reading.is_good == Some(false));
@@ -165,24 +167,24 @@ impl<'a> Window<'a> {
             Outcome::Back(upper_bound, upper_bound.saturating_sub(lower_bound), *last)
         };
         let last_not_good = last_not_good.map(|at| &inside[at]);
-        let code = Claim::new(lower_bound, Some(upper_bound), within).judge(Code::ProbeTooSlow);
-        match (code, bad, last_not_good) {
-            (Code::ProbeTooSlow, Some(bad), _) => return (code, back(bad)),
-            (Code::TooUncertain, _, Some(bad)) if bad.is_good.is_some() => {
-                return (code, back(bad));
-            }
-            (Code::TooUncertain, _, Some(unknown)) => {
-                return (Code::ProbeWithoutData, Outcome::NoData(Some(*unknown)));
-            }
-            (Code::TooUncertain, _, None) => return (code, Outcome::Coarse(upper_bound)),
-            _ => {}
+        let (down_until, back_by) = (origin + lower_bound, origin + upper_bound);
+        if upper_bound > within || lower_bound > within {
+            return match bad.filter(|_| lower_bound > within).or(last_not_good) {
+                Some(bad) if bad.is_good.is_some() => Seen::back(down_until, back_by, back(bad)),
+                Some(unknown) => Seen::not_back(
+                    down_until,
+                    Code::ProbeWithoutData,
+                    Outcome::NoData(Some(*unknown)),
+                ),
+                None => Seen::back(down_until, back_by, Outcome::Coarse(upper_bound)),
+            };
         }
         // Readings after the heal cannot show a return, but they can show that the probe stayed good until the heal.
         let is_stale = last.at < origin + timing.lag;
         let mut still_good = later.iter().take_while(|reading| reading.is_good == Some(true));
         let shows_heal = still_good.position(|r| r.at >= end + timing.lag);
         if is_stale && shows_heal.is_none() {
-            return (Code::TooShort, Outcome::Stale(end.since(origin)));
+            return Seen::not_back(down_until, Code::TooShort, Outcome::Stale(end.since(origin)));
         }
         let late = &later[..shows_heal.filter(|_| is_stale).map_or(0, |at| at + 1)];
         let good: Vec<&Reading> = good.iter().chain(late).collect();
@@ -194,9 +196,9 @@ impl<'a> Window<'a> {
                 if coarse > within.max(FINE_RESOLUTION)
                     || is_stale && coarse >= end.since(origin) =>
             {
-                (Code::TooUncertain, Outcome::Coarse(coarse))
+                Seen::not_back(down_until, Code::TooUncertain, Outcome::Coarse(coarse))
             }
-            _ => (code, last_not_good.map_or(Outcome::Never, back)),
+            _ => Seen::back(down_until, back_by, last_not_good.map_or(Outcome::Never, back)),
         }
     }
 
@@ -226,26 +228,27 @@ impl<'a> Window<'a> {
         Some(back.returned.since(self.origin).saturating_sub(timing.min_lag))
     }
 
-    /// Judges a window whose last reading is not good.
+    /// Examines a window whose last reading is not good.
     fn not_back(
         &self,
         inside: &[Reading<'a>],
         later: &[Reading<'a>],
         lag: Duration,
-    ) -> (Code, Outcome<'a>) {
+    ) -> Seen<Outcome<'a>> {
         let not_good = later.iter().take_while(|reading| reading.is_good != Some(true));
         let bad = inside.iter().chain(not_good).filter(|r| r.is_good == Some(false)).last();
         let length = self.end.since(self.origin);
         let not_back =
             |bad: &Reading<'a>| Outcome::NotBack(bad.returned.since(self.origin).max(length), *bad);
         match (bad, inside.last()) {
-            (Some(bad), _) if bad.at > self.origin + self.within + lag => {
-                (Code::ProbeTooSlow, not_back(bad))
+            (Some(bad), Some(last))
+                if last.is_good == Some(false) || bad.at > self.origin + self.within + lag =>
+            {
+                Seen::not_back(bad.at - lag, Code::TooShort, not_back(bad))
             }
-            (Some(bad), Some(Reading { is_good: Some(false), .. })) => {
-                (Code::TooShort, not_back(bad))
+            (_, unknown) => {
+                Seen::nothing(Code::ProbeWithoutData, Outcome::NoData(unknown.copied()))
             }
-            (_, unknown) => (Code::ProbeWithoutData, Outcome::NoData(unknown.copied())),
         }
     }
 }

@@ -156,8 +156,7 @@ fn outcome(spec: &Probe, found: &Outcome) -> String {
         Outcome::AfterHeal(found) => {
             format!("was back in time, but after the heal {}", outcome(spec, found))
         }
-        Outcome::Missing(what) => format!("there was no {what}"),
-        Outcome::Unproven(what, reason) => format!("its {what} was not proven: {reason}"),
+        Outcome::NoStart(reason) => reason.to_string(),
         Outcome::NoData(None) => "no sample: take samples more often (`every`)".into(),
         Outcome::NoData(Some(reading)) => {
             format!("no result at {}: {}", reading.at, value(spec, reading))

@@ -20,6 +20,7 @@ mod writes;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::requirement::{Drill, Requirement, Subject};
 use super::{Code, Finding};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::run::Run;
@@ -118,6 +119,20 @@ impl ProtectionCheck {
             ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
             ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
         }
+    }
+}
+
+impl Requirement for ProtectionCheck {
+    fn name(&self) -> &'static str {
+        self.name()
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Other
+    }
+
+    fn measure(&self, drill: Drill) -> Finding {
+        self.check(drill.run)
     }
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 pub use super::facts::Step;
 use super::facts::{backups, destruction};
-use super::{Injected, ProtectionCheck, injected, text, writes};
+use super::{Injected, injected, text, writes};
 use crate::claim::Claim;
-use crate::spec::Since;
-use crate::{Case, CaseKind, Code, Finding, RunCheck, Spec, Verdict, describe};
+use crate::spec::{Recovery, Since};
+use crate::{Case, CaseKind, Code, Finding, Verdict, describe};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, FaultSpan, Outcome, Reply, Stage, Time};
@@ -80,18 +80,10 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         .collect()
 }
 
-/// Whether a check must not see the elements that [`without_expected_losses`] leaves out.
-pub(crate) fn misreads_losses(spec: &Spec) -> bool {
-    matches!(spec, Spec::Set | Spec::LostWrites(_) | Spec::Linearizable)
-}
-
-/// The run without the removed elements, and without those that a disaster lost if `data-loss` judges them. Also
-/// returns a remark. `None`: there are no such elements.
-pub(crate) fn without_expected_losses(run: &Run, checks: &[RunCheck]) -> Option<(Run, String)> {
+/// The run without the removed elements, and without those that a disaster lost if `data-loss` judges them
+/// (`is_judged`). Also returns a remark. `None`: there are no such elements.
+pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run, String)> {
     let (mut absent, faults) = (writes::removed(run), injected(&run.record));
-    let is_judged = checks
-        .iter()
-        .any(|check| matches!(check, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
     let (removed, mut lost) = (absent.len(), 0);
     if let Some(disaster) = faults.iter().rfind(|fault| is_judged && fault.is_disaster()) {
         let missing = writes::follow(run, &faults, None).missing.into_iter();
@@ -131,8 +123,7 @@ fn without(run: &Run, absent: &HashSet<(u32, i64)>) -> Run {
 
 /// Adds to a finding of `recovery` what clients do not see: the time until a copy answers, and the steps of a restore
 /// that fail, or that run after the start of the nodes.
-pub(crate) fn with_restores(run: &Run, spec: &Spec, finding: Finding) -> Finding {
-    let Spec::Recovery(rule) = spec else { return finding };
+pub(crate) fn add_times(run: &Run, rule: &Recovery, finding: Finding) -> Finding {
     let is_named = |fault: &Injected| {
         let names = [fault.span.fault.clone(), fault.span.number().to_string()];
         rule.fault.as_ref().is_none_or(|name| names.contains(&name.to_lowercase()))

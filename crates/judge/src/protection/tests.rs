@@ -420,8 +420,8 @@ fn recovery_lasts_until_the_last_step_of_the_restore() {
         let step = Observation::RestoreStep { fault: 0, name, from, to, error: None };
         let mut run = with(set(&DISASTER, |_| true), [step]);
         run.record.faults[0].healed.as_mut().unwrap().effective = to;
-        let rule = Spec::Recovery(spec::Recovery::within(Span::secs(3)));
-        restores::with_restores(&run, &rule, Finding::pass("back")).code
+        let rule = spec::Recovery::within(Span::secs(3));
+        restores::add_times(&run, &rule, Finding::pass("back")).code
     };
     assert_eq!(["start", "load the dump"].map(code), [Code::Ok, Code::RecoveryTooSlow]);
 }

@@ -85,8 +85,7 @@ pub fn evidence(result: &FaultResult) -> String {
 fn line(result: &FaultResult) -> String {
     let of_kind = result.lagging.as_ref().map(|kind| format!(" for {kind}")).unwrap_or_default();
     let outcome = match &result.outcome {
-        RecoveryOutcome::Missing(what) => format!("there was no {what}"),
-        RecoveryOutcome::Unproven(what, reason) => format!("its {what} was not proven: {reason}"),
+        RecoveryOutcome::NoStart(reason) => reason.to_string(),
         RecoveryOutcome::Idle => "no operation was in flight: no figure".into(),
         RecoveryOutcome::TooShort(left) => {
             format!("only {} until the next fault or the load's end: no figure", ms(*left))

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::claim::Claim;
 use super::figures::{Figure, KeyFigures, Metric};
+use super::requirement::{Drill, Requirement, Subject};
 use super::statistics::{median, prediction_limit};
 use super::{Code, Finding};
 use firedrill_record::quantity::Ratio;
@@ -122,6 +123,20 @@ impl Comparison {
             Outcome::NotMeasured => Code::Undecided,
             Outcome::Measured { code, .. } => code,
         }
+    }
+}
+
+impl Requirement for RegressionCheck {
+    fn name(&self) -> &'static str {
+        "regression"
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Results
+    }
+
+    fn measure(&self, drill: Drill) -> Finding {
+        self.check(drill.figures.unwrap_or(&KeyFigures::default()))
     }
 }
 

@@ -15,9 +15,10 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::claim::Claim;
-use super::load::Load;
-use super::{Code, Finding, Verdict, validity};
+use super::doubts::decide;
+use super::requirement::{Drill, Requirement, Subject};
+use super::return_time::{Period, Seen};
+use super::{Code, Finding, Verdict};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
 use firedrill_record::history::{RateCurve, Record, Time};
@@ -88,11 +89,11 @@ impl ScalingCheck {
 
     /// Judges a run.
     pub fn check(&self, run: &Run) -> Finding {
-        self.judge(run).about(&self.group)
+        decide(self, Drill::of(run))
     }
 
     fn judge(&self, Run { record, sizes, .. }: &Run) -> Finding {
-        let curve = RateCurve::from_samples(&record.samples);
+        let curve = record.planned_rate();
         let Some(demand) = Demand::find(curve.as_ref(), record.faults.iter()) else {
             return Finding::new(Code::Undecided, text::NO_DEMAND);
         };
@@ -123,6 +124,20 @@ impl ScalingCheck {
             finding.summary += reason;
         }
         removals::add(course.describe(finding), record, &course.samples)
+    }
+}
+
+impl Requirement for ScalingCheck {
+    fn name(&self) -> &'static str {
+        "scaling"
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Service
+    }
+
+    fn measure(&self, drill: Drill) -> Finding {
+        self.judge(drill.run).about(&self.group)
     }
 }
 
@@ -184,14 +199,14 @@ impl Course<'_> {
                 && sample.at > origin
                 && sample.previous_at < deadline
         });
-        let (unchanged_at, violation) =
-            change.map_or((self.end(), never), |change| (change.previous_at, Code::ScalingTooSlow));
-        let best = if has_gap { origin } else { unchanged_at };
-        let claim = match change {
-            None if !has_gap => Claim::at_least(best, deadline, Code::TooShort),
-            _ => Claim::new(best, change.map(|change| change.at), deadline),
-        };
-        claim.judge(violation)
+        let time =
+            Period::between(origin, self.end()).time_until_back(limit.0, |_, end| match change {
+                Some(change) if has_gap => Seen::back(origin, change.at, ()),
+                Some(change) => Seen::back(change.previous_at, change.at, ()),
+                None if has_gap => Seen::nothing(Code::TooUncertain, ()),
+                None => Seen::not_back(end, Code::TooShort, ()),
+            });
+        time.claim.judge(change.map_or(never, |_| Code::ScalingTooSlow))
     }
 
     fn end(&self) -> Time {
@@ -261,8 +276,6 @@ impl Course<'_> {
 
     /// Why a verdict may say nothing about the autoscaler.
     fn doubt(&self, record: &Record, verdict: Verdict) -> Option<(Code, &'static str)> {
-        let is_overloaded =
-            || Load::from_record(record).is_some_and(|load| validity::overload(&load).is_some());
         let mut scales = record.faults.iter().filter(|fault| fault.fault == "scale");
         if scales.any(|fault| fault.injected.is_some()) {
             return Some((Code::Undecided, text::SCALED_BY_FAULT));
@@ -270,11 +283,9 @@ impl Course<'_> {
         let mut obstacles = self.samples.iter().flat_map(|sample| &sample.size.obstacles);
         if verdict == Verdict::Fail && obstacles.any(|(kind, _)| *kind == Obstacle::SharedQuota) {
             return Some((Code::Undecided, text::SHARED_QUOTA));
-        } else if verdict == Verdict::Pass && removals::ends_in_outage(record) {
-            return Some((Code::Undecided, text::ENDS_IN_OUTAGE));
         }
-        (verdict == Verdict::Fail && is_overloaded())
-            .then_some((Code::RunnerBusy, text::OVERLOADED))
+        (verdict == Verdict::Pass && removals::ends_in_outage(record))
+            .then_some((Code::Undecided, text::ENDS_IN_OUTAGE))
     }
 
     /// How often the autoscaler changed its direction. The last turn down is expected, and does not count.

@@ -13,9 +13,6 @@ pub const NO_DEMAND: &str = "the rate did not rise, and no fault was injected";
 pub const SCALED_BY_FAULT: &str = "; but the fault `scale` also changed the number of nodes";
 pub const SHARED_QUOTA: &str = "; but the drill's own pods may have used up the quota";
 pub const ENDS_IN_OUTAGE: &str = "; but the service was failing when the load ended";
-pub const OVERLOADED: &str =
-    "; but the runner was overloaded, so the system did not get the planned load";
-
 fn length(duration: Duration) -> String {
     describe::millis(super::millis(duration))
 }

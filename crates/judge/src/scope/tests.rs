@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{done, kill, ms, record, whole};
-use crate::{Code, RunCheck, judge_all};
+use crate::{Budget, Code, RunCheck, judge_all};
 use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
 
 /// 30 s at 100/s with a fault from 10 s to 12 s. About every tenth operation is a read, at irregular intervals.

@@ -7,7 +7,7 @@ use crate::redundancy_tests::{
     absent, add_poll, check as redundancy, drill as members, failed_restart,
 };
 use crate::spec::{self, Availability, Exec, Latency, NodeDeaths, Recovery, When};
-use crate::{Budget, Finding, Spec, injection, judge_record, validity};
+use crate::{Finding, Spec, injection, validity};
 use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
@@ -350,7 +350,7 @@ fn alerts_are_described() {
 fn skipped_findings() -> Vec<Finding> {
     let refuse = |_: &Spec| Some("its program is of unknown origin".to_string());
     let checks = [(Spec::Linearizable, None)];
-    let refused = judge_record(&passing_record(), &checks, Budget::default(), &refuse);
+    let refused = crate::judge_tests::judge_allowed(&passing_record(), &checks, &refuse);
     let misfit = judge(&passing_record(), &[(Spec::Bank, None)]);
     let exec = |command: &[&str], timeout| {
         let command = command.iter().map(ToString::to_string).collect();

@@ -1,11 +1,12 @@
-//! Facts about probes, which a record stores as samples with derived names, such as `lag of errors`.
+//! The facts that a record stores as samples: the lag of a probe (`lag of errors`), the age of an alert, the planned
+//! rate, and firedrill's own delays.
 //!
-//! The types of a record cannot get new fields, because programs build them. So the lag of a probe, the age of an alert
-//! and the saturation of the runner ([`Sample::SATURATION`]) are samples.
+//! The types of a record cannot get new fields, because programs build them, and those programs and `exec` checks need
+//! these facts to judge a record. Only this module tells them from the samples of probes; other code gets typed values.
 
 use std::time::Duration;
 
-use super::{Record, Sample, SampleValue, Time};
+use super::{RateCurve, Record, Sample, SampleValue, Time};
 
 /// The name of the sample that marks when the load would have ended. After it, the drill continued only to observe its
 /// probes, so figures of the load, such as availability, exclude that time.
@@ -118,7 +119,67 @@ impl Sample {
     }
 }
 
+/// The part of firedrill that has delayed operations.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Delayer {
+    /// The runner could not keep up with the load.
+    Runner,
+    /// The program of an `exec` client, or a generator, was slow or did not run.
+    Client,
+}
+
+/// A time in which firedrill itself was slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Delay {
+    /// Its start.
+    pub from: Time,
+    /// Its end.
+    pub to: Time,
+    /// How much it may have added to each operation.
+    pub length: Duration,
+}
+
 impl Record {
+    /// Returns the planned rate over time, with all surges. `None`: it is constant.
+    pub fn planned_rate(&self) -> Option<RateCurve> {
+        RateCurve::from_samples(&self.samples)
+    }
+
+    /// Returns the highest rate of the scenario's curve, without surges. `None`: the rate is constant.
+    pub fn planned_peak(&self) -> Option<f64> {
+        self.numbers(RateCurve::CORNER).map(|(_, rate)| rate).reduce(f64::max)
+    }
+
+    /// Returns the times in which this part of firedrill was slow, in order.
+    pub fn delays(&self, by: Delayer) -> impl Iterator<Item = Delay> {
+        let name = if by == Delayer::Runner { Sample::SATURATION } else { Sample::CLIENT_DELAY };
+        self.numbers(name).filter_map(|(sample, seconds)| {
+            let length = Duration::try_from_secs_f64(seconds).ok()?;
+            Some(Delay { from: sample.at, to: sample.returned, length })
+        })
+    }
+
+    /// Returns the samples of the scenario's probes and alerts.
+    pub fn probe_samples(&self) -> impl Iterator<Item = &Sample> + Clone {
+        use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Unguarded};
+        let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded];
+        let (delays, rates) =
+            ([Sample::SATURATION, Sample::CLIENT_DELAY], [RateCurve::CORNER, RateCurve::FACTOR]);
+        self.samples.iter().filter(move |Sample { probe, .. }| {
+            delays.iter().chain(&rates).chain([&END_OF_PLAN]).all(|name| name != probe)
+                && details.iter().all(|detail| detail.probe(probe).is_none())
+        })
+    }
+
+    fn numbers(&self, name: &'static str) -> impl Iterator<Item = (&Sample, f64)> {
+        self.samples.iter().filter_map(move |sample| match sample.value {
+            SampleValue::Number(value) if sample.probe == name => Some((sample, value)),
+            _ => None,
+        })
+    }
+
     /// Returns when the load would have ended, if the drill continued to observe its probes.
     pub fn end_of_plan(&self) -> Option<Time> {
         self.samples.iter().find(|sample| sample.probe == END_OF_PLAN).map(|sample| sample.at)

@@ -93,7 +93,7 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
     }
     let load = count_operations(axis, &run.record);
     let offered = workload.rate.per_second();
-    let curve = RateCurve::from_samples(&run.record.samples);
+    let curve = run.record.planned_rate();
     let offered = Vec::from_iter(
         curve.is_none().then(|| (offered, format!("planned {}/s", number(offered)))),
     );

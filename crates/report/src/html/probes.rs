@@ -1,6 +1,7 @@
 //! The rows of probes and alerts: a chart for figures, and a lane for conditions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::Page;
 use super::axis::Axis;
@@ -8,17 +9,15 @@ use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{
-    Detail, END_OF_PLAN, RateCurve, Record, Sample, SampleValue, Time,
-};
+use firedrill_record::history::{Delay, Delayer, Sample, SampleValue, Time};
 use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
 const ALERTS: [&str; 3] = ["alert ", "alerts other than ", "notification of "];
 /// A sample counts until the next one, but at most for this many usual intervals.
 const GAP_MAX: u64 = 3;
-/// The shortest delay of a client that its lane shows, in seconds.
-const CLIENT_DELAY_MIN: f64 = 0.04;
+/// The shortest delay of a client that its lane shows.
+const CLIENT_DELAY_MIN: Duration = Duration::from_millis(40);
 
 /// A limit of a check or a guard, which a chart shows as a line.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,26 +30,11 @@ pub struct Threshold {
     pub label: String,
 }
 
-/// The samples of the user's probes and alerts.
-pub(super) fn measured(record: &Record) -> impl Iterator<Item = &Sample> + Clone {
-    use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Unguarded};
-    record.samples.iter().filter(|Sample { probe, .. }| {
-        let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded];
-        let is_own = [
-            END_OF_PLAN,
-            Sample::SATURATION,
-            Sample::CLIENT_DELAY,
-            RateCurve::CORNER,
-            RateCurve::FACTOR,
-        ]
-        .contains(&probe.as_str());
-        !is_own && details.iter().all(|detail| detail.probe(probe).is_none())
-    })
-}
-
 pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row> {
     let mut by_name: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
-    measured(&run.record).for_each(|sample| by_name.entry(&sample.probe).or_default().push(sample));
+    for sample in run.record.probe_samples() {
+        by_name.entry(&sample.probe).or_default().push(sample);
+    }
     let hidden = by_name.len().saturating_sub(limit);
     let (mut charts, mut lanes) = (vec![], vec![]);
     for (name, samples) in by_name.into_iter().take(limit) {
@@ -61,17 +45,11 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
             false => lanes.push(Row::Lane(lane(axis, name, &samples, is_alert))),
         }
     }
-    for (probe, text) in
-        [(Sample::SATURATION, "runner busy"), (Sample::CLIENT_DELAY, "client slow")]
-    {
-        let samples = run.record.samples.iter().filter(|sample| sample.probe == probe);
+    for (by, text) in [(Delayer::Runner, "runner busy"), (Delayer::Client, "client slow")] {
         // Generators report each delay.
-        let is_short = |sample: &&Sample| match sample.value {
-            SampleValue::Number(delay) => delay < CLIENT_DELAY_MIN,
-            _ => false,
-        };
-        let samples = samples.filter(|sample| probe != Sample::CLIENT_DELAY || !is_short(sample));
-        let times = samples.map(|sample| (sample.at.as_secs_f64(), sample.returned.as_secs_f64()));
+        let is_shown = |delay: &Delay| by == Delayer::Runner || delay.length >= CLIENT_DELAY_MIN;
+        let delays = run.record.delays(by).filter(is_shown);
+        let times = delays.map(|delay| (delay.from.as_secs_f64(), delay.to.as_secs_f64()));
         let bars: Vec<Bar> = times.map(|time| Bar::new(axis, time, "degraded", text)).collect();
         lanes.extend((!bars.is_empty()).then(|| Row::Lane(Lane::new(text, bars))));
     }

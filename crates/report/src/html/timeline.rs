@@ -56,7 +56,7 @@ fn axis(run: &Run) -> Option<Axis> {
         .chain(run.actions.iter().map(|action| action.at))
         .chain(record.dropped.iter().copied())
         .chain(changes.flat_map(|change| [change.issued, change.effective]))
-        .chain(probes::measured(record).map(|sample| sample.at))
+        .chain(record.probe_samples().map(|sample| sample.at))
         .chain(subscribers.filter_map(|subscriber| Some(subscriber.deliveries.last()?.at)));
     let (from, to) = (times.clone().min()?, times.max()?);
     let workload = &record.header.workload;

@@ -24,7 +24,7 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
     let group = |(name, nodes): (&String, &Vec<_>)| {
         let settings = scenario.groups.get(name).map(|at| at.value.clone()).unwrap_or_default();
         let scope = Scope::Group(name.clone());
-        let mut checks = scenario.checks.iter().filter(|check| check.scope().value == scope);
+        let mut checks = scenario.checks.iter().filter(|check| *check.scope() == scope);
         Arc::new(Group {
             name: name.clone(),
             nodes: nodes.clone(),
@@ -33,7 +33,7 @@ pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
             leader: settings.leader.map(|query| leader(query.value, scenario.leader_port(name))),
             needs_leader: leaders.contains(name),
             redundancy: redundancy(scenario, Some(name)),
-            convergence: checks.any(|check| check.as_record() == Some(&Spec::Convergence)),
+            convergence: checks.any(|check| check.spec() == Some(&Spec::Convergence)),
         })
     };
     scenario.members.iter().map(group).collect()
@@ -63,11 +63,11 @@ fn leader(query: scenario::LeaderQuery, port: String) -> LeaderQuery {
 pub(super) fn redundancy(scenario: &Scenario, group: Option<&str>) -> Option<Duration> {
     let has_client = |name: &String| scenario.groups.get(name).is_some_and(|g| g.client.is_some());
     let within = scenario.checks.iter().filter_map(|check| {
-        let server = match &check.scope().value {
+        let server = match check.scope() {
             Scope::Group(name) if has_client(name) => Some(name.as_str()),
             _ => None,
         };
-        match check.as_record() {
+        match check.spec() {
             Some(Spec::Redundancy(spec)) if server == group => Some(spec.within.0),
             _ => None,
         }

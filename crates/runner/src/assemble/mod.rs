@@ -28,7 +28,7 @@ use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::{RunCheck, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_record::inventory::AddressBook;
-use firedrill_scenario::{self as scenario, CheckSpec, ClientSpec, Hook, Scenario};
+use firedrill_scenario::{self as scenario, ClientSpec, Hook, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
 use firedrill_workload::client::access::WithAccess;
@@ -367,43 +367,31 @@ fn hook(hook: &Hook) -> drill::Hook {
 
 /// The scenario's checks, each with its line.
 pub fn checks(scenario: &Scenario) -> Vec<RunCheck> {
-    let line = |place: firedrill_scenario::fault::Place| {
-        (place.is_known() && place.source == 0).then_some(place.line)
-    };
-    let checks = scenario.checks.iter().filter_map(|check| {
-        if let CheckSpec::Messages(spec) = &check.value {
-            return Some(RunCheck::Messages(spec.clone(), line(check.place)));
-        }
-        if let CheckSpec::Protection(spec) = &check.value {
-            let mut spec = spec.clone();
-            if let ProtectionCheck::DataLoss(loss) = &mut spec {
+    let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
+    let checks = scenario.checks.iter().map(|written| {
+        let mut check = written.value.clone();
+        check.set_line(written.place.file_line());
+        match (&mut check, api) {
+            (RunCheck::Protection(ProtectionCheck::DataLoss(loss), _), _) => {
                 loss.backup_interval = scenario.backup.as_ref().and_then(|backup| backup.every);
             }
-            return Some(RunCheck::Protection(spec, line(check.place)));
-        }
-        if let CheckSpec::Scaling(spec) = &check.value {
-            return Some(RunCheck::Scaling(spec.clone(), line(check.place)));
-        }
-        if let CheckSpec::Regression(spec) = &check.value {
-            return Some(RunCheck::Regression(spec.clone(), line(check.place)));
-        }
-        let CheckSpec::Record(spec, scope, timeouts) = check.value.clone() else { return None };
-        let api = scenario.workload.as_ref().filter(|workload| workload.http().is_some());
-        let scope = match (&spec, api) {
             (
-                Spec::LostWrites(_)
-                | Spec::Set
-                | Spec::Log
-                | Spec::Counter
-                | Spec::QueueOf(_)
-                | Spec::Linearizable,
+                RunCheck::Record(ScopedCheck {
+                    spec:
+                        Spec::LostWrites(_)
+                        | Spec::Set
+                        | Spec::Log
+                        | Spec::Counter
+                        | Spec::QueueOf(_)
+                        | Spec::Linearizable,
+                    scope,
+                    ..
+                }),
                 Some(workload),
-            ) => Scope::VisibleWithin(workload.visible_within().0),
-            _ => scope.value,
-        };
-        let mut scoped = ScopedCheck::new(spec, scope, line(check.place));
-        scoped.timeouts = timeouts;
-        Some(RunCheck::Record(scoped))
+            ) => *scope = Scope::VisibleWithin(workload.visible_within().0),
+            _ => {}
+        }
+        check
     });
     checks.collect()
 }

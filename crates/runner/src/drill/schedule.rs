@@ -340,8 +340,10 @@ impl Drill {
         let issued = self.clock.now();
         let mut leaders = find_leaders(systems, &fault).await;
         // People who ask for a follower mean one that runs.
-        for leader in
-            leaders.iter_mut().flat_map(|all| all.values_mut()).filter(|_| fault.line == 0)
+        for leader in leaders
+            .iter_mut()
+            .flat_map(|all| all.values_mut())
+            .filter(|_| fault.planned_line().is_none())
         {
             let members = leader.members.get_or_insert_with(|| inventory.ids().cloned().collect());
             members.retain(|node| reconciler.is_running(node));

@@ -9,9 +9,11 @@ use std::time::Duration;
 
 use crate::fault::{self, Place};
 use crate::plan::{Plan, PlannedFault};
-use crate::{Before, CheckSpec, Scenario, Workload};
+use crate::{Before, Scenario, Workload};
+use firedrill_core::model::Model;
 use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::spec::{Latency, Recovery, Since};
+use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_judge::{Spec, Timeouts, ends_by_itself};
 use firedrill_record::history::{RateCurve, Time};
 use firedrill_record::quantity::Span;
@@ -20,6 +22,8 @@ use firedrill_record::quantity::Span;
 const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;
+/// With fewer registers, more than 1% of the faults are followed by a write to each before any read.
+const REGISTERS_MIN: u32 = 5;
 
 /// Why a drill cannot decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +37,8 @@ pub enum Cause {
     TooFewOperations,
     /// The next fault or the end of the load leaves no time for the `window` of `recovery`.
     NoTimeForWindow,
+    /// The workload's reads may not show whether a fault has lost a write.
+    HiddenLoss,
 }
 
 /// A reason why a check cannot fail or cannot pass.
@@ -59,16 +65,23 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
         let name = check.scope().qualify(check.name());
         let mut add = |cause, text| add(cause, Some(index), check.place, text);
         match &check.value {
-            CheckSpec::Record(Spec::Recovery(rule), ..) => {
+            RunCheck::Record(ScopedCheck { spec: Spec::Recovery(rule), .. }) => {
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, plan));
                 add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
             }
-            CheckSpec::Messages(MessageCheck::Reconnect(check)) => {
+            RunCheck::Messages(MessageCheck::Reconnect(check), _) => {
                 let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, plan));
             }
-            CheckSpec::Record(Spec::Latency(limits), _, Timeouts::Count) => {
+            RunCheck::Record(ScopedCheck {
+                spec: Spec::Latency(limits),
+                timeouts: Timeouts::Count,
+                ..
+            }) => {
                 add(Cause::TimeoutBeforeLimit, timeout_before_limit(&name, limits, workload));
+            }
+            RunCheck::Record(ScopedCheck { spec: Spec::LostWrites(_), .. }) => {
+                add(Cause::HiddenLoss, hidden_loss(workload).filter(|_| !plan.faults.is_empty()));
             }
             _ => {}
         }
@@ -109,6 +122,16 @@ fn timeout_before_limit(name: &str, limits: &Latency, workload: &Workload) -> Op
     let (field, limit): (_, Span) = all.max_by_key(|(_, limit)| limit.0)?;
     (limit.0 > workload.timeout.0)
         .then(|| text::timeout_before_limit(name, field, limit, workload.timeout))
+}
+
+fn hidden_loss(workload: &Workload) -> Option<String> {
+    match workload.model {
+        Model::Counter => Some(text::COUNTER_HIDES_LOSS.into()),
+        Model::Register if workload.keys.value < REGISTERS_MIN => {
+            Some(text::few_registers(workload.keys.value))
+        }
+        _ => None,
+    }
 }
 
 fn too_few_operations(workload: &Workload, plan: &Plan) -> Option<String> {

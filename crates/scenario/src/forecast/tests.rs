@@ -88,3 +88,17 @@ fn first_drill_of_the_documentation_has_no_warning() {
     let head = "name: s\ntarget: {local: {}}\nworkload: {client: store, model: set, rate: 20/s}";
     assert_eq!(messages_of(&format!("{head}\nfaults:{drill}")), [""; 0]);
 }
+
+#[test]
+fn reads_must_be_able_to_show_a_loss() {
+    let of = |workload: &str| {
+        let text = format!(
+            "name: s\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n\
+             workload: {{client: store, rate: 50/s, {workload}}}\nfaults: [{KILL}]\nchecks: [lost-writes]"
+        );
+        messages_of(&text).join("\n")
+    };
+    assert!(of("model: counter").contains("use the model `set`"));
+    assert!(of("model: register, keys: 4").contains("set `keys: 10`"));
+    assert_eq!([of("model: set, keys: 1"), of("model: register, keys: 10")], ["", ""]);
+}

@@ -6,6 +6,17 @@ use crate::plan::PlannedFault;
 use firedrill_judge::spec::Recovery;
 use firedrill_record::quantity::Span;
 
+pub const COUNTER_HIDES_LOSS: &str = "lost-writes cannot pass if an addition times out, because \
+                                      that can make up for a lost one in the total; use the \
+                                      model `set`, or the check `counter`";
+
+pub fn few_registers(keys: u32) -> String {
+    format!(
+        "lost-writes may have no verdict with `keys: {keys}`, because writes can replace all \
+         values before a read shows that they have survived a fault; set `keys: 10` or more"
+    )
+}
+
 /// `kill at 5s`.
 fn describe(fault: &PlannedFault) -> String {
     format!("`{}` at {}", fault.fault, Span(fault.at))

@@ -22,9 +22,9 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
     let sides = effects.iter().filter(|_| has_two_sides).map(|effect| {
         (effect.victims.iter().cloned().collect(), effect.conditions.keys().cloned().collect())
     });
-    let what = match fault.line {
-        0 => format!("{} (unplanned)", fault.what()),
-        line => format!("{} (line {line})", fault.what()),
+    let what = match fault.planned_line() {
+        None => format!("{} (unplanned)", fault.what()),
+        Some(line) => format!("{} (line {line})", fault.what()),
     };
     let (victims, sides) = (victims.into_iter().collect(), sides.collect());
     // A disaster has no planned length.

@@ -30,7 +30,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     named.extend(scenario.blast_radius.groups.iter().map(|(name, n)| (name.clone(), n.place)));
     let workload = scenario.workload.iter().filter_map(|workload| workload.group.as_ref());
     named.extend(workload.map(|name| (name.value.clone(), name.place)));
-    for scope in scenario.checks.iter().map(|check| check.scope()) {
+    for (_, scope) in scenario.scopes() {
         if let Scope::Group(name) = &scope.value {
             named.push((name.clone(), scope.place));
         }

@@ -149,6 +149,11 @@ impl StoredSpec {
 }
 
 impl PlannedFault {
+    /// Its line in the scenario. `None`: it was admitted during the drill.
+    pub fn planned_line(&self) -> Option<u32> {
+        (self.line > 0).then_some(self.line)
+    }
+
     /// Its effect, or one for each node that may be the leader.
     pub fn possible_effects(&self, inventory: &Inventory) -> Vec<Effect> {
         match &self.effect {

@@ -2,7 +2,8 @@
 
 use crate::error::{GroupError, PlanError, RateError};
 use crate::fault::Place;
-use crate::{CheckSpec, Scenario, Target};
+use crate::{Scenario, Target};
+use firedrill_judge::RunCheck;
 use firedrill_judge::scaling::{Demand, ScalingCheck};
 use firedrill_record::history::scaling::ALL_NODES;
 use firedrill_record::history::{RateCurve, Time};
@@ -11,7 +12,7 @@ impl Scenario {
     /// The checks of autoscalers, each with its position.
     pub fn scaling_checks(&self) -> impl Iterator<Item = (Place, &ScalingCheck)> {
         self.checks.iter().filter_map(|check| match &check.value {
-            CheckSpec::Scaling(scaling) => Some((check.place, scaling)),
+            RunCheck::Scaling(scaling, _) => Some((check.place, scaling)),
             _ => None,
         })
     }

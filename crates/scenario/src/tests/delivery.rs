@@ -103,9 +103,3 @@ fn token_in_the_text_of_a_frame_is_redacted() {
     firedrill_core::secret::remember(r#"42["auth",{"token":"t0k3n-in-variable"}]"#);
     assert!(!firedrill_core::secret::scrub("invalid token t0k3n-in-variable").contains("t0k3n"));
 }
-
-#[test]
-fn every_check_can_be_named() {
-    let names: Vec<_> = crate::checks().into_iter().map(|entry| entry.name).collect();
-    assert_eq!(names, crate::check::NAMES);
-}

@@ -159,9 +159,8 @@ impl Rules<'_> {
         let known: Vec<String> = with_client.map(|(name, _)| name.clone()).collect();
         let is_http =
             scenario.client().is_some_and(|c| c.http().is_some() || c.is_only_for_messages());
-        for check in &scenario.checks {
-            let Some(spec) = check.as_record() else { continue };
-            let scope = check.scope();
+        for (check, scope) in scenario.scopes() {
+            let Some(spec) = check.spec() else { continue };
             let no_client =
                 |group| GroupError::NoClient { check: spec.name(), group, known: known.clone() };
             let error = match &scope.value {

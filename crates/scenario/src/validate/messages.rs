@@ -3,10 +3,11 @@
 use super::Rules;
 use crate::error::{MessageError, OperationError, RuleError};
 use crate::fault::{At, Place};
-use crate::{CheckSpec, ClientSpec, Workload};
+use crate::{ClientSpec, Workload};
 use firedrill_core::model::Model;
+use firedrill_judge::RunCheck;
 use firedrill_judge::delivery::{MessageCheck, Order};
-use firedrill_judge::{Scope, Spec};
+use firedrill_judge::{Scope, ScopedCheck, Spec};
 use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
 
 impl Rules<'_> {
@@ -19,18 +20,25 @@ impl Rules<'_> {
         let workload = scenario.workload.as_ref().filter(|w| w.model == Model::Messages);
         for At { value, place } in &scenario.checks {
             let error = match (value, workload) {
-                (CheckSpec::Messages(check), None) => MessageError::CheckWithoutModel(check.name()),
-                (CheckSpec::Messages(check), _) if check.within().is_zero() => {
+                (RunCheck::Messages(check, _), None) => {
+                    MessageError::CheckWithoutModel(check.name())
+                }
+                (RunCheck::Messages(check, _), _) if check.within().is_zero() => {
                     MessageError::ZeroLimit
                 }
-                (CheckSpec::Messages(MessageCheck::Delivery(check)), Some(workload))
+                (RunCheck::Messages(MessageCheck::Delivery(check), _), Some(workload))
                     if check.order == Order::Total && workload.subscribers() == 1 =>
                 {
                     MessageError::TotalOrderOfOne
                 }
-                (CheckSpec::Record(spec @ Spec::Redundancy(_), scope, _), Some(workload))
-                    if scope.value == Scope::All && workload.client.is_only_for_messages() =>
-                {
+                (
+                    RunCheck::Record(ScopedCheck {
+                        spec: spec @ Spec::Redundancy(_),
+                        scope: Scope::All,
+                        ..
+                    }),
+                    Some(workload),
+                ) if workload.client.is_only_for_messages() => {
                     MessageError::NoMembers { client: workload.client.name(), check: spec.name() }
                 }
                 _ => continue,

@@ -5,10 +5,11 @@ use std::path::Path;
 use firedrill_explore::{Finding, Space, report};
 use firedrill_judge::Spec;
 use firedrill_judge::delivery::MessageCheck;
+use firedrill_judge::{RunCheck, ScopedCheck};
 use firedrill_record::quantity::Span;
 use firedrill_runner::Prepared;
 use firedrill_scenario::forecast::{self, Cause};
-use firedrill_scenario::{CheckSpec, Rewrite, flow_yaml};
+use firedrill_scenario::{Rewrite, flow_yaml};
 use firedrill_target::provider::display_path;
 
 /// The explored scenario with the faults and the seed of a finding, and without secrets. Its paths start in the current
@@ -67,8 +68,8 @@ fn count_from_heal(
         let path = |field: &str| format!("checks.{index}.{}.{field}", check.name());
         let within = match &check.value {
             _ if trial.iter().any(|(other, _)| *other == path("from")) => continue,
-            CheckSpec::Record(Spec::Recovery(check), ..) => check.within.0,
-            CheckSpec::Messages(MessageCheck::Reconnect(check)) => check.within.0,
+            RunCheck::Record(ScopedCheck { spec: Spec::Recovery(check), .. }) => check.within.0,
+            RunCheck::Messages(MessageCheck::Reconnect(check), _) => check.within.0,
             _ => continue,
         };
         if finding.failures.iter().any(|failure| failure.check.starts_with(check.name())) {

@@ -1,0 +1,177 @@
+//! Reads a check by its name, and gives the schema of all checks.
+//!
+//! [`Spec`] is released and exhaustive, so its parameters can get no new field. The schema has `group`, `of` and
+//! `timeouts`, but the scenario's parser takes them out of a check before it is read.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::LazyLock;
+
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::value::{EnumAccessDeserializer, StrDeserializer};
+use serde::de::{DeserializeOwned, DeserializeSeed, EnumAccess, Error, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::{Value as Json, json};
+
+use super::{Listed, MessageCheck, ProtectionCheck, RunCheck, Scope, ScopedCheck, Spec};
+use crate::spec;
+
+const GROUP: &str = "The group to check. Default: the nodes of the workload.";
+const OF: &str =
+    "Check only one kind of operation: a call such as \"insert\", or the name of a request.";
+
+const TIMEOUTS: &str =
+    "Whether operations that timed out or found no worker count with the time that they waited.";
+
+/// The checks that can be limited, each with the field and its description.
+pub const SCOPED: [(&str, &str, &str); 5] = [
+    ("redundancy", "group", GROUP),
+    ("convergence", "group", GROUP),
+    ("availability", "of", OF),
+    ("latency", "of", OF),
+    ("recovery", "of", OF),
+];
+
+/// The error about an unknown variant, which has the names of all variants.
+#[derive(Debug, thiserror::Error)]
+#[error("expected one of {0:?}")]
+struct Variants(&'static [&'static str]);
+
+impl Error for Variants {
+    fn custom<T>(_: T) -> Variants {
+        Variants(&[])
+    }
+    fn unknown_variant(_: &str, expected: &'static [&'static str]) -> Variants {
+        Variants(expected)
+    }
+}
+
+fn names_in<T: DeserializeOwned>() -> &'static [&'static str] {
+    T::deserialize(StrDeserializer::<Variants>::new("")).err().map_or(&[], |variants| variants.0)
+}
+
+fn all_names() -> &'static [&'static str] {
+    static ALL: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let others = [names_in::<MessageCheck>, names_in::<Listed>, names_in::<ProtectionCheck>];
+        [names_in::<Spec>(), &others.map(|names| names()).concat()].concat()
+    });
+    &ALL
+}
+
+// Not `#[serde(untagged)]`, which would lose the position of an error and the suggestion of a similar name.
+impl<'de> Deserialize<'de> for RunCheck {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_enum("RunCheck", all_names(), ByName)
+    }
+}
+
+/// Reads the name of a check, and then passes the check to the enum that has this name.
+struct ByName;
+
+impl<'de> Visitor<'de> for ByName {
+    type Value = RunCheck;
+
+    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str("a check")
+    }
+    fn visit_enum<A: EnumAccess<'de>>(self, access: A) -> Result<RunCheck, A::Error> {
+        let (name, content) = access.variant_seed(ByName)?;
+        let check = EnumAccessDeserializer::new(Named::<A> { name, content });
+        Ok(if names_in::<Spec>().contains(&name) {
+            RunCheck::Record(ScopedCheck::new(Spec::deserialize(check)?, Scope::All, None))
+        } else if names_in::<MessageCheck>().contains(&name) {
+            RunCheck::Messages(MessageCheck::deserialize(check)?, None)
+        } else if names_in::<ProtectionCheck>().contains(&name) {
+            RunCheck::Protection(ProtectionCheck::deserialize(check)?, None)
+        } else {
+            Listed::deserialize(check)?.into()
+        })
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for ByName {
+    type Value = &'static str;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<&'static str, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let known = all_names().iter().copied().find(|known| *known == name);
+        known.ok_or_else(|| D::Error::unknown_variant(&name, all_names()))
+    }
+}
+
+/// A check whose name has been read.
+struct Named<'de, A: EnumAccess<'de>> {
+    name: &'static str,
+    content: A::Variant,
+}
+
+impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for Named<'de, A> {
+    type Error = A::Error;
+    type Variant = A::Variant;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, A::Variant), A::Error> {
+        Ok((seed.deserialize(StrDeserializer::new(self.name))?, self.content))
+    }
+}
+
+impl JsonSchema for RunCheck {
+    fn schema_name() -> Cow<'static, str> {
+        Spec::schema_name()
+    }
+    fn schema_id() -> Cow<'static, str> {
+        Spec::schema_id()
+    }
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let mut schema = Spec::json_schema(generator);
+        let variants = schema.get_mut("oneOf").and_then(Json::as_array_mut);
+        for variant in variants.into_iter().flatten() {
+            for (name, field, description) in SCOPED {
+                let property = json!({"type": "string", "description": description});
+                let reference = variant["properties"][name]["$ref"].as_str();
+                let definition = reference.and_then(|path| path.rsplit('/').next());
+                if let Some(fields) =
+                    definition.and_then(|d| generator.definitions_mut().get_mut(d))
+                {
+                    fields["properties"][field] = property;
+                } else if variant["const"] == name {
+                    let fields = json!({"type": "object", "additionalProperties": false,
+                        "properties": {field: property}});
+                    *variant = json!({"description": variant["description"], "type": "object",
+                        "additionalProperties": false, "required": [name],
+                        "properties": {name: fields}});
+                }
+            }
+        }
+        let latency = generator.subschema_for::<spec::Latency>();
+        let name = latency.get("$ref").and_then(|path| path.as_str()?.rsplit('/').next());
+        if let Some(latency) = name.and_then(|name| generator.definitions_mut().get_mut(name)) {
+            latency["properties"]["timeouts"] =
+                json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
+        }
+        for mut others in [
+            MessageCheck::json_schema(generator),
+            Listed::json_schema(generator),
+            ProtectionCheck::json_schema(generator),
+        ] {
+            let [all, others] =
+                [&mut schema, &mut others].map(|s| s.get_mut("oneOf")?.as_array_mut());
+            all.zip(others).into_iter().for_each(|(all, others)| all.append(others));
+        }
+        schema
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_record::catalogue::entries;
+
+    #[test]
+    fn each_check_of_the_schema_can_be_named() {
+        let names: Vec<_> = entries::<RunCheck>().into_iter().map(|entry| entry.name).collect();
+        assert_eq!(names, all_names());
+    }
+}

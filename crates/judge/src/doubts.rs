@@ -1,0 +1,64 @@
+//! The doubts that checks share: a slow runner or client, time that people have added, and missing witnesses.
+//!
+//! The record is one of several that the same system could have caused. So a failure stands only if the check also
+//! fails on the best of them, and a pass only if it has witnesses and holds on the worst.
+
+mod text;
+
+use super::client_delay::ClientDelays;
+use super::load::Load;
+use super::requirement::{Drill, Requirement, Subject};
+use super::saturation::Saturation;
+use super::validity::overload;
+use super::{Code, Finding, Verdict, actions, evidence};
+use firedrill_record::history::Record;
+
+/// Judges a drill by one check.
+pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
+    let part = match check.select(drill) {
+        Ok(part) => part,
+        Err(reason) => return Finding::inconclusive(reason),
+    };
+    let drill = Drill { record: part.record.as_ref().unwrap_or(drill.record), ..drill };
+    let verdict_on = |record: &Record| check.measure(Drill { record, ..drill }).verdict;
+    let measured = evidence::require(check.subject(), drill.record, check.measure(drill));
+    let doubt = match measured.verdict {
+        Verdict::Fail if check.subject() == Subject::Service => better_case(drill, verdict_on),
+        Verdict::Pass => check.average().and_then(|average| {
+            let added = actions::needed_time(drill, average, &measured, verdict_on)?;
+            Some((Code::TooUncertain, text::diluted(added)))
+        }),
+        _ => None,
+    };
+    let mut finding = measured.with_evidence(part.remark);
+    if let Some((code, reason)) = doubt {
+        (finding.verdict, finding.code) = (code.verdict(), code);
+        finding.summary += &reason;
+    } else if finding.verdict == Verdict::Fail {
+        finding.evidence.extend(actions::changes_of_plan(drill.run));
+    }
+    finding
+}
+
+/// Why bad service may say nothing about the system: no fault was injected, the machine was overloaded, or the check
+/// might not have failed with a faster runner or client.
+fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<(Code, String)> {
+    let whole = &drill.run.record;
+    let (runner, clients) = (Saturation::from_record(whole), ClientDelays::from_record(whole));
+    let helps = |best: Option<Record>| best.is_some_and(|best| verdict_on(&best) != Verdict::Fail);
+    let with_fast_clients =
+        || clients.best_case(drill.record).map(|best| runner.best_case(&best).unwrap_or(best));
+    let (code, reason) =
+        if !whole.faults.is_empty() && whole.faults.iter().all(|f| f.injected.is_none()) {
+            (Code::FaultNotInjected, text::NONE_INJECTED)
+        } else if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
+            (Code::RunnerBusy, text::OVERLOADED)
+        } else if helps(runner.best_case(drill.record)) {
+            (Code::RunnerBusy, text::SATURATED)
+        } else if helps(with_fast_clients()) {
+            (Code::RunnerBusy, text::CLIENT_SLOW)
+        } else {
+            return None;
+        };
+    Some((code, reason.into()))
+}

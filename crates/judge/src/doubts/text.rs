@@ -1,0 +1,20 @@
+//! The doubts that follow the summary of a check.
+
+use std::time::Duration;
+
+pub const NONE_INJECTED: &str = "; no fault was injected";
+
+pub const OVERLOADED: &str = "; the machine was overloaded, see `enough work`";
+
+pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or delayed operations: \
+                             lower `rate`, or stop other programs on its machine";
+
+pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted: \
+                               see firedrill's log, or lower `rate`";
+
+pub fn diluted(added: Duration) -> String {
+    format!(
+        "; but not without the {:.0} s by which actions and waits changed the plan",
+        added.as_secs_f64()
+    )
+}

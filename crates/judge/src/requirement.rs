@@ -1,0 +1,102 @@
+//! The interface of all checks.
+
+use super::figures::KeyFigures;
+use super::spec::When;
+use super::{Budget, Finding};
+use firedrill_record::history::Record;
+use firedrill_record::history::run::Run;
+use firedrill_record::quantity::Ratio;
+
+/// What a check may look at.
+#[derive(Debug, Clone, Copy)]
+pub struct Drill<'a> {
+    pub run: &'a Run,
+    /// The part of the run's record that the check judges, or what that part might have been without a doubt.
+    pub record: &'a Record,
+    /// Whether the scenario has the check `data-loss`, which judges the writes that a disaster loses.
+    pub has_data_loss_check: bool,
+    /// The key figures. Only a check of [`Subject::Results`] has them.
+    pub figures: Option<&'a KeyFigures>,
+    pub budget: Budget,
+}
+
+impl<'a> Drill<'a> {
+    /// The whole run, without other checks.
+    pub fn of(run: &'a Run) -> Drill<'a> {
+        let (record, budget) = (&run.record, Budget::default());
+        Drill { run, record, has_data_loss_check: false, figures: None, budget }
+    }
+}
+
+/// What a check is about, from which the judge knows the doubts that apply to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    /// What the system has stored. The witnesses are a write, and these reads.
+    Data(RequiredReads),
+    /// How the system copes with the load, which a slow runner or client distorts.
+    Service,
+    /// The results of the other checks.
+    Results,
+    /// Anything else. The check's own claims have the witnesses.
+    Other,
+}
+
+/// The reads that must have succeeded, in addition to a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequiredReads {
+    /// The check has its own rule.
+    CheckSpecific,
+    /// One after the first acknowledged write and the last injection.
+    AfterFaults,
+    /// One of each object after its last acknowledged write.
+    EachObject,
+}
+
+/// A share or a percentile of a phase, which improves if the phase gets longer.
+#[derive(Debug, Clone, Copy)]
+pub struct Average {
+    pub when: When,
+    /// The name of the share's figure in percent, and its minimum. `None`: it is a percentile of operations.
+    pub share: Option<(&'static str, Ratio)>,
+}
+
+/// The part of a run that a check judges.
+#[derive(Debug, Default)]
+pub struct Part {
+    /// `None`: the whole record.
+    pub record: Option<Record>,
+    /// Says what is left out.
+    pub remark: Option<String>,
+}
+
+/// A check. It only measures: [`Claim`](crate::claim::Claim) turns its range into a code, and
+/// [`decide`](crate::doubts::decide) applies the doubts that all checks of its subject share.
+pub trait Requirement {
+    /// Its name in scenarios and in the catalogue.
+    fn name(&self) -> &'static str;
+
+    fn subject(&self) -> Subject;
+
+    /// Returns the violations, or the result of its claims. Never panics.
+    fn measure(&self, drill: Drill) -> Finding;
+
+    /// The name of its case: `availability of insert`.
+    fn case_name(&self) -> String {
+        self.name().into()
+    }
+
+    /// Whether it judges the time during or after a fault.
+    fn needs_fault(&self) -> bool {
+        false
+    }
+
+    /// The average that it limits, if any.
+    fn average(&self) -> Option<Average> {
+        None
+    }
+
+    /// The part of the run that it judges. The error says why there is no such part.
+    fn select(&self, _: Drill) -> Result<Part, String> {
+        Ok(Part::default())
+    }
+}

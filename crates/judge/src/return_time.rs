@@ -1,0 +1,187 @@
+//! How long something takes to come back: service, subscribers, members, a probe, an alert, or the size of a group.
+//!
+//! A check only says what it saw between two times. The rules about these times are the same for all:
+//!
+//! - The time starts at the confirmed injection, or at the start of the heal, so that a slow restart counts. A change
+//!   that is missing or not proven gives no time.
+//! - If another fault is still active at a heal, and keeps it down, the time counts from the heal of that fault.
+//! - The observation ends at the next injection. If it is not back by then, but within the limit in spite of later
+//!   faults, that time is an upper bound: the check can then pass but not fail.
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::time::Duration;
+
+use super::Code;
+use super::claim::Claim;
+use super::spec::Since;
+use super::window::{Window, next_injection};
+use firedrill_record::history::{Change, FaultSpan, Record, Time};
+
+/// When something has to come back.
+#[derive(Debug, Clone, Copy)]
+pub struct Period<'a> {
+    origin: Time,
+    /// The last heal of the faults that were active at the origin, if that is a heal.
+    later_heal: Option<Time>,
+    /// The record whose injections interrupt the observation.
+    faults: Option<&'a Record>,
+    /// The end of the observation.
+    until: Time,
+}
+
+/// Why a fault has no period.
+#[derive(Debug, Clone, Copy)]
+pub enum NoStart<'a> {
+    Missing(Since),
+    /// The change was not proven, for this reason.
+    Unproven(Since, &'a str),
+}
+
+/// What a check saw between two times.
+#[derive(Debug)]
+pub struct Seen<T> {
+    /// Until when it was certainly not back.
+    down_until: Time,
+    /// When it was back at the latest, to stay. The error says why nothing shows that.
+    back_by: Result<Time, Code>,
+    /// What the check needs for its sentences and figures.
+    detail: T,
+}
+
+/// The time until something was back.
+#[derive(Debug)]
+pub struct ReturnTime<T> {
+    /// From when it counts.
+    pub origin: Time,
+    /// The end of the observation that has decided.
+    pub end: Time,
+    pub least: Duration,
+    /// `None`: the record gives no upper bound.
+    pub most: Option<Duration>,
+    /// Whether it was back only after further injections.
+    pub includes_later_faults: bool,
+    /// The claim that it is within the limit.
+    pub claim: Claim<Duration>,
+    pub detail: T,
+}
+
+impl<'a> Period<'a> {
+    /// From the injection or the heal of a fault.
+    pub fn after(
+        record: &'a Record,
+        fault: &'a FaultSpan,
+        since: Since,
+        until: Time,
+    ) -> Result<Period<'a>, NoStart<'a>> {
+        let window = Window::of(record, fault);
+        let change = match since {
+            Since::Injection => fault.injected.as_ref(),
+            Since::Heal => fault.healed.as_ref().filter(|_| window.is_some()),
+        };
+        let (origin, later) = match (change.ok_or(NoStart::Missing(since))?, since) {
+            (Change { unproven: Some(reason), .. }, _) => Err(NoStart::Unproven(since, reason))?,
+            (change, Since::Injection) => (change.effective, None),
+            (change, Since::Heal) => {
+                (change.issued, window.and_then(|w| w.last_overlapping_heal()))
+            }
+        };
+        let later_heal = later.filter(|heal| heal.unproven.is_none()).map(|heal| heal.issued);
+        Ok(Period { later_heal, ..Period::among_faults(record, origin, until) })
+    }
+
+    /// From any time of a drill.
+    pub fn among_faults(record: &'a Record, origin: Time, until: Time) -> Period<'a> {
+        Period { faults: Some(record), ..Period::between(origin, until) }
+    }
+
+    /// Between two times, whatever faults there are.
+    pub fn between(origin: Time, until: Time) -> Period<'a> {
+        Period { origin, later_heal: None, faults: None, until }
+    }
+
+    /// Ends it at the next injection, because that could cause what the check is waiting for.
+    pub fn without_later_faults(self) -> Period<'a> {
+        Period { until: self.next_end(self.origin), ..self }
+    }
+
+    fn next_end(&self, after: Time) -> Time {
+        let next = self.faults.and_then(|record| next_injection(record, after));
+        next.map_or(self.until, |next| next.min(self.until))
+    }
+
+    /// Measures the time until something was back. `observe` says what it saw between two times.
+    pub fn time_until_back<T>(
+        self,
+        limit: Duration,
+        observe: impl Fn(Time, Time) -> Seen<T>,
+    ) -> ReturnTime<T> {
+        let from = |origin: Time| {
+            let first_end = self.next_end(origin);
+            let first = observe(origin, first_end);
+            let (least, mut end, mut later) = (first.down_until.since(origin), first_end, None);
+            let is_open = first.back_by.is_err() && least <= limit;
+            while is_open && later.is_none() && end < self.until && end.since(origin) <= limit {
+                end = self.next_end(end);
+                let is_in_time = |seen: &Seen<T>| seen.back_by.is_ok_and(|at| at <= origin + limit);
+                later = Some(observe(origin, end)).filter(is_in_time);
+            }
+            let includes_later_faults = later.is_some();
+            let (end, Seen { back_by, detail, .. }) =
+                later.map_or((first_end, first), |s| (end, s));
+            let most = back_by.map(|at| at.since(origin));
+            let claim = match most {
+                Ok(most) => Claim::new(least, Some(most), limit),
+                Err(doubt) => Claim::at_least(least, limit, doubt),
+            };
+            ReturnTime { origin, end, least, most: most.ok(), includes_later_faults, claim, detail }
+        };
+        let own = from(self.origin);
+        let was_down_at = |heal: &Time| own.most.is_none_or(|most| own.origin + most >= *heal);
+        self.later_heal.filter(was_down_at).map_or(own, from)
+    }
+}
+
+impl<T> Seen<T> {
+    /// It came back between these times.
+    pub fn back(down_until: Time, back_by: Time, detail: T) -> Seen<T> {
+        Seen { down_until, back_by: Ok(back_by), detail }
+    }
+
+    /// It was not seen to come back. `doubt`: the code unless it was down for longer than the limit.
+    pub fn not_back(down_until: Time, doubt: Code, detail: T) -> Seen<T> {
+        Seen { down_until, back_by: Err(doubt), detail }
+    }
+
+    /// Nothing shows whether it was down.
+    pub fn nothing(doubt: Code, detail: T) -> Seen<T> {
+        Seen::not_back(Time::ZERO, doubt, detail)
+    }
+
+    /// Changes the detail.
+    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Seen<U> {
+        Seen { down_until: self.down_until, back_by: self.back_by, detail: change(self.detail) }
+    }
+}
+
+impl NoStart<'_> {
+    pub fn code(self) -> Code {
+        match self {
+            NoStart::Missing(Since::Injection) => Code::FaultNotInjected,
+            NoStart::Missing(Since::Heal) => Code::FaultNotHealed,
+            NoStart::Unproven(..) => Code::FaultNotProven,
+        }
+    }
+}
+
+impl fmt::Display for NoStart<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        let name = |since| if since == Since::Heal { "heal" } else { "injection" };
+        match *self {
+            NoStart::Missing(since) => write!(f, "there was no {}", name(since)),
+            NoStart::Unproven(since, why) => write!(f, "its {} was not proven: {why}", name(since)),
+        }
+    }
+}

@@ -1,0 +1,36 @@
+//! Tests the rules that all times until something is back share.
+
+use std::time::Duration;
+
+use super::{Period, Seen};
+use crate::Code;
+use crate::fixtures::{kill, ms, record};
+use crate::spec::Since;
+
+/// Judges the first of these faults with a limit of 1 s. The system is down from the first injection until `back`.
+fn judge(faults: &[(f64, f64)], since: Since, back: f64) -> (Code, Option<Duration>) {
+    let mut record = record("register");
+    record.faults =
+        (0..).zip(faults).map(|(id, (from, to))| kill(id, ms(*from), ms(*to))).collect();
+    let period = Period::after(&record, &record.faults[0], since, ms(60e3)).unwrap();
+    let time = period.time_until_back(Duration::from_secs(1), |_, end| match ms(back) < end {
+        true => Seen::back(ms(back), ms(back), ()),
+        false => Seen::not_back(end, Code::TooShort, ()),
+    });
+    (time.claim.judge(Code::RecoveryTooSlow), time.most)
+}
+
+#[test]
+fn time_counts_from_the_heal_of_a_fault_that_keeps_it_down() {
+    let faults = [(1e3, 3e3), (2e3, 9e3)];
+    let code = |back| judge(&faults, Since::Heal, back).0;
+    let slow = Code::RecoveryTooSlow;
+    assert_eq!([3.5e3, 5e3, 9.5e3, 10.5e3].map(code), [Code::Ok, slow, Code::Ok, slow]);
+}
+
+#[test]
+fn time_with_a_later_fault_can_pass_but_not_fail() {
+    let faults = [(1e3, 9e3), (1.5e3, 9e3)];
+    assert_eq!(judge(&faults, Since::Injection, 1.8e3).0, Code::Ok);
+    assert_eq!(judge(&faults, Since::Injection, 5e3), (Code::TooShort, None));
+}
