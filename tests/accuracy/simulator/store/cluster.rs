@@ -3,7 +3,10 @@
 
 use std::ops::Range;
 
-use super::data::Data;
+use firedrill::history::{Call, Outcome};
+
+use super::cache::Cache;
+use super::data::{Access, Data};
 use super::defects::Defect;
 use super::scenario::KEYS;
 use super::system::System;
@@ -19,6 +22,7 @@ pub struct Cluster {
     pub degraded: Vec<Range<Millis>>,
     /// The number of processes that died without a fault.
     pub crashes: usize,
+    cache: Option<Cache>,
     /// The latest leader, even if it is away.
     leader: usize,
     election_at: Millis,
@@ -41,7 +45,7 @@ pub struct Member {
     caught_up_at: Option<Millis>,
 }
 
-/// A period in which the store answered no request.
+/// A period in which the store answered no request. The cache may have answered reads.
 #[derive(Debug, Clone)]
 pub struct Outage {
     pub period: Range<Millis>,
@@ -54,6 +58,7 @@ impl Cluster {
         let apply_time = system.apply_time;
         Cluster {
             members: vec![Member::default(); system.nodes],
+            cache: system.cache.map(Cache::new),
             system,
             data: Data::new(KEYS, apply_time),
             outages: vec![],
@@ -82,8 +87,25 @@ impl Cluster {
         self.members.iter().any(|member| member.away_since.is_some())
     }
 
+    /// Answers a read from the cache. `None`: the call has to go to the store.
+    pub fn read_cache(&mut self, call: &Call, access: Access) -> Option<Outcome> {
+        let snapshot = self.cache.as_ref()?.lookup(call)?;
+        Some(self.data.execute(call, access, snapshot))
+    }
+
+    /// Carries out a call in the store.
+    pub fn execute(&mut self, call: &Call, access: Access) -> Outcome {
+        let is_affected = |period: &Range<Millis>| access.at < period.end + self.system.defect_size;
+        let misses_invalidation =
+            self.system.has(Defect::StaleCache) && self.degraded.last().is_some_and(is_affected);
+        if let Some(cache) = &mut self.cache {
+            cache.update(call, access.at, misses_invalidation);
+        }
+        self.data.execute(call, access, self.snapshot())
+    }
+
     /// Returns the time whose data a read gets.
-    pub fn snapshot(&self) -> Millis {
+    fn snapshot(&self) -> Millis {
         let absences = self.members.iter().filter_map(|member| member.away_since);
         absences.filter(|_| self.system.has(Defect::StaleReads)).fold(NEVER, f64::min)
     }

@@ -35,6 +35,8 @@ pub struct IncompleteRead {
     pub access: Access,
     pub last_seen: Option<Change>,
     pub missed: Vec<Change>,
+    /// It is a compare-and-set that did not swap, so the client did not see the value.
+    pub is_mismatch: bool,
 }
 
 #[derive(Debug, Default)]
@@ -72,9 +74,12 @@ impl Data {
                 Reply::Done
             }
             Call::Cas { key, from, to } => {
+                let earlier = self.incomplete_reads.len();
                 let is_equal = self.read(key, access, is_applied).last() == Some(&from);
                 if is_equal {
                     self.write(key, to, access);
+                } else if let Some(read) = self.incomplete_reads.get_mut(earlier) {
+                    read.is_mismatch = true;
                 }
                 Reply::Swapped(is_equal)
             }
@@ -167,7 +172,8 @@ impl Data {
         let missed: Vec<_> = journal.clone().filter(|c| !is_visible(c)).copied().collect();
         if !missed.is_empty() {
             let last_seen = journal.rev().find(|change| is_visible(change)).copied();
-            self.incomplete_reads.push(IncompleteRead { key, access, last_seen, missed });
+            let read = IncompleteRead { key, access, last_seen, missed, is_mismatch: false };
+            self.incomplete_reads.push(read);
         }
         self.values(key, is_visible)
     }

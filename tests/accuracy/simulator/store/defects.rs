@@ -16,6 +16,9 @@ pub enum Defect {
     LosesWrites,
     /// While a member is away, reads miss the writes since it left.
     StaleReads,
+    /// The cache misses the invalidations during a fault and for a while after it. It serves the old value until a
+    /// later write invalidates it.
+    StaleCache,
     /// A returning follower never catches up.
     NeverRejoins,
     /// A returning follower reports that it has caught up, but lacks the writes that it missed.
@@ -55,12 +58,10 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
         Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
         Spec::Bank => &[Defect::TearsTransfers],
         Spec::NodeDeaths(_) => &[Defect::Crashes],
-        Spec::Set
-        | Spec::Linearizable
-        | Spec::Counter
-        | Spec::Log
-        | Spec::Sessions(_)
-        | Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
+        Spec::Set | Spec::Linearizable | Spec::Counter | Spec::Log | Spec::Sessions(_) => {
+            &[Defect::LosesWrites, Defect::StaleReads, Defect::StaleCache]
+        }
+        Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
         Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Redundancy(_) => &[Defect::NeverRejoins],
         Spec::Exec(_) => unreachable!("a program of the user gives this verdict"),

@@ -1,7 +1,8 @@
 //! Draws a system and a scenario from a seed. Some scenarios are written with care for their system. The others have
-//! arbitrary timings, rates and limits.
+//! arbitrary timings, rates and limits, or aim at a case that those rarely reach.
 
 use super::Millis;
+use super::cache::CachePolicy;
 use super::defects::Defect;
 use super::scenario::{Check, Fault, Model, Scenario};
 use super::system::{Gateway, System};
@@ -37,7 +38,17 @@ pub fn setup(seed: u64) -> Setup {
         true => careful_scenario(&mut dice, &system, model, seed),
         false => arbitrary_scenario(&mut dice, &system, model, seed),
     };
+    // Separate dice, so that the share of a variant does not change the seeds without it.
+    let mut variants = Dice::new(!seed);
+    add_cache(&mut variants, &mut system, model);
+    let sparse_share = if system.has(Defect::KeepsDeadBackend) { 0.6 } else { 0.02 };
+    if system.nodes > 1 && variants.chance(sparse_share) {
+        scenario = sparse_scenario(&mut variants, &system, scenario);
+    } else if system.nodes > 1 && variants.chance(0.06) {
+        scenario = overlapping_scenario(&mut variants, &system, scenario);
+    }
     if system.defect.is_none()
+        && system.cache.is_none()
         && ![Model::Bank, Model::Register].contains(&model)
         && dice.chance(0.25)
     {
@@ -91,9 +102,27 @@ fn system(dice: &mut Dice, model: Model) -> System {
         catch_up: dice.between(50.0, 2_000.0),
         apply_time: 0.0,
         gateway: dice.pick(&[Gateway::Refuses, Gateway::Discards, Gateway::Queues]),
+        cache: None,
         refusal_time: dice.pick(&[0.0, 0.0, 0.0, 400.0]),
         defect,
         defect_size: dice.between(500.0, 6_000.0),
+    }
+}
+
+/// Gives some systems a cache, and replaces the defect of some of those with a stale cache.
+fn add_cache(dice: &mut Dice, system: &mut System, model: Model) {
+    let has_single_keys =
+        [Model::Set, Model::Register, Model::Counter, Model::Log].contains(&model);
+    // These defects need reads that reach the store.
+    let needs_reads = system.has(Defect::StaleReads) || system.has(Defect::KeepsDeadBackend);
+    if !has_single_keys || needs_reads || !dice.chance(0.3) {
+        return;
+    }
+    system.cache = Some(dice.pick(&[CachePolicy::Invalidate, CachePolicy::Refresh]));
+    // Only registers have the check `sessions`. A slow failover would remain as a second defect.
+    let stale_share = if model == Model::Register { 0.4 } else { 0.2 };
+    if !system.has(Defect::SlowFailover) && dice.chance(stale_share) {
+        system.defect = Some(Defect::StaleCache);
     }
 }
 
@@ -119,7 +148,7 @@ fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -
     }
     let is_survivable = faults.iter().all(|fault| fault.nodes != "all");
     let mut checks = vec![
-        Check::Recovery { within: after_heal, from_heal: true },
+        Check::Recovery { within: after_heal, from_heal: true, fault: None },
         Check::Availability { percent: if is_survivable { 70.0 } else { 25.0 } },
         Check::LostWrites { max: 0 },
         Check::Redundancy { within: within + system.catch_up },
@@ -127,7 +156,7 @@ fn careful_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64) -
     if is_survivable {
         let spares_leader = faults.iter().all(|fault| fault.nodes == "follower");
         let is_prompt = spares_leader || system.gateway == Gateway::Refuses;
-        checks.push(Check::Recovery { within, from_heal: false });
+        checks.push(Check::Recovery { within, from_heal: false, fault: None });
         checks.push(Check::Latency { percentile: if is_prompt { 99 } else { 50 }, limit: 300.0 });
     }
     Scenario {
@@ -154,8 +183,8 @@ fn arbitrary_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64)
         };
     }
     let checks = vec![
-        Check::Recovery { within: dice.between(300.0, 15_000.0), from_heal: false },
-        Check::Recovery { within: dice.between(300.0, 8_000.0), from_heal: true },
+        Check::Recovery { within: dice.between(300.0, 15_000.0), from_heal: false, fault: None },
+        Check::Recovery { within: dice.between(300.0, 8_000.0), from_heal: true, fault: None },
         Check::Availability { percent: dice.pick(&[50.0, 70.0, 80.0, 90.0, 95.0, 99.0, 99.9]) },
         Check::Latency {
             percentile: dice.pick(&[50, 90, 99, 100]),
@@ -175,6 +204,44 @@ fn arbitrary_scenario(dice: &mut Dice, system: &System, model: Model, seed: u64)
         faults,
         checks,
     }
+}
+
+/// Draws one long fault at a rate so low that no second has two requests to a dead backend.
+fn sparse_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
+    let backends = system.backends() as f64;
+    let rate = dice.between(0.4 * backends, 0.9 * backends);
+    let length = (dice.between(6.0, 9.0) * backends * 1_000.0 / rate).round();
+    let at = FIRST_FAULT + dice.between(1.0, 1_000.0);
+    let kind = dice.pick(&["kill", "pause", "partition"]);
+    let fault = Fault { kind, nodes: dice.pick(&["leader", "follower"]), at, length };
+    let within = system.failover.min(2_000.0) + dice.between(2_000.0, 4_000.0);
+    let checks = vec![
+        Check::Recovery { within, from_heal: false, fault: None },
+        Check::LostWrites { max: 0 },
+    ];
+    let recover = dice.between(2_000.0, 5_000.0);
+    Scenario { rate, workers: None, recover, faults: vec![fault], checks, ..base }
+}
+
+/// Draws a fault of the leader while a follower is away, and judges only that fault. Three members then have no
+/// majority until the heal of the follower, which comes well within the limit.
+fn overlapping_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
+    let at = FIRST_FAULT + dice.between(1.0, 1_000.0);
+    let (lead, overlap) = (dice.between(300.0, 2_000.0), dice.between(300.0, 2_000.0));
+    let back = overlap + system.startup + system.failover.min(2_000.0);
+    let within = back + dice.between(1_000.0, 2_000.0);
+    let length = within + dice.between(500.0, 2_000.0);
+    let faults = vec![
+        Fault { nodes: "follower", ..fault(dice, system, at, lead + overlap) },
+        Fault { nodes: "leader", ..fault(dice, system, at + lead, length) },
+    ];
+    let checks = vec![
+        Check::Recovery { within, from_heal: false, fault: Some(2) },
+        Check::Recovery { within, from_heal: true, fault: Some(dice.pick(&[1, 2])) },
+        Check::LostWrites { max: 0 },
+    ];
+    let (rate, recover) = (dice.between(20.0, 50.0), system.startup + 3_000.0);
+    Scenario { rate, workers: None, recover, faults, checks, ..base }
 }
 
 fn interference(dice: &mut Dice, scenario: &Scenario) -> Interference {

@@ -1,5 +1,6 @@
 //! Gateways in front of a replicated store with one leader.
 
+mod cache;
 mod cluster;
 mod data;
 mod defects;

@@ -35,6 +35,8 @@ pub struct Request {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestResult {
     Answered,
+    /// The cache answered it.
+    Cached,
     Refused,
     /// It went to a member that is away, and failed at once.
     Misrouted,
@@ -42,6 +44,12 @@ pub enum RequestResult {
     Discarded,
     /// The client gave up before the answer.
     Abandoned,
+}
+
+impl Request {
+    pub fn has_succeeded(&self) -> bool {
+        matches!(self.result, RequestResult::Answered | RequestResult::Cached)
+    }
 }
 
 #[derive(Clone)]
@@ -110,11 +118,17 @@ impl Platform {
     /// Passes a request through a gateway. `request.result` is up to date whenever the client may give up.
     async fn serve(&self, process: Process, call: &Call, request: &mut Request) -> Outcome {
         sleep(duration(request.service_time)).await;
+        let sent_at = request.sent_at;
+        let access = || Access { process, sent_at, at: self.now() };
+        if let Some(outcome) = self.cluster().read_cache(call, access()) {
+            request.result = RequestResult::Cached;
+            return outcome;
+        }
         let (result, delay) = loop {
             let next_transition = {
                 let mut cluster = self.cluster();
                 if cluster.is_serving() {
-                    let backends = if cluster.system.defect_size < 3_000.0 { 10 } else { 40 };
+                    let backends = cluster.system.backends();
                     let is_its_turn =
                         self.0.routed.fetch_add(1, Ordering::Relaxed).is_multiple_of(backends);
                     if is_its_turn
@@ -125,9 +139,7 @@ impl Platform {
                         return Outcome::Fail("connection refused".into());
                     }
                     request.result = RequestResult::Answered;
-                    let access = Access { process, sent_at: request.sent_at, at: self.now() };
-                    let snapshot = cluster.snapshot();
-                    return cluster.data.execute(call, access, snapshot);
+                    return cluster.execute(call, access());
                 }
                 match (cluster.leader(), cluster.system.gateway) {
                     (None, Gateway::Refuses) => {

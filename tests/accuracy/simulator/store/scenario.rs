@@ -57,6 +57,8 @@ pub enum Check {
     Recovery {
         within: Millis,
         from_heal: bool,
+        /// The number of the only fault that it judges, from 1.
+        fault: Option<u64>,
     },
     Availability {
         percent: f64,
@@ -139,9 +141,10 @@ impl Check {
 
     fn yaml(&self) -> String {
         match self {
-            Check::Recovery { within, from_heal } => {
+            Check::Recovery { within, from_heal, fault } => {
                 let from = if *from_heal { "heal" } else { "injection" };
-                format!("recovery: {{within: {within}ms, from: {from}}}")
+                let fault = fault.map(|number| format!(", fault: {number}")).unwrap_or_default();
+                format!("recovery: {{within: {within}ms, from: {from}{fault}}}")
             }
             Check::Availability { percent } => format!("availability: {{at_least: {percent}%}}"),
             Check::Latency { percentile: 100, limit } => format!("latency: {{max: {limit}ms}}"),
@@ -178,8 +181,8 @@ impl Check {
     pub fn stricter(self) -> Check {
         let reduce = |limit: Millis| (limit * 0.6).ceil();
         match self {
-            Check::Recovery { within, from_heal } => {
-                Check::Recovery { within: reduce(within), from_heal }
+            Check::Recovery { within, from_heal, fault } => {
+                Check::Recovery { within: reduce(within), from_heal, fault }
             }
             Check::Availability { percent } => {
                 Check::Availability { percent: (percent / 2.0 + 50.0).ceil() }

@@ -1,6 +1,7 @@
 //! The properties of a simulated system: gateways in front of a replicated store with one leader.
 
 use super::Millis;
+use super::cache::CachePolicy;
 use super::defects::Defect;
 
 #[derive(Debug, Clone)]
@@ -17,10 +18,13 @@ pub struct System {
     /// The time that the store needs to apply a write after it has acknowledged it. Writes wait in a backlog.
     pub apply_time: Millis,
     pub gateway: Gateway,
+    /// The read cache of the gateways. It also answers while the store is down.
+    pub cache: Option<CachePolicy>,
     /// The time that a gateway needs to refuse a request.
     pub refusal_time: Millis,
     pub defect: Option<Defect>,
-    /// The length of a stall, or the age of the oldest write that a failover loses.
+    /// The length of a stall, the age of the oldest write that a failover loses, or the time for which the cache
+    /// still misses invalidations after all members are back.
     pub defect_size: Millis,
 }
 
@@ -35,6 +39,11 @@ pub enum Gateway {
 }
 
 impl System {
+    /// The gateways send requests to this number of backends in turn.
+    pub fn backends(&self) -> usize {
+        if self.defect_size < 3_000.0 { 10 } else { 40 }
+    }
+
     pub fn has(&self, defect: Defect) -> bool {
         self.defect == Some(defect)
     }

@@ -1,9 +1,10 @@
 //! The truth about the data. The best value counts the anomalies that no order of concurrent operations explains. The
 //! worst value counts each lost change, and each read that missed a change.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::data::{Change, IncompleteRead};
+use super::super::defects::Defect;
 use super::super::platform::RequestResult;
 use super::super::scenario::Model;
 use super::{Facts, Figure, Truth};
@@ -23,11 +24,13 @@ impl Facts<'_> {
         // The last read of an old value of a register looks the same whether the newer one was lost or not.
         let is_register = self.setup.scenario.model == Model::Register;
         let lost = lost + if is_register { self.cluster.data.incomplete_reads.len() } else { 0 };
+        // Neither can a final read tell a stale cache from a loss.
+        let hidden = self.hidden_by_cache();
         let (name, resolution) = ("lost_writes".into(), None);
         let figure = Figure { name, resolution, value: lost as f64, tolerance: 0.0 };
         let is_exact = matches!(self.setup.scenario.model, Model::Set | Model::Log) || lost == 0;
-        let mut truth = Truth::of_count(certain, lost, max);
-        truth.figures.extend(is_exact.then_some(figure));
+        let mut truth = Truth::of_count(certain, lost + hidden, max);
+        truth.figures.extend((is_exact && hidden == 0).then_some(figure));
         // Final reads wait for a backlog only for a limited time.
         let mut changes = self.cluster.data.journals.values().flatten();
         truth.is_clear &= changes.all(|c| c.applied_at < self.load.end + 10_000.0);
@@ -54,7 +57,8 @@ impl Facts<'_> {
             let is_newer = |change: &Change| {
                 read.last_seen.is_none_or(|seen| is_own(&seen) && seen.access.at < change.access.at)
             };
-            read.missed.iter().any(|change| is_own(change) && is_newer(change))
+            !self.is_explained_mismatch(read)
+                && read.missed.iter().any(|change| is_own(change) && is_newer(change))
         };
         Truth::of_count(reads.iter().filter(misses_own_write).count(), reads.len(), 0)
     }
@@ -69,7 +73,19 @@ impl Facts<'_> {
         let (data, model) = (&self.cluster.data, self.setup.scenario.model);
         let members = self.cluster.members.iter();
         let different = members.filter(|member| data.differs(model, &member.gaps)).count();
-        Truth::of_count(different, different, 0)
+        // The final read counts as one more copy.
+        Truth::of_count(different, different + self.hidden_by_cache(), 0)
+    }
+
+    /// Counts the changes that a stale cache hid from the reads after the load.
+    fn hidden_by_cache(&self) -> usize {
+        if !self.setup.system.has(Defect::StaleCache) {
+            return 0;
+        }
+        let reads = self.cluster.data.incomplete_reads.iter();
+        let last = reads.filter(|read| read.access.sent_at >= self.load.end);
+        let missed: BTreeMap<_, _> = last.map(|read| (read.key, read.missed.len())).collect();
+        missed.values().sum()
     }
 
     /// An addition or a dequeue that timed out can explain a missing value. A pass lists that as not tested.
@@ -83,19 +99,24 @@ impl Facts<'_> {
     fn is_stale(&self, read: &IncompleteRead) -> bool {
         let mut earlier = read.missed.iter().filter(|c| c.access.at < read.access.sent_at);
         match self.setup.scenario.model {
+            Model::Register if self.is_explained_mismatch(read) => false,
             Model::Register => earlier.any(|change| {
                 read.last_seen.is_none_or(|seen| seen.access.at < change.access.sent_at)
             }),
-            Model::Counter => {
-                let is_concurrent = |change: &Change| {
-                    change.access.sent_at <= read.access.at
-                        && read.access.sent_at <= change.access.at
-                };
-                let journal = &self.cluster.data.journals[&read.key];
-                sum(earlier) != 0 && !journal.iter().any(is_concurrent)
-            }
+            Model::Counter => sum(earlier) != 0 && !self.has_concurrent_change(read),
             _ => earlier.next().is_some(),
         }
+    }
+
+    /// A concurrent write explains why a compare-and-set did not swap.
+    fn is_explained_mismatch(&self, read: &IncompleteRead) -> bool {
+        read.is_mismatch && self.has_concurrent_change(read)
+    }
+
+    fn has_concurrent_change(&self, read: &IncompleteRead) -> bool {
+        self.cluster.data.journals[&read.key].iter().any(|change| {
+            change.access.sent_at <= read.access.at && read.access.sent_at <= change.access.at
+        })
     }
 
     fn lost(&self) -> impl Iterator<Item = &Change> {

@@ -82,7 +82,7 @@ impl<'a> Facts<'a> {
 
     pub fn truth(&self, check: Check) -> Truth {
         match check {
-            Check::Recovery { within, from_heal } => self.recovery(within, from_heal),
+            Check::Recovery { within, from_heal, fault } => self.recovery(within, from_heal, fault),
             Check::Redundancy { within } => self.redundancy(within),
             Check::Availability { percent } => self.unavailability(percent),
             Check::Latency { percentile, limit } => self.latency(percentile, limit),

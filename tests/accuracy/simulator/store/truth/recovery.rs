@@ -1,5 +1,6 @@
 //! The true times until service and redundancy are back.
 
+use super::super::cluster::Outage;
 use super::super::defects::Defect;
 use super::super::platform::RequestResult;
 use super::super::system::Gateway;
@@ -14,7 +15,9 @@ const TOLERATED_STALL: Millis = 100.0;
 const READ_SHARE: f64 = 0.1;
 
 impl Facts<'_> {
-    pub(super) fn recovery(&self, limit: Millis, from_heal: bool) -> Truth {
+    /// Service is back when the store is, because a cache answers only reads. `number` selects one fault.
+    pub(super) fn recovery(&self, limit: Millis, from_heal: bool, number: Option<u64>) -> Truth {
+        let selected = || self.faults.iter().filter(|f| number.is_none_or(|n| n == f.number));
         let early = self.slowest_answer() + JITTER + self.tolerated_stall();
         // Requests without an answer keep their workers busy after the outage, until they time out.
         let blocked = if self.dropped.is_empty() { 0.0 } else { self.setup.scenario.timeout };
@@ -24,7 +27,7 @@ impl Facts<'_> {
         let margin = 300.0 + 8.0 * read_interval;
         let is_clear = read_interval < 400.0;
         let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear, figures: vec![] };
-        for fault in &self.faults {
+        for fault in selected() {
             let (best, worst) = match from_heal {
                 true => self.time_from_heal(fault),
                 false => self.time_from_injection(fault),
@@ -45,7 +48,7 @@ impl Facts<'_> {
         }
         if self.setup.system.has(Defect::KeepsDeadBackend) {
             (truth.worst, truth.figures) = (NEVER, vec![]);
-            if !from_heal && self.faults.iter().any(|fault| self.shows_dead_backend(fault)) {
+            if !from_heal && selected().any(|fault| self.shows_dead_backend(fault)) {
                 truth.best = NEVER;
             }
         }
@@ -103,12 +106,20 @@ impl Facts<'_> {
         let back_at = self.outage_at(origin).map_or(origin, |outage| outage.period.end);
         let is_isolated = self.overlapping(fault).next().is_none()
             && self.next_injection(origin) > back_at + 1_000.0;
-        (is_isolated && !self.has_too_few_workers()).then(|| Figure {
+        // A known gap in law 5: `recovery` takes a cache hit for the return of service, and reports too short a time.
+        // The other laws still apply to its verdict.
+        let is_masked = self.outage_at(origin).is_some_and(|outage| self.has_cache_hit(outage));
+        (is_isolated && !is_masked && !self.has_too_few_workers()).then(|| Figure {
             name: format!("fault{}_recovery_ms", fault.number),
             resolution: Some(format!("fault{}_recovery_resolution_ms", fault.number)),
             value: back_at - origin,
             tolerance,
         })
+    }
+
+    fn has_cache_hit(&self, outage: &Outage) -> bool {
+        let mut hits = self.requests.iter().filter(|r| r.result == RequestResult::Cached);
+        hits.any(|hit| outage.period.contains(&(hit.sent_at + hit.service_time)))
     }
 
     fn tolerated_stall(&self) -> Millis {

@@ -12,7 +12,7 @@ impl Facts<'_> {
     /// The value is the percentage of the operations that did not succeed.
     pub(super) fn unavailability(&self, required: f64) -> Truth {
         let all = (self.requests.len() + self.dropped.len()).max(1) as f64;
-        let answered = self.requests.iter().filter(|r| r.result == RequestResult::Answered).count();
+        let answered = self.requests.iter().filter(|r| r.has_succeeded()).count();
         let failed = 100.0 * (1.0 - answered as f64 / all);
         // An operation at an end of the load may count or not.
         let tolerance = if failed == 0.0 { 0.0 } else { 100.0 / all };
@@ -39,9 +39,10 @@ impl Facts<'_> {
 
     pub(super) fn latency(&self, percentile: u32, limit: Millis) -> Truth {
         let sent = |slow| self.requests.iter().filter_map(move |r| self.true_latency(r, slow));
-        // A dropped operation would have met the system as it was at that time.
+        // A dropped operation would have met the system as it was at that time. At best, it was a cache hit.
         let hung = |due: &Millis| match self.setup.system.gateway {
             Gateway::Refuses => 0.0,
+            _ if self.setup.system.cache.is_some() => 0.0,
             _ => self.outage_at(*due).map_or(0.0, |outage| outage.period.end - due),
         };
         let best = sent(limit + 2.0).chain(self.dropped.iter().map(hung)).collect();
@@ -58,7 +59,7 @@ impl Facts<'_> {
         let refusal = self.slowest_answer() + self.setup.system.refusal_time;
         let is_clear =
             worst <= 0.8 * limit && limit.max(refusal / 0.8) < self.setup.scenario.timeout;
-        let answered = self.requests.iter().filter(|r| r.result == RequestResult::Answered).count();
+        let answered = self.requests.iter().filter(|r| r.has_succeeded()).count();
         let is_clear = is_clear && answered * 5 > self.requests.len();
         Truth { best, worst, limit, is_clear, figures: vec![] }
     }
@@ -105,6 +106,7 @@ impl Facts<'_> {
                 Some(request.service_time + self.setup.system.refusal_time).filter(|t| *t > slow)
             }
             RequestResult::Misrouted => Some(request.service_time).filter(|time| *time > slow),
+            RequestResult::Cached => Some(request.service_time),
             RequestResult::Discarded => Some(NEVER),
             RequestResult::Answered | RequestResult::Abandoned => {
                 let answered_at = self.outage_at(arrived_at).map_or(arrived_at, |o| o.period.end);
