@@ -22,7 +22,9 @@ impl Facts<'_> {
             // The stall has moved operations into or out of an outage, or made the runner drop them.
             let moved = self.runner_stall().map_or(0.0, |stall| self.percent_of_load(&stall));
             (best, worst) = (best - moved, worst + moved);
-            if self.cluster.outages.is_empty() && self.setup.scenario.workers.is_none() {
+            let has_misrouted = self.requests.iter().any(|r| r.result == RequestResult::Misrouted);
+            let never_failed = self.cluster.outages.is_empty() && !has_misrouted;
+            if never_failed && self.setup.scenario.workers.is_none() {
                 worst = 0.0;
             }
         }
