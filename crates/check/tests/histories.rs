@@ -1,5 +1,5 @@
-//! Runs the checks on recorded histories. The folder is the expected verdict (`pass`, `fail`), and the file name up
-//! to `--` is the check.
+//! Runs the checks on recorded histories. The folder is the expected verdict (`pass`, `fail`, `inconclusive`), and the
+//! file name up to `--` is the check.
 //!
 //! The header of a history can have two labels with JSON. `check`: the check with its parameters. `finding`: the data
 //! of the finding, which each history in `fail` needs.

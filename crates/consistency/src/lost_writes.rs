@@ -204,7 +204,14 @@ fn missing_additions(acked: &[i64], unknown: &[i64], total: i64) -> (usize, usiz
     });
     // The sums fall, then rise, so the last one within the limit has the most additions.
     let max_lost = (1..).zip(sums).filter(|(_, lost)| *lost <= high).last().map_or(0, |(n, _)| n);
-    (min_lost, max_lost.max(min_lost))
+    // A total that may be too high may lack subtractions.
+    let mut subtractions = Vec::from_iter(acked.iter().filter(|d| **d < 0).map(|d| i128::from(*d)));
+    subtractions.sort_unstable_by_key(|delta| Reverse(*delta));
+    let sums = subtractions.iter().scan(0, |lost, delta| {
+        *lost += delta;
+        Some(*lost)
+    });
+    (min_lost, max_lost.max(min_lost).max(sums.take_while(|lost| *lost >= low).count()))
 }
 
 fn sets(record: &Record) -> Loss<'_> {

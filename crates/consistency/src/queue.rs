@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use super::{Check, Code, Finding, Names, describe};
-use firedrill_record::history::{Call, Key, Operation, Record, Reply, Time};
+use firedrill_record::history::{Call, Key, Operation, Record, Reply, Stage, Time};
 
 /// How often a queue delivers each acknowledged element.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -49,6 +49,8 @@ pub struct QueueHistory<'a> {
     dequeues: HashMap<i64, Vec<&'a Operation>>,
     empties: Vec<&'a Operation>,
     unknown: usize,
+    /// Whether it is part of a drill, whose final reads wait for a backlog.
+    is_of_drill: bool,
 }
 
 /// A violation of a queue.
@@ -69,7 +71,7 @@ pub struct Missing<'a> {
     pub enqueues: Vec<&'a Operation>,
     /// How many of them may have been taken by dequeues of unknown outcome.
     pub excused: usize,
-    /// A dequeue that found the queue empty after the last enqueue.
+    /// A dequeue that found the queue empty after the last enqueue. In a drill, only a final read counts.
     pub drained: Option<&'a Operation>,
 }
 
@@ -100,6 +102,7 @@ pub fn group_by_key(record: &Record) -> BTreeMap<Key, QueueHistory<'_>> {
             _ => {}
         }
     }
+    queues.values_mut().for_each(|queue| queue.is_of_drill = record.load.is_some());
     queues
 }
 
@@ -108,8 +111,9 @@ impl<'a> QueueHistory<'a> {
     pub fn missing(&self) -> Missing<'a> {
         let acked = self.enqueues.iter().filter(|(_, o)| o.outcome.is_ok());
         let last = acked.clone().map(|(_, o)| latest_effect(o)).max().unwrap_or(Time::ZERO);
-        let drained =
-            self.empties.iter().copied().filter(|o| o.invoked > last).max_by_key(|o| o.id);
+        let is_last =
+            |o: &&Operation| o.invoked > last && (!self.is_of_drill || o.stage == Stage::Final);
+        let drained = self.empties.iter().copied().filter(is_last).max_by_key(|o| o.id);
         let unaccounted = acked.filter(|(element, _)| !self.dequeues.contains_key(element));
         let mut enqueues: Vec<_> = unaccounted.map(|(_, o)| *o).collect();
         enqueues.sort_by_key(|o| (latest_effect(o), o.id));
@@ -270,5 +274,16 @@ mod tests {
         assert_eq!(verdicts(&[2]), [Fail, Fail, Pass]);
         assert_eq!(verdicts(&[2, 1]), [Fail, Fail, Fail], "out of order, and nothing redelivered");
         assert_eq!(verdicts(&[1, 2, 3]), [Fail, Fail, Fail], "3 was never enqueued");
+    }
+
+    #[test]
+    fn only_a_final_read_shows_that_the_queue_of_a_drill_is_drained() {
+        let mut record = record("queue");
+        add(&mut record, 0, Call::Enqueue { key: 0, element: 1 }, ms(0.0), ms(1.0), done());
+        add(&mut record, 0, Call::Dequeue { key: 0 }, ms(10.0), ms(11.0), value(None));
+        crate::fixtures::whole(&mut record, 20.0);
+        assert_eq!(Queue(Delivery::ExactlyOnce).check(&record).code, Code::QueueNotDrained);
+        record.operations[1].stage = Stage::Final;
+        assert_eq!(Queue(Delivery::ExactlyOnce).check(&record).verdict, Fail);
     }
 }

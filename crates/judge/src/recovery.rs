@@ -92,6 +92,8 @@ enum Uncertainty {
     Injection(Duration),
     /// There were few operations of this kind.
     Rare(String),
+    /// The first answer for this kind took long.
+    Waiting(String),
     /// No operation of this kind succeeded.
     NoSuccess(String),
 }

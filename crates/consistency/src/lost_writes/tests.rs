@@ -122,6 +122,12 @@ fn additions_of_unknown_outcome_may_hide_lost_ones() {
 }
 
 #[test]
+fn total_that_is_too_high_may_lack_a_subtraction() {
+    let finding = check(&counter(&[3, -2, 1].map(|delta| (delta, done())), 4), 0);
+    assert_eq!((finding.code, finding.figures["lost_writes_at_most"]), (Code::TooUncertain, 1.0));
+}
+
+#[test]
 fn correct_total_means_no_loss() {
     let deltas = [3, -2, 1, -1].map(|delta| (delta, done()));
     let finding = check(&counter(&deltas, 1), 0);

@@ -158,3 +158,13 @@ fn alert_that_never_fired_is_not_resolved() {
     assert_eq!(resolves.check(&drill(0, 0)).code, Code::AlertUnknown);
     assert_eq!(resolves.check(&drill(3500, 4500)).code, Code::Ok);
 }
+
+#[test]
+fn alert_is_resolved_after_the_last_of_overlapping_faults() {
+    let code = |resolved| {
+        let mut record = drill(3500, resolved);
+        record.faults.push(kill(1, ms(4000.0), ms(7000.0)));
+        Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() }).check(&record).code
+    };
+    assert_eq!([7500, 8500].map(code), [Code::Ok, Code::AlertTooSlow]);
+}

@@ -259,3 +259,16 @@ fn return_is_judged_with_the_lag() {
         spec::Probe { at_most: None, at_least: Some(Level::Number(1.0)), ..within(1, Since::Heal) };
     assert_eq!(code(minimum, &lagging(throughput, [2200, 1800, 200])), Code::TooUncertain);
 }
+
+#[test]
+fn return_is_not_charged_with_another_fault() {
+    let with_fault = |mut record: Record, from, to| {
+        record.faults.push(kill(1, ms(from), ms(to)));
+        record
+    };
+    let overlapped = |back| with_fault(raised(3000, back), 4000.0, 7000.0);
+    assert_eq!(code(within(1, Since::Heal), &overlapped(7500)), Code::Ok);
+    assert_eq!(code(within(1, Since::Heal), &overlapped(8500)), Code::ProbeTooSlow);
+    let followed = with_fault(raised(3000, 3700), 3300.0, 7000.0);
+    assert_eq!(code(within(1, Since::Injection), &followed), Code::Ok);
+}

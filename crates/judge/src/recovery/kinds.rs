@@ -3,7 +3,8 @@
 //!
 //! After that rule holds, a kind is still down until its first success, and in each window in which more of its
 //! operations failed than chance explains. A kind that is sent rarely shows little about the time between its
-//! operations, and widens the resolution.
+//! operations, and widens the resolution. So does a kind whose first operation fails or waits: a cache may answer reads
+//! while no write is served.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,6 +15,9 @@ use firedrill_record::history::{Operation, Stage, Time};
 
 /// A kind is rare if its operations are further apart than this on average.
 const RARE_INTERVAL: Duration = Duration::from_millis(500);
+
+/// An operation that takes longer may have waited for the end of an outage.
+const WAIT: Duration = Duration::from_millis(250);
 
 /// The minimum number of operations in the window of a kind.
 const WINDOW_OPERATIONS: usize = 10;
@@ -60,6 +64,8 @@ pub struct EvidenceGap {
     pub has_succeeded: bool,
     /// Whether a single failure is the reason for the doubt.
     pub has_failed: bool,
+    /// Whether its first success had to wait.
+    pub has_waited: bool,
 }
 
 impl Status {
@@ -116,12 +122,17 @@ impl<'a> Kinds<'a> {
                 false => None,
             };
             let since = failure.map(|o| o.invoked).or_else(|| down(kind)).unwrap_or(from);
-            let success = kind.first_success(since).map(|(_, returned)| returned);
-            let until = success.unwrap_or(self.ended_at);
+            let success = kind.first_success(since);
+            let until = success.map_or(self.ended_at, |(_, returned)| returned);
             let length = until.since(at).max(if is_rare { kind.interval } else { Duration::ZERO });
             let (has_succeeded, has_failed) = (success.is_some(), failure.is_some());
-            let matters = is_rare || !has_succeeded || until > deadline;
-            matters.then_some(EvidenceGap { kind: kind.number, length, has_succeeded, has_failed })
+            let has_waited = success.is_some_and(|(invoked, _)| until.since(invoked) > WAIT);
+            let is_disturbed =
+                has_waited || kind.since(from).first().is_some_and(|o| !o.outcome.is_ok());
+            let matters = is_rare || !has_succeeded || is_disturbed || until > deadline;
+            let gap =
+                EvidenceGap { kind: kind.number, length, has_succeeded, has_failed, has_waited };
+            matters.then_some(gap)
         });
         Status {
             evidence_gap: evidence_gap.max_by_key(|gap| (!gap.has_succeeded, gap.length)),

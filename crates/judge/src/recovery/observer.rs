@@ -80,16 +80,25 @@ impl Service<'_> {
             }
         };
         let (down_until, deadline) = (at - (resolution + injection_time), origin + self.within);
-        // Missing evidence cannot excuse a recovery that failures show to be too slow.
-        let gap = status.evidence_gap.filter(|_| down_until <= deadline);
-        let gap = gap.filter(|gap| !gap.has_succeeded || gap.length > resolution);
-        let resolution = gap.map_or(resolution, |gap| gap.length.max(resolution));
+        let gap = status.evidence_gap.filter(|gap| !gap.has_succeeded || gap.length > resolution);
+        let (at, resolution, gap) = match gap {
+            // Missing evidence cannot excuse a recovery that failures show to be too slow. It only adds time.
+            Some(gap) if down_until > deadline => {
+                let is_new = gap.has_succeeded && status.lagging != Some(gap.kind);
+                let half = if is_new { (gap.length - resolution) / 2 } else { Duration::ZERO };
+                (at + half, resolution + half, None)
+            }
+            gap => (at, gap.map_or(resolution, |gap| gap.length.max(resolution)), gap),
+        };
         let back_by = at + resolution + injection_time;
         let missing = gap.filter(|gap| !gap.has_succeeded);
         let uncertainty = match (missing, gap.map(|gap| gap.kind).or(status.lagging)) {
             (Some(gap), _) => Some(Uncertainty::NoSuccess(self.name(gap.kind))),
             _ if !(down_until..back_by).contains(&deadline) => None,
             _ if injection_time > resolution => Some(Uncertainty::Injection(injection_time)),
+            (_, Some(kind)) if gap.is_some_and(|gap| gap.has_waited) => {
+                Some(Uncertainty::Waiting(self.name(kind)))
+            }
             (_, Some(kind)) => Some(Uncertainty::Rare(self.name(kind))),
             (_, None) => Some(Uncertainty::Rate),
         };

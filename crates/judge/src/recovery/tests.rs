@@ -224,3 +224,17 @@ fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     let spec: Spec = serde_yaml::from_str("availability: {at_least: 50%, when: faulted}").unwrap();
     assert_eq!(spec.build().check(&record).code, Code::AvailabilityTooLow);
 }
+
+#[test]
+fn reads_of_a_cache_do_not_hide_that_writes_wait() {
+    let mut record = drill("register", &Call::Write { key: 0, value: 1 }, 2, 0.0..0.0);
+    let waiting = record.operations.iter_mut().filter(|o| !o.call.is_read());
+    for write in waiting.filter(|o| (ms(6000.0)..ms(8000.0)).contains(&o.invoked)) {
+        write.returned = Some(ms(8000.0));
+    }
+    let finding = judge(&record, 5);
+    assert!(finding.figures["recovery_ms"] + finding.figures["recovery_resolution_ms"] >= 2000.0);
+    let finding = judge(&record, 1);
+    assert_eq!(finding.code, Code::TooUncertain);
+    assert!(finding.summary.contains("writes waited that long"), "{}", finding.summary);
+}

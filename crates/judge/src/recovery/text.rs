@@ -101,6 +101,9 @@ fn line(result: &FaultResult) -> String {
                     format!("{uncertain}, because the injection took {}", ms(*width))
                 }
                 Some(Uncertainty::Rare(kind)) => format!("{uncertain}; {}", too_rare(kind)),
+                Some(Uncertainty::Waiting(kind)) => {
+                    format!("{uncertain}, because {kind} waited that long for an answer")
+                }
                 Some(Uncertainty::NoSuccess(kind)) => {
                     format!("{uncertain}, because there was no later success for {kind}")
                 }

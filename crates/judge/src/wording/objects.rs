@@ -7,7 +7,7 @@ use crate::{Budget, Check, Finding, Names, Spec};
 use firedrill_consistency::linearized::Linearized;
 use firedrill_consistency::sessions::{Guarantee, Sessions};
 use firedrill_consistency::{Bank, Fifo, Linearizable};
-use firedrill_record::history::{Call, Message, Outcome, Record, Reply, Stage};
+use firedrill_record::history::{Call, Message, Outcome, Process, Record, Reply, Stage};
 
 const READ: Call = Call::Read { key: 0 };
 
@@ -202,6 +202,13 @@ fn counters_and_sets_are_described() {
     "#);
 }
 
+/// A record of a queue whose last operation is a final read.
+fn drained(operations: Vec<(Process, Call, Outcome)>) -> Record {
+    let mut record = sequential_record("queue", operations);
+    record.operations.last_mut().into_iter().for_each(|last| last.stage = Stage::Final);
+    record
+}
+
 fn queues() -> Vec<Finding> {
     let put = |element| (1, Call::Enqueue { key: 0, element }, done());
     let take = |found| (2, Call::Dequeue { key: 0 }, value(found));
@@ -217,7 +224,7 @@ fn queues() -> Vec<Finding> {
         vec![put(1), put(2), take(None), take(Some(1)), take(Some(2))],
         vec![],
     ];
-    let queue = |all: &Vec<_>| Spec::Queue.build().check(&sequential_record("queue", all.clone()));
+    let queue = |all: &Vec<_>| Spec::Queue.build().check(&drained(all.clone()));
     let fifo = |all: &Vec<_>| Fifo::default().check(&sequential_record("queue", all.clone()));
     let again = vec![put(1), put(1), take(Some(1)), take(Some(1)), take(None)];
     let gave_up = Fifo { budget: Budget::of_steps(0) }.check(&sequential_record("queue", again));
@@ -345,7 +352,7 @@ fn ends() -> Vec<Finding> {
         (2, Call::Dequeue { key: 0 }, unknown()),
         (2, Call::Dequeue { key: 0 }, value(None)),
     ];
-    let uncertain = lost(&sequential_record("queue", taken));
+    let uncertain = lost(&drained(taken));
     let converged = |replicas: &[&[i64]]| {
         let mut record = sequential_record("set", vec![insert(1)]);
         for (node, found) in ["n1", "n2", "n3"].into_iter().zip(replicas) {

@@ -30,6 +30,7 @@ pub struct Request {
     /// Its duration if the store is serving.
     pub service_time: Millis,
     pub result: RequestResult,
+    pub is_write: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -252,7 +253,8 @@ impl Client for Connection {
             let (sent_at, latency) = (platform.now(), platform.cluster().system.latency);
             // Varies the duration without a random generator, so that the order of tasks does not matter.
             let service_time = latency + (sent_at * 7.0) % (latency + 1.0);
-            let mut request = Request { sent_at, service_time, result: RequestResult::Abandoned };
+            let (result, is_write) = (RequestResult::Abandoned, !call.is_read());
+            let mut request = Request { sent_at, service_time, result, is_write };
             let (limit, response) =
                 (platform.0.timeout, platform.serve(*process, call, &mut request));
             let outcome = timeout(duration(limit), response).await;

@@ -17,7 +17,6 @@ impl Facts<'_> {
         // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
         let certain = match self.setup.scenario.model {
             Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
-            Model::Counter if self.has_unknown_outcome() => 0,
             Model::Counter => self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0),
             _ => lost,
         };
@@ -34,6 +33,9 @@ impl Facts<'_> {
         // Final reads wait for a backlog only for a limited time.
         let mut changes = self.cluster.data.journals.values().flatten();
         truth.is_clear &= changes.all(|c| c.applied_at < self.load.end + 10_000.0);
+        // `plan` warns of this.
+        truth.is_clear &=
+            self.setup.scenario.model != Model::Counter || !self.has_unknown_outcome();
         truth
     }
 

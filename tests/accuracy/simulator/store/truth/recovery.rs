@@ -1,6 +1,5 @@
 //! The true times until service and redundancy are back.
 
-use super::super::cluster::Outage;
 use super::super::defects::Defect;
 use super::super::platform::RequestResult;
 use super::super::system::Gateway;
@@ -9,6 +8,8 @@ use super::{Facts, Fault, Figure, Truth};
 
 /// The delay of timers and orders.
 const JITTER: Millis = 5.0;
+/// A shorter wait for an answer looks like latency.
+const NOTICEABLE_WAIT: Millis = 260.0;
 /// The first window of a recovery needs only 90 % of the rate, so it may begin with this much of a stall.
 const TOLERATED_STALL: Millis = 100.0;
 /// The share of reads among the operations of the model `set`.
@@ -106,20 +107,17 @@ impl Facts<'_> {
         let back_at = self.outage_at(origin).map_or(origin, |outage| outage.period.end);
         let is_isolated = self.overlapping(fault).next().is_none()
             && self.next_injection(origin) > back_at + 1_000.0;
-        // A known gap in law 5: `recovery` takes a cache hit for the return of service, and reports too short a time.
-        // The other laws still apply to its verdict.
-        let is_masked = self.outage_at(origin).is_some_and(|outage| self.has_cache_hit(outage));
-        (is_isolated && !is_masked && !self.has_too_few_workers()).then(|| Figure {
+        // If a cache answers the reads, only the writes that fail or clearly wait show an outage.
+        let writes = self.requests.iter().filter(|request| request.is_write);
+        let signs = writes.map(|write| write.sent_at).filter(|at| *at < back_at - NOTICEABLE_WAIT);
+        let unseen = back_at - signs.fold(origin, f64::max);
+        let tolerance = tolerance + if self.setup.system.cache.is_some() { unseen } else { 0.0 };
+        (is_isolated && !self.has_too_few_workers()).then(|| Figure {
             name: format!("fault{}_recovery_ms", fault.number),
             resolution: Some(format!("fault{}_recovery_resolution_ms", fault.number)),
             value: back_at - origin,
             tolerance,
         })
-    }
-
-    fn has_cache_hit(&self, outage: &Outage) -> bool {
-        let mut hits = self.requests.iter().filter(|r| r.result == RequestResult::Cached);
-        hits.any(|hit| outage.period.contains(&(hit.sent_at + hit.service_time)))
     }
 
     fn tolerated_stall(&self) -> Millis {
