@@ -4,7 +4,8 @@
 //!
 //! - The time starts at the confirmed injection, or at the start of the heal, so that a slow restart counts. A change
 //!   that is missing or not proven gives no time.
-//! - If another fault is still active at a heal, and keeps it down, the time counts from the heal of that fault.
+//! - If another fault is still active at a heal, and it is not back before the heal of that fault, the time counts from
+//!   that later heal.
 //! - The observation ends at the next injection. If it is not back by then, but within the limit in spite of later
 //!   faults, that time is an upper bound: the check can then pass but not fail.
 
@@ -112,35 +113,44 @@ impl<'a> Period<'a> {
         next.map_or(self.until, |next| next.min(self.until))
     }
 
+    /// The injections after the origin, and the end.
+    fn ends(self) -> impl Iterator<Item = Time> {
+        let next = move |end: &Time| (*end < self.until).then(|| self.next_end(*end));
+        std::iter::successors(Some(self.next_end(self.origin)), next)
+    }
+
     /// Measures the time until something was back. `observe` says what it saw between two times.
     pub fn time_until_back<T>(
         self,
         limit: Duration,
         observe: impl Fn(Time, Time) -> Seen<T>,
     ) -> ReturnTime<T> {
-        let from = |origin: Time| {
-            let first_end = self.next_end(origin);
-            let first = observe(origin, first_end);
-            let (least, mut end, mut later) = (first.down_until.since(origin), first_end, None);
-            let is_open = first.back_by.is_err() && least <= limit;
-            while is_open && later.is_none() && end < self.until && end.since(origin) <= limit {
-                end = self.next_end(end);
-                let is_in_time = |seen: &Seen<T>| seen.back_by.is_ok_and(|at| at <= origin + limit);
-                later = Some(observe(origin, end)).filter(is_in_time);
-            }
-            let includes_later_faults = later.is_some();
-            let (end, Seen { back_by, detail, .. }) =
-                later.map_or((first_end, first), |s| (end, s));
-            let most = back_by.map(|at| at.since(origin));
-            let claim = match most {
-                Ok(most) => Claim::new(least, Some(most), limit),
-                Err(doubt) => Claim::at_least(least, limit, doubt),
-            };
-            ReturnTime { origin, end, least, most: most.ok(), includes_later_faults, claim, detail }
+        let Some(heal) = self.later_heal else { return self.measure(limit, &observe) };
+        let before = Period { until: heal.min(self.until), ..self };
+        let is_back = |end| observe(self.origin, end).back_by.is_ok_and(|at| at < heal);
+        let period =
+            if before.ends().any(is_back) { before } else { Period { origin: heal, ..self } };
+        period.measure(limit, &observe)
+    }
+
+    fn measure<T>(self, limit: Duration, observe: impl Fn(Time, Time) -> Seen<T>) -> ReturnTime<T> {
+        let (origin, first_end) = (self.origin, self.next_end(self.origin));
+        let first = observe(origin, first_end);
+        let least = first.down_until.since(origin);
+        let is_open = first.back_by.is_err() && least <= limit;
+        let later_ends = self.ends().zip(self.ends().skip(1));
+        let later = later_ends
+            .take_while(|(injection, _)| is_open && *injection <= origin + limit)
+            .map(|(_, end)| (end, observe(origin, end)))
+            .find(|(_, seen)| seen.back_by.is_ok_and(|at| at <= origin + limit));
+        let includes_later_faults = later.is_some();
+        let (end, Seen { back_by, detail, .. }) = later.unwrap_or((first_end, first));
+        let most = back_by.map(|at| at.since(origin));
+        let claim = match most {
+            Ok(most) => Claim::new(least, Some(most), limit),
+            Err(doubt) => Claim::at_least(least, limit, doubt),
         };
-        let own = from(self.origin);
-        let was_down_at = |heal: &Time| own.most.is_none_or(|most| own.origin + most >= *heal);
-        self.later_heal.filter(was_down_at).map_or(own, from)
+        ReturnTime { origin, end, least, most: most.ok(), includes_later_faults, claim, detail }
     }
 }
 

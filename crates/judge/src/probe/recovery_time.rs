@@ -100,11 +100,15 @@ pub fn measure<'a>(
             let time = period.time_until_back(within, |origin, next| observe(origin, next, next));
             (time.claim.judge(Code::ProbeTooSlow), time.detail)
         });
+        // If the next fault comes before the limit, its own time includes the rest.
+        let is_due = next == readings.ended_at || heal.is_some_and(|heal| heal + within < next);
         match after_heal {
-            Some((code @ Code::ProbeTooSlow, outcome)) => {
+            Some((code, outcome @ Outcome::Back(..))) if code != Code::Ok => {
                 (code, Outcome::AfterHeal(outcome.into()))
             }
-            Some((code, outcome @ Outcome::NotBack(..))) if next == readings.ended_at => {
+            Some((code, outcome @ (Outcome::NotBack(..) | Outcome::NoData(Some(_)))))
+                if is_due || code == Code::ProbeTooSlow =>
+            {
                 (code, Outcome::AfterHeal(outcome.into()))
             }
             _ => result,

@@ -272,3 +272,15 @@ fn return_is_not_charged_with_another_fault() {
     let followed = with_fault(raised(3000, 3700), 3300.0, 7000.0);
     assert_eq!(code(within(1, Since::Injection), &followed), Code::Ok);
 }
+
+#[test]
+fn probe_that_goes_blind_at_the_heal_is_no_pass() {
+    let blind_until = |end| {
+        drill(move |at| match (5000..end).contains(&at) {
+            true => SampleValue::Unknown("no data".into()),
+            false => SampleValue::Number(0.01),
+        })
+    };
+    let codes = [5500, 7000, 9000].map(|end| code(within(1, Since::Injection), &blind_until(end)));
+    assert_eq!(codes, [Code::Ok, Code::ProbeWithoutData, Code::ProbeWithoutData]);
+}

@@ -34,3 +34,9 @@ fn time_with_a_later_fault_can_pass_but_not_fail() {
     assert_eq!(judge(&faults, Since::Injection, 1.8e3).0, Code::Ok);
     assert_eq!(judge(&faults, Since::Injection, 5e3), (Code::TooShort, None));
 }
+
+#[test]
+fn long_fault_excuses_no_outage_that_ends_before_its_heal() {
+    let faults = [(1e3, 3e3), (0.5e3, 50e3), (10e3, 11e3)];
+    assert_eq!(judge(&faults, Since::Heal, 12e3).0, Code::RecoveryTooSlow);
+}
