@@ -50,7 +50,7 @@ pub struct QueueHistory<'a> {
     empties: Vec<&'a Operation>,
     unknown: usize,
     /// Whether it is part of a drill, whose final reads wait for a backlog.
-    is_of_drill: bool,
+    is_from_drill: bool,
 }
 
 /// A violation of a queue.
@@ -102,7 +102,7 @@ pub fn group_by_key(record: &Record) -> BTreeMap<Key, QueueHistory<'_>> {
             _ => {}
         }
     }
-    queues.values_mut().for_each(|queue| queue.is_of_drill = record.load.is_some());
+    queues.values_mut().for_each(|queue| queue.is_from_drill = record.load.is_some());
     queues
 }
 
@@ -112,7 +112,7 @@ impl<'a> QueueHistory<'a> {
         let acked = self.enqueues.iter().filter(|(_, o)| o.outcome.is_ok());
         let last = acked.clone().map(|(_, o)| latest_effect(o)).max().unwrap_or(Time::ZERO);
         let is_last =
-            |o: &&Operation| o.invoked > last && (!self.is_of_drill || o.stage == Stage::Final);
+            |o: &&Operation| o.invoked > last && (!self.is_from_drill || o.stage == Stage::Final);
         let drained = self.empties.iter().copied().filter(is_last).max_by_key(|o| o.id);
         let unaccounted = acked.filter(|(element, _)| !self.dequeues.contains_key(element));
         let mut enqueues: Vec<_> = unaccounted.map(|(_, o)| *o).collect();

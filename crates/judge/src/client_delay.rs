@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::load::Point;
 use super::saturation::instant_success;
-use firedrill_record::history::{Delay, Delayer, Outcome, Record, Reply, Stage, Time};
+use firedrill_record::history::{Delay, DelaySource, Outcome, Record, Reply, Stage, Time};
 
 /// The intervals in order, each with the delay that the program may have added to an operation.
 pub struct ClientDelays {
@@ -19,7 +19,7 @@ impl ClientDelays {
     /// Reads the intervals of a record.
     pub fn from_record(record: &Record) -> ClientDelays {
         let timeout = record.header.workload.timeout.0;
-        ClientDelays { intervals: record.delays(Delayer::Client).collect(), timeout }
+        ClientDelays { intervals: record.delays(DelaySource::Client).collect(), timeout }
     }
 
     /// Returns the longest delay while an operation was in flight.

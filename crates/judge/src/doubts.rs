@@ -1,7 +1,7 @@
 //! The doubts that checks share: a slow runner or client, time that people have added, and missing witnesses.
 //!
-//! The record is one of several that the same system could have caused. So a failure stands only if the check also
-//! fails on the best of them, and a pass only if it has witnesses and holds on the worst.
+//! A check fails only if it would also fail with a faster runner and client. It passes only if it has witnesses, and
+//! would also pass without the time that people have added.
 
 mod text;
 

@@ -63,8 +63,8 @@ struct Latencies {
     worst: Histogram<u64>,
     /// The operations that timed out or found no worker.
     unanswered: u64,
-    /// How long the other failures took, in microseconds, if they may count.
-    failures: Vec<u64>,
+    /// The shortest and the longest time of the other failures, in microseconds, if they may count.
+    failures: Vec<[u64; 2]>,
     left_out: usize,
 }
 
@@ -129,9 +129,10 @@ impl Latency {
                 }
                 None => {
                     all.left_out += usize::from(!point.is_dropped());
-                    let counts = self.1 == Timeouts::Count && !load.has_met_stall(point);
                     let time = micros(point.returned().since(point.at()));
-                    all.failures.extend(time.filter(|_| counts));
+                    let time = time.filter(|_| self.1 == Timeouts::Count);
+                    let least = |time| if load.has_met_stall(point) { 0 } else { time };
+                    all.failures.extend(time.map(|time| [least(time), time]));
                 }
             }
         }
@@ -152,12 +153,16 @@ impl Latency {
         let is_unanswered = all.left_out as u64 > FAILURES_PER_ANSWER_MAX * all.best.len();
         let percentiles = self.bounds().filter_map(|(name, quantile, limit)| {
             let limit = limit?;
-            let slow = all.failures.iter().filter(|time| u128::from(**time) > limit.0.as_micros());
-            let [best, worst] = [all.best.clone(), all.worst.clone()].map(|mut histogram| {
-                slow.clone().for_each(|time| histogram.saturating_record(*time));
+            let slow = |side: usize| {
+                let times = all.failures.iter().map(move |range| range[side]);
+                times.filter(move |time| u128::from(*time) > limit.0.as_micros())
+            };
+            let [best, worst] = [(0, &all.best), (1, &all.worst)].map(|(side, histogram)| {
+                let mut histogram = histogram.clone();
+                slow(side).for_each(|time| histogram.saturating_record(time));
                 histogram.value_at_quantile(quantile)
             });
-            let (ms, slow_failures) = (millis(best), slow.count());
+            let (ms, slow_failures) = (millis(best), slow(0).count());
             let bound = (worst < HIGHEST_US).then(|| millis(worst));
             let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
                 .without_witnesses(unmet.map(|_| Code::NoWitness))

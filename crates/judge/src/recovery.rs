@@ -217,7 +217,7 @@ impl Recovery {
             if self.0.from == Since::Injection {
                 result.helped_by = window.helped_by(
                     |heal| service.was_served(origin, back, heal),
-                    |heal| heal <= back + resolution && service.was_disturbed(origin, heal),
+                    |heal| heal <= back + resolution && service.may_be_down(origin, heal, back),
                 );
             }
             let [first, whole] = [later_heal.map_or(next, |heal| heal.issued), next].map(|to| {

@@ -65,7 +65,7 @@ pub struct Average {
 pub struct Part {
     /// `None`: the whole record.
     pub record: Option<Record>,
-    /// Says what is left out.
+    /// Names the elements that the part leaves out.
     pub remark: Option<String>,
 }
 
@@ -75,14 +75,17 @@ pub trait Requirement {
     /// Its name in scenarios and in the catalogue.
     fn name(&self) -> &'static str;
 
-    fn subject(&self) -> Subject;
-
     /// Returns the violations, or the result of its claims. Never panics.
     fn measure(&self, drill: Drill) -> Finding;
 
     /// The name of its case: `availability of insert`.
     fn case_name(&self) -> String {
         self.name().into()
+    }
+
+    /// Decides which of the shared doubts apply to it.
+    fn subject(&self) -> Subject {
+        Subject::Other
     }
 
     /// Whether it judges the time during or after a fault.
@@ -95,7 +98,7 @@ pub trait Requirement {
         None
     }
 
-    /// The part of the run that it judges. The error says why there is no such part.
+    /// The part of the run that it judges. The error says why the run lacks that part.
     fn select(&self, _: Drill) -> Result<Part, String> {
         Ok(Part::default())
     }

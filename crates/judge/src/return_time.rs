@@ -18,15 +18,15 @@ use std::time::Duration;
 use super::Code;
 use super::claim::Claim;
 use super::spec::Since;
-use super::window::{Window, next_injection};
-use firedrill_record::history::{Change, FaultSpan, Record, Time};
+use super::window::{last_heal_of_active, next_injection};
+use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// When something has to come back.
 #[derive(Debug, Clone, Copy)]
 pub struct Period<'a> {
     origin: Time,
-    /// The last heal of the faults that were active at the origin, if that is a heal.
-    later_heal: Option<Time>,
+    /// Whether the origin is the heal of a fault.
+    is_after_heal: bool,
     /// The record whose injections interrupt the observation.
     faults: Option<&'a Record>,
     /// The end of the observation.
@@ -77,20 +77,17 @@ impl<'a> Period<'a> {
         since: Since,
         until: Time,
     ) -> Result<Period<'a>, NoStart<'a>> {
-        let window = Window::of(record, fault);
         let change = match since {
             Since::Injection => fault.injected.as_ref(),
-            Since::Heal => fault.healed.as_ref().filter(|_| window.is_some()),
+            Since::Heal => fault.injected.as_ref().and(fault.healed.as_ref()),
         };
-        let (origin, later) = match (change.ok_or(NoStart::Missing(since))?, since) {
-            (Change { unproven: Some(reason), .. }, _) => Err(NoStart::Unproven(since, reason))?,
-            (change, Since::Injection) => (change.effective, None),
-            (change, Since::Heal) => {
-                (change.issued, window.and_then(|w| w.last_overlapping_heal()))
-            }
-        };
-        let later_heal = later.filter(|heal| heal.unproven.is_none()).map(|heal| heal.issued);
-        Ok(Period { later_heal, ..Period::among_faults(record, origin, until) })
+        let change = change.ok_or(NoStart::Missing(since))?;
+        if let Some(reason) = &change.unproven {
+            return Err(NoStart::Unproven(since, reason));
+        }
+        let is_after_heal = since == Since::Heal;
+        let origin = if is_after_heal { change.issued } else { change.effective };
+        Ok(Period { is_after_heal, ..Period::among_faults(record, origin, until) })
     }
 
     /// From any time of a drill.
@@ -100,7 +97,7 @@ impl<'a> Period<'a> {
 
     /// Between two times, whatever faults there are.
     pub fn between(origin: Time, until: Time) -> Period<'a> {
-        Period { origin, later_heal: None, faults: None, until }
+        Period { origin, is_after_heal: false, faults: None, until }
     }
 
     /// Ends it at the next injection, because that could cause what the check is waiting for.
@@ -125,12 +122,24 @@ impl<'a> Period<'a> {
         limit: Duration,
         observe: impl Fn(Time, Time) -> Seen<T>,
     ) -> ReturnTime<T> {
-        let Some(heal) = self.later_heal else { return self.measure(limit, &observe) };
-        let before = Period { until: heal.min(self.until), ..self };
-        let is_back = |end| observe(self.origin, end).back_by.is_ok_and(|at| at < heal);
-        let period =
-            if before.ends().any(is_back) { before } else { Period { origin: heal, ..self } };
+        let mut period = self;
+        while let Some(heal) = period.later_heal() {
+            let before = Period { until: heal.min(self.until), ..period };
+            if before
+                .ends()
+                .any(|end| observe(period.origin, end).back_by.is_ok_and(|at| at < heal))
+            {
+                return before.measure(limit, &observe);
+            }
+            period.origin = heal;
+        }
         period.measure(limit, &observe)
+    }
+
+    /// The last heal of the faults that were active at the origin, if the origin is a heal.
+    fn later_heal(&self) -> Option<Time> {
+        let heal = last_heal_of_active(self.faults.filter(|_| self.is_after_heal)?, self.origin)?;
+        heal.unproven.is_none().then_some(heal.issued)
     }
 
     fn measure<T>(self, limit: Duration, observe: impl Fn(Time, Time) -> Seen<T>) -> ReturnTime<T> {

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use firedrill_record::history::{
-    Call, Delay, Delayer, Operation, Outcome, Record, Reply, Stage, Time,
+    Call, Delay, DelaySource, Operation, Outcome, Record, Reply, Stage, Time,
 };
 
 /// Returns an operation that replaces a dropped one in a best case.
@@ -20,7 +20,7 @@ pub struct Saturation(Vec<Delay>);
 impl Saturation {
     /// Reads the intervals of a record.
     pub fn from_record(record: &Record) -> Saturation {
-        Saturation(record.delays(Delayer::Runner).collect())
+        Saturation(record.delays(DelaySource::Runner).collect())
     }
 
     /// Returns the runner's delay, if it was saturated at this time.

@@ -71,10 +71,7 @@ impl<'a> Window<'a> {
 
     /// The last heal of the faults that were active at the heal of this one. `None`: there was none.
     pub fn last_overlapping_heal(&self) -> Option<&'a Change> {
-        let own = self.fault.healed.as_ref()?.issued;
-        let active = Window::all(self.record).filter(|other| other.injected.issued <= own);
-        let heals = active.filter_map(|other| other.fault.healed.as_ref());
-        heals.filter(|heal| heal.issued > own).max_by_key(|heal| heal.issued)
+        last_heal_of_active(self.record, self.fault.healed.as_ref()?.issued)
     }
 
     /// Whether an operation was sent while the fault was certainly in effect.
@@ -91,6 +88,13 @@ impl<'a> Window<'a> {
         let unmet = Window::all(load.record).filter(|window| !window.has_witness(load));
         unmet.map(|window| window.fault).find(|fault| !RESTORES.contains(&fault.fault.as_str()))
     }
+}
+
+/// The last heal of the faults that were active at this time.
+pub fn last_heal_of_active(record: &Record, at: Time) -> Option<&Change> {
+    let active = Window::all(record).filter(|window| window.injected.issued <= at);
+    let heals = active.filter_map(|window| window.fault.healed.as_ref());
+    heals.filter(|heal| heal.issued > at).max_by_key(|heal| heal.issued)
 }
 
 /// When the first injection after this time starts.

@@ -91,6 +91,15 @@ mod sample {
         laws_hold::<store::Setup>(500..1_000);
     }
 
+    /// Each of these seeds shows a rule that the first thousand do not need.
+    #[test]
+    fn laws_hold_for_rare_drills() {
+        for seed in [4_561, 8_900, 12_382, 12_827, 12_881, 23_336, 24_468, 28_171, 29_436] {
+            super::simulate::<store::Setup>(seed..seed + 1).assert_laws_hold();
+        }
+        super::simulate::<monitoring::Setup>(1_125..1_126).assert_laws_hold();
+    }
+
     #[test]
     fn laws_hold_for_brokers() {
         laws_hold::<broker::Setup>(0..100);

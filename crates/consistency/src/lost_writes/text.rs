@@ -55,7 +55,9 @@ pub fn summary(record: &Record, loss: &Loss, max: u64) -> String {
     let writes = describe::count(loss.acknowledged, "acknowledged write");
     let mut summary = match min_lost {
         min_lost if min_lost == max_lost => format!("{min_lost} of {writes} lost, allowed {max}"),
-        0 => format!("0 of {writes} lost, allowed {max}; the reads could hide up to {max_lost}"),
+        0 => format!(
+            "0 of {writes} lost, allowed {max}; the reads cannot exclude a loss of {max_lost}"
+        ),
         // There is no upper bound: a write may have been lost after a read found it.
         _ if loss.observed_writes.is_some() => {
             format!("at least {min_lost} of {writes} lost, allowed {max}")

@@ -1,10 +1,12 @@
 //! Turns the results for the required guarantees into the finding of a check.
 
+use std::collections::BTreeMap;
+
 use super::{Guarantee, Outcome, check, steps, text};
 use crate::names::NamedRecord;
-use crate::operations::{client_operations, reply};
+use crate::operations::{client_operations, latest_effect, may_take_effect, reply};
 use crate::{Check, Code, Finding, Names, describe};
-use firedrill_record::history::{Call, Operation, Record, Reply};
+use firedrill_record::history::{Call, Key, Operation, Record, Reply};
 
 /// Checks that registers satisfy these guarantees.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +33,14 @@ impl Check for Sessions {
         for guarantee in &self.0 {
             let outcome = check(&operations, *guarantee);
             let reasons = outcome.describe(names);
+            let needs_own_writes = matches!(
+                guarantee,
+                Guarantee::ReadYourWrites | Guarantee::Pram | Guarantee::Causal
+            );
             match outcome {
+                Outcome::Holds if needs_own_writes && has_unexplained_mismatch(&operations) => {
+                    undecided.push((*guarantee, text::UNEXPLAINED_MISMATCH.into()));
+                }
                 Outcome::Holds => {}
                 Outcome::Violated { operations: culprits, .. } => {
                     let culprits = culprits.iter().filter_map(|at| operations.get(*at).copied());
@@ -87,6 +96,25 @@ fn code(violated: Guarantee) -> Code {
     }
 }
 
+/// Whether a compare-and-set did not find its process's last write, although no other process may have written the key
+/// until then. The search ignores such an operation, because it returns no value.
+fn has_unexplained_mismatch(operations: &[&Operation]) -> bool {
+    let is_mismatch = |o: &Operation| matches!(reply(o), Some(Reply::Swapped(false)));
+    let mut writes: BTreeMap<Key, Vec<&Operation>> = BTreeMap::new();
+    let changes = operations.iter().filter(|o| !o.call.is_read() && may_take_effect(o));
+    for write in changes.filter(|o| !is_mismatch(o)) {
+        writes.entry(steps::key(&write.call)).or_default().push(write);
+    }
+    writes.values_mut().for_each(|all| all.sort_by_key(|write| write.invoked));
+    operations.iter().filter(|o| is_mismatch(o)).any(|cas| {
+        let all = writes.get(&steps::key(&cas.call)).map_or(&[][..], Vec::as_slice);
+        let earlier = &all[..all.partition_point(|write| write.invoked <= latest_effect(cas))];
+        let last = earlier.last().filter(|last| latest_effect(last) <= cas.invoked);
+        last.and_then(|last| steps::written(last)).is_some_and(|(_, v)| Some(v) == steps::read(cas))
+            && earlier.iter().all(|write| write.process == cas.process && write.outcome.is_ok())
+    })
+}
+
 fn is_observed(o: &Operation) -> bool {
     matches!(reply(o), Some(Reply::Value(_) | Reply::Swapped(_)))
 }
@@ -111,6 +139,18 @@ mod tests {
                 op(1, read, 4, Reply::Value(Some(found))),
             ],
         )
+    }
+
+    #[test]
+    fn compare_and_set_that_misses_its_own_write_is_no_pass() {
+        let verdict = |from| {
+            let mut record = record(2);
+            let cas = &mut record.operations[2];
+            (cas.call, cas.outcome) =
+                (Call::Cas { key: 0, from, to: 3 }, Outcome::Ok(Reply::Swapped(false)));
+            Sessions(vec![Guarantee::Causal]).check(&record).verdict
+        };
+        assert_eq!([2, 1].map(verdict), [Verdict::Inconclusive, Verdict::Pass]);
     }
 
     #[test]

@@ -136,3 +136,6 @@ fn undecided(why: &Undecided, names: &Names) -> String {
         }
     }
 }
+
+pub const UNEXPLAINED_MISMATCH: &str = "a compare-and-set did not find the last write of its own \
+                                        process; the check `linearizable` shows the operations";

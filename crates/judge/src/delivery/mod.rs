@@ -35,12 +35,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::requirement::{Drill, Requirement, Subject};
+use super::requirement::{Drill, Requirement};
 use super::spec::Since;
 use super::{Code, Finding};
 use firedrill_record::history::deliveries::Subscriptions;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Delayer, Record, Time};
+use firedrill_record::history::{DelaySource, Record, Time};
 use firedrill_record::quantity::{Rate, Span};
 use publications::Publications;
 
@@ -173,10 +173,6 @@ impl Requirement for MessageCheck {
         self.name()
     }
 
-    fn subject(&self) -> Subject {
-        Subject::Other
-    }
-
     fn measure(&self, drill: Drill) -> Finding {
         self.check(drill.run)
     }
@@ -200,7 +196,7 @@ const CLIENT_STALL: Duration = Duration::from_millis(400);
 
 impl<'a> Facts<'a> {
     fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
-        let delays = record.delays(Delayer::Client);
+        let delays = record.delays(DelaySource::Client);
         let delays = delays.filter(|delay| delay.length >= CLIENT_STALL);
         let mut all: Vec<_> = delays.map(|delay| (delay.from, delay.to)).collect();
         all.extend(&subscriptions.stalls);

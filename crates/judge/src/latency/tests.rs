@@ -53,3 +53,17 @@ fn stall_of_the_runner_is_no_latency() {
     }
     assert_eq!(code(&record, "max: 50ms", Timeouts::Count), Code::RunnerBusy);
 }
+
+#[test]
+fn slow_failures_in_a_stall_of_the_runner_prevent_a_pass() {
+    let mut record = drill(700.0, &Outcome::Fail("status 504".into()));
+    for late in
+        record.operations.iter_mut().filter(|o| (ms(5500.0)..ms(6000.0)).contains(&o.invoked))
+    {
+        (late.invoked, late.returned) = (ms(6000.0), Some(ms(6002.0)));
+    }
+    let limit = "p99: 600ms";
+    assert_eq!(code(&record, limit, Timeouts::Ignore), Code::Ok);
+    record.operations.drain(500..535);
+    assert_eq!(code(&record, limit, Timeouts::Count), Code::RunnerBusy);
+}

@@ -20,7 +20,7 @@ mod writes;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::requirement::{Drill, Requirement, Subject};
+use super::requirement::{Drill, Requirement};
 use super::{Code, Finding};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::run::Run;
@@ -125,10 +125,6 @@ impl ProtectionCheck {
 impl Requirement for ProtectionCheck {
     fn name(&self) -> &'static str {
         self.name()
-    }
-
-    fn subject(&self) -> Subject {
-        Subject::Other
     }
 
     fn measure(&self, drill: Drill) -> Finding {

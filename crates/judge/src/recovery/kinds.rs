@@ -17,7 +17,7 @@ use firedrill_record::history::{Operation, Stage, Time};
 const RARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An operation that takes longer may have waited for the end of an outage.
-const WAIT: Duration = Duration::from_millis(250);
+pub const WAIT: Duration = Duration::from_millis(250);
 
 /// The minimum number of operations in the window of a kind.
 const WINDOW_OPERATIONS: usize = 10;

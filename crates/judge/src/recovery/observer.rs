@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::kinds::{Kinds, Status};
+use super::kinds::{Kinds, Status, WAIT};
 use super::{AfterHeal, PartialOutage, RecoveryOutcome, Uncertainty, text};
 use crate::Code;
 use crate::load::{Load, Point};
@@ -37,9 +37,18 @@ impl Service<'_> {
                 .is_none_or(|o| o.has_ended)
     }
 
-    /// Whether an operation of this interval failed, or had no answer at its end.
-    pub fn was_disturbed(&self, from: Time, to: Time) -> bool {
-        self.load.between(from, to).iter().any(|point| !point.is_ok() || point.returned() > to)
+    /// Whether service may have been down from `origin` until a heal: an operation failed or waited until service was
+    /// `back`, or no write shows the opposite for a noticeable time. Reads may come from a cache.
+    pub fn may_be_down(&self, origin: Time, heal: Time, back: Time) -> bool {
+        let is_write = |point: &&Point| matches!(point, Point::Started(o) if !o.call.is_read());
+        let sent = self.load.between(origin, heal);
+        let is_untested = heal.since(origin) > WAIT
+            && !sent.iter().any(|point| is_write(&point))
+            && self.load.points.iter().any(|point| is_write(&point));
+        let mut later = self.load.between(heal, back).iter();
+        is_untested
+            || sent.iter().any(|point| !point.is_ok() || point.returned() > heal)
+            || later.any(|point| !point.is_ok() || point.returned() >= back)
     }
 
     /// When the last operation of this interval was invoked that failed, or waited in an outage. The fault at its
@@ -124,7 +133,7 @@ impl Service<'_> {
         )
     }
 
-    /// Judges the disturbance that a heal caused. `None`: there is no figure.
+    /// Judges the disturbance that a heal caused. `None`: the operations give no figure.
     pub fn after_heal(&self, healed: Time, next: Time) -> Option<(Code, AfterHeal)> {
         let status = self.back(healed, next);
         let is_late = status.latest().is_none_or(|latest| latest > healed + self.within);

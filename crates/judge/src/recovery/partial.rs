@@ -11,6 +11,8 @@ const GAPS_MIN: usize = 3;
 const FULL_OUTAGE: usize = 5;
 /// The maximum number of separate bursts of failures that is usual after a full outage.
 const STRAGGLERS_MAX: usize = 2;
+/// Series of failures belong to the same outage if their rates differ by at most this factor.
+const SIMILAR_RATE: f64 = 1.2;
 /// An outage has ended if it would have spared the later operations with at most this probability.
 const CHANCE_MAX: f64 = 0.005;
 
@@ -70,7 +72,12 @@ fn share_of_series(failed: &[usize], tolerated: f64) -> Option<f64> {
     // The lowest rate of any series, because a full outage may have preceded the partial one.
     let series = earlier.iter().rev().zip(1..).skip(GAPS_MIN.min(earlier.len()).checked_sub(1)?);
     let series = series.map(|(first, count)| (f64::from(count), (last - first) as f64));
-    let (count, length) = series.min_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)))?;
-    let expected = length * tolerated;
-    (count > expected + 2.0 * expected.sqrt()).then_some(count / length)
+    let share = series.clone().map(|(count, length)| count / length).reduce(f64::min)?;
+    // The series with the lowest rate may be too short to show anything, but a longer one of about that rate does.
+    let mut similar = series.filter(|(count, length)| count / length <= SIMILAR_RATE * share);
+    let is_clear = |(count, length): (f64, f64)| {
+        let expected = length * tolerated;
+        count > expected + 2.0 * expected.sqrt()
+    };
+    similar.any(is_clear).then_some(share)
 }

@@ -40,3 +40,10 @@ fn long_fault_excuses_no_outage_that_ends_before_its_heal() {
     let faults = [(1e3, 3e3), (0.5e3, 50e3), (10e3, 11e3)];
     assert_eq!(judge(&faults, Since::Heal, 12e3).0, Code::RecoveryTooSlow);
 }
+
+#[test]
+fn time_counts_from_the_end_of_a_chain_of_overlapping_faults() {
+    let faults = [(1e3, 3e3), (2e3, 5e3), (4e3, 9e3)];
+    let codes = [9.5e3, 10.5e3].map(|back| judge(&faults, Since::Heal, back).0);
+    assert_eq!(codes, [Code::Ok, Code::RecoveryTooSlow]);
+}

@@ -122,7 +122,7 @@ impl Sample {
 /// The part of firedrill that has delayed operations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Delayer {
+pub enum DelaySource {
     /// The runner could not keep up with the load.
     Runner,
     /// The program of an `exec` client, or a generator, was slow or did not run.
@@ -153,8 +153,9 @@ impl Record {
     }
 
     /// Returns the times in which this part of firedrill was slow, in order.
-    pub fn delays(&self, by: Delayer) -> impl Iterator<Item = Delay> {
-        let name = if by == Delayer::Runner { Sample::SATURATION } else { Sample::CLIENT_DELAY };
+    pub fn delays(&self, by: DelaySource) -> impl Iterator<Item = Delay> {
+        let name =
+            if by == DelaySource::Runner { Sample::SATURATION } else { Sample::CLIENT_DELAY };
         self.numbers(name).filter_map(|(sample, seconds)| {
             let length = Duration::try_from_secs_f64(seconds).ok()?;
             Some(Delay { from: sample.at, to: sample.returned, length })

@@ -25,7 +25,7 @@ pub mod scaling;
 mod time;
 pub mod transactions;
 
-pub use detail::{Delay, Delayer, Detail, END_OF_PLAN, Timing};
+pub use detail::{Delay, DelaySource, Detail, END_OF_PLAN, Timing};
 pub use membership::{Members, Membership};
 pub use operation::{
     Call, Key, Message, OPENING_BALANCE, Operation, Outcome, Process, Reply, Stage, Step,

@@ -9,7 +9,7 @@ use super::chart::{Chart, Series, Style};
 use super::lane::{Bar, Lane};
 use super::row::Row;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Delay, Delayer, Sample, SampleValue, Time};
+use firedrill_record::history::{Delay, DelaySource, Sample, SampleValue, Time};
 use firedrill_record::quantity::Level;
 
 /// The beginnings of the names of an alert's samples.
@@ -45,9 +45,10 @@ pub(super) fn rows(axis: &Axis, page: Page, run: &Run, limit: usize) -> Vec<Row>
             false => lanes.push(Row::Lane(lane(axis, name, &samples, is_alert))),
         }
     }
-    for (by, text) in [(Delayer::Runner, "runner busy"), (Delayer::Client, "client slow")] {
+    for (by, text) in [(DelaySource::Runner, "runner busy"), (DelaySource::Client, "client slow")] {
         // Generators report each delay.
-        let is_shown = |delay: &Delay| by == Delayer::Runner || delay.length >= CLIENT_DELAY_MIN;
+        let is_shown =
+            |delay: &Delay| by == DelaySource::Runner || delay.length >= CLIENT_DELAY_MIN;
         let delays = run.record.delays(by).filter(is_shown);
         let times = delays.map(|delay| (delay.from.as_secs_f64(), delay.to.as_secs_f64()));
         let bars: Vec<Bar> = times.map(|time| Bar::new(axis, time, "degraded", text)).collect();
