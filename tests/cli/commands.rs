@@ -26,7 +26,7 @@ fn invalid_arguments_are_reported_before_anything_runs() {
     refused(&home, "run missing.yaml", &["missing.yaml: No such file"]);
     refused(&home, "run empty", &["empty: this folder has no scenario (*.yaml, *.yml)"]);
     home.write("empty/db/nested.yaml", "faults: 1\n");
-    home.run("run empty").expect(2, &["subfolder empty/db", "--recursive"]);
+    home.run("run -q empty").expect(2, &["subfolder empty/db", "--recursive"]);
     home.run("run empty --recursive").expect(2, &["empty/db/nested.yaml:"]);
     refused(&home, "run s.yaml --set workload.rat=5/s", &["rat", "rate"]);
     refused(&home, "run s.yaml --set faults.7.for=5s", &["faults.7.for"]);

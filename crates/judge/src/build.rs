@@ -28,12 +28,13 @@ impl Spec {
     fn subject(&self) -> Subject {
         match self {
             Spec::Counter | Spec::Set | Spec::Log => Subject::Data(RequiredReads::EachObject),
+            Spec::QueueOf(crate::spec::Queue { delivery: queue::Delivery::AtMostOnce })
+            | Spec::LostWrites(_) => Subject::Data(RequiredReads::WithLosses),
             Spec::Linearizable
             | Spec::Sessions(_)
             | Spec::QueueOf(_)
             | Spec::Bank
-            | Spec::ListAppend
-            | Spec::LostWrites(_) => Subject::Data(RequiredReads::AfterFaults),
+            | Spec::ListAppend => Subject::Data(RequiredReads::AfterFaults),
             Spec::Convergence => Subject::Data(RequiredReads::CheckSpecific),
             _ if self.judges_service() => Subject::Service,
             _ => Subject::Other,

@@ -1,6 +1,8 @@
 //! The evidence that a check of data needs to pass a drill. Reads of objects that were never written agree with every
 //! model, and so do writes that no read follows.
 
+mod counters;
+mod queues;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -19,13 +21,30 @@ use firedrill_record::history::{
 pub fn require(subject: Subject, record: &Record, finding: Finding) -> Finding {
     let missing = match subject {
         Subject::Data(reads) if finding.verdict == Verdict::Pass && record.load.is_some() => {
-            missing(reads, record)
+            missing(reads, record).or_else(|| hidden_loss(reads, record))
         }
         _ => None,
     };
     match missing {
         Some(missing) => Finding { figures: finding.figures, ..missing },
         None => finding,
+    }
+}
+
+/// Says why operations of unknown outcome may hide a loss.
+fn hidden_loss(required: RequiredReads, record: &Record) -> Option<Finding> {
+    if matches!(required, RequiredReads::CheckSpecific | RequiredReads::WithLosses) {
+        return None;
+    }
+    match record.header.workload.model.as_str() {
+        "counter" => counters::fault_without_witness(record).map(|fault| {
+            Finding::new(Code::TooUncertain, text::unknown_additions(fault)).during(Some(fault))
+        }),
+        "queue" => queues::element_without_witness(record).map(|enqueue| {
+            Finding::new(Code::TooUncertain, text::UNKNOWN_DEQUEUES)
+                .with_operations(record, [enqueue])
+        }),
+        _ => None,
     }
 }
 

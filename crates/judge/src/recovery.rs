@@ -30,6 +30,7 @@ use super::window::Window;
 use super::{Check, Code, Finding};
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 use kinds::Kinds;
+pub(crate) use kinds::WAIT;
 use observer::Service;
 pub use partial::PartialOutage;
 pub use times::RecoveryTime;

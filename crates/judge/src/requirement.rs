@@ -48,6 +48,8 @@ pub enum RequiredReads {
     CheckSpecific,
     /// One after the first acknowledged write and the last injection.
     AfterFaults,
+    /// The same for a check that allows or counts losses, so that it needs no witness against hidden ones.
+    WithLosses,
     /// One of each object after its last acknowledged write.
     EachObject,
 }

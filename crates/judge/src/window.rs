@@ -36,6 +36,11 @@ impl<'a> Window<'a> {
         record.faults.iter().filter_map(move |fault| Window::of(record, fault))
     }
 
+    /// When its heal was complete.
+    pub fn end(&self) -> Time {
+        self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective)
+    }
+
     /// Whether the fault would have ended without firedrill.
     fn ends_by_itself(&self) -> bool {
         ends_by_itself(&self.fault.fault, &self.record.header.target)
@@ -58,11 +63,10 @@ impl<'a> Window<'a> {
         was_served_before: impl Fn(Time) -> bool,
         was_down_at: impl Fn(Time) -> bool,
     ) -> Option<&'a FaultSpan> {
-        let end = self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective);
         let held = Window::all(self.record).filter(|other| !other.ends_by_itself());
         held.map(|other| other.fault).find(|other| {
             other.healed.as_ref().is_some_and(|heal| {
-                let overlaps = (self.injected.effective..end).contains(&heal.issued);
+                let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
                 (other.id == self.fault.id || overlaps && was_down_at(heal.issued))
                     && !was_served_before(heal.issued)
             })
@@ -78,7 +82,7 @@ impl<'a> Window<'a> {
     pub fn has_witness(&self, load: &Load) -> bool {
         let (from, to) = match &self.fault.healed {
             Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
-            heal => (self.injected.issued, heal.as_ref().map_or(Time(u64::MAX), |h| h.effective)),
+            _ => (self.injected.issued, self.end()),
         };
         !load.between(from, to).is_empty()
     }

@@ -121,3 +121,40 @@ fn empty_replicas_do_not_show_convergence() {
     }
     assert_eq!(Spec::Convergence.build().check(&record).code, Code::NoSuccess);
 }
+
+/// Judges calls that follow each other, with a kill after the first two.
+fn judge_around_kill(check: &str, model: &str, calls: Vec<(Call, Outcome)>) -> Code {
+    let mut record = drill(model);
+    for (process, (call, outcome)) in (0..).zip(calls) {
+        let at = f64::from(process) * 10.0;
+        add(&mut record, process, call, ms(at), ms(at + 1.0), outcome);
+    }
+    record.operations.last_mut().unwrap().stage = Stage::Final;
+    record.faults.push(kill(0, ms(15.0), ms(50.0)));
+    serde_json::from_str::<Spec>(check).unwrap().build().check(&record).code
+}
+
+#[test]
+fn unknown_dequeue_excuses_only_an_element_whose_successor_survived() {
+    let code = |check, survivor| {
+        let enqueues = [1, 2].map(|element| (Call::Enqueue { key: 0, element }, done()));
+        let outcomes = [value(Some(survivor)), unknown(), value(None)];
+        let dequeues = outcomes.map(|outcome| (Call::Dequeue { key: 0 }, outcome));
+        judge_around_kill(check, "queue", enqueues.into_iter().chain(dequeues).collect())
+    };
+    assert_eq!(code(r#"{"queue": {}}"#, 2), Code::Ok);
+    assert_eq!(code(r#"{"queue": {}}"#, 1), Code::TooUncertain);
+    assert_eq!(code(r#""linearizable""#, 1), Code::TooUncertain);
+    assert_eq!(code(r#"{"queue": {"delivery": "at-most-once"}}"#, 1), Code::Ok);
+}
+
+#[test]
+fn total_must_have_none_or_all_of_the_unknown_additions() {
+    let code = |total| {
+        let additions = [(1, done()), (2, done()), (2, unknown()), (5, unknown())];
+        let additions = additions.map(|(delta, outcome)| (Call::Add { key: 0, delta }, outcome));
+        let calls = additions.into_iter().chain([(Call::Total { key: 0 }, value(Some(total)))]);
+        judge_around_kill(r#""counter""#, "counter", calls.collect())
+    };
+    assert_eq!([3, 8, 10].map(code), [Code::Ok, Code::TooUncertain, Code::Ok]);
+}

@@ -18,3 +18,16 @@ pub fn unread(key: Key) -> String {
 }
 
 pub const NO_FINAL_READ: &str = "a final read failed, so nothing shows what the system has kept";
+
+pub const UNKNOWN_DEQUEUES: &str = "an acknowledged element never came out: it was either lost, or \
+                                    taken by a dequeue of unknown outcome; raise `timeout` above \
+                                    the outage, or use the model `log`";
+
+/// Says that no total shows whether a fault has lost additions.
+pub fn unknown_additions(fault: &FaultSpan) -> String {
+    format!(
+        "additions of unknown outcome may hide a loss by {}; raise `keys` or `timeout`, or use \
+         the model `set`",
+        describe::fault(fault)
+    )
+}

@@ -33,7 +33,7 @@ pub enum NotTestedCode {
     RestoreSize,
     /// A single backup does not show how much data the schedule of backups can lose.
     BackupSchedule,
-    /// Operations of unknown outcome can hide a loss from a counter or a queue.
+    /// An addition of unknown outcome can replace a single lost one in a total.
     UnknownOutcomes,
 }
 
@@ -201,13 +201,7 @@ fn backup_schedule(run: &Run, passed: &[Passed]) -> Option<String> {
 }
 
 fn unknown_outcomes(run: &Run, passed: &[Passed]) -> Option<String> {
-    let mut cases = passed.iter().filter(|(check, _)| needs_durability(check)).peekable();
-    cases.peek()?;
-    if run.record.header.workload.model == "queue" {
-        let counts = cases.filter_map(|(_, case)| case.finding.figures.get("excused_elements"));
-        let count = counts.fold(0.0, |a, b| b.max(a)) as usize;
-        return (count > 0).then(|| text::unknown_dequeues(count));
-    }
+    passed.iter().find(|(check, _)| needs_durability(check))?;
     let additions = run.record.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));
     let count = additions.filter(|o| matches!(o.outcome, Outcome::Unknown(_))).count();
     (count > 0).then(|| text::unknown_additions(count))

@@ -40,11 +40,6 @@ pub fn unknown_additions(count: usize) -> String {
     format!("small losses: {additions} of unknown outcome can make up for lost ones in a total")
 }
 
-pub fn unknown_dequeues(count: usize) -> String {
-    let elements = count_of(count, "missing element");
-    format!("small losses: dequeues of unknown outcome may have taken {elements}")
-}
-
 pub fn repeated_backups(repeated: usize, all: usize) -> String {
     format!(
         "the schedule of backups: only the latest one was restored, and {repeated} of {all} had \

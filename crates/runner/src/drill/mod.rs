@@ -230,6 +230,7 @@ pub async fn run(
         samples: Arc::default(),
         subscribers: Mutex::default(),
         protection: Default::default(),
+        reserve: Arc::default(),
         pace: Default::default(),
         scaling: Default::default(),
         steady_members: Mutex::default(),
@@ -284,6 +285,7 @@ struct Drill {
     /// The subscribers, from just before the load until the drain.
     subscribers: Mutex<Option<Subscribers>>,
     protection: protection::State,
+    reserve: Arc<engine::Reserve>,
     pace: pace::State,
     scaling: scaling::State,
     /// The polls that are part of the steady state.

@@ -262,7 +262,8 @@ impl Drill {
             if is_due {
                 (timeline.waited, timeline.has_injected) = (Duration::ZERO, true);
                 self.options.probes.iter().for_each(|probing| probing.probe.mark_faults_started());
-                changes.push(Box::pin(self.inject(reconciler, systems, inventory, fault)));
+                let injection = Box::pin(self.inject(reconciler, systems, inventory, fault));
+                changes.push(Box::pin(self.reserve.during(injection)));
             } else {
                 timeline.reschedule(fault);
             }

@@ -214,6 +214,7 @@ impl Drill {
         let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
             let options = engine::Options { from: counts_from, until: NEVER, ..options };
             let (sink, workers) = (self.sink(), workers.with_pace(self.start_pace(counts_from)));
+            let workers = workers.with_reserve(self.reserve.clone());
             runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
         });
         let schedule = async {

@@ -22,8 +22,8 @@ use firedrill_record::quantity::Span;
 const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;
-/// With fewer registers, more than 1% of the faults are followed by a write to each before any read.
-const REGISTERS_MIN: u32 = 5;
+/// With fewer registers, the load cannot keep one unchanged across a fault.
+const REGISTERS_MIN: u32 = 2;
 
 /// Why a drill cannot decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

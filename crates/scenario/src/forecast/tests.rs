@@ -99,6 +99,6 @@ fn reads_must_be_able_to_show_a_loss() {
         messages_of(&text).join("\n")
     };
     assert!(of("model: counter").contains("use the model `set`"));
-    assert!(of("model: register, keys: 4").contains("set `keys: 10`"));
+    assert!(of("model: register, keys: 1").contains("set `keys: 10`"));
     assert_eq!([of("model: set, keys: 1"), of("model: register, keys: 10")], ["", ""]);
 }

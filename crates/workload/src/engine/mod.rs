@@ -21,6 +21,7 @@
 //! judge results.
 
 mod pace;
+mod reserve;
 mod saturation;
 mod schedule;
 #[cfg(test)]
@@ -46,6 +47,7 @@ use firedrill_record::quantity::Rate;
 use schedule::{Claim, Schedule};
 
 pub use pace::{Pace, Retries};
+pub use reserve::Reserve;
 
 /// The load to generate.
 #[derive(Debug, Clone, PartialEq)]
@@ -103,6 +105,7 @@ pub struct Workers {
     sessions: Arc<Sessions>,
     ready: Vec<Session>,
     pace: Option<Arc<Pace>>,
+    reserve: Arc<Reserve>,
 }
 
 impl std::fmt::Debug for Workers {
@@ -135,13 +138,19 @@ impl Workers {
         )
         .await;
         ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
-        Workers { sessions, ready, pace: None }
+        Workers { sessions, ready, pace: None, reserve: Arc::default() }
     }
 
     /// Lets them follow a pace instead of the constant rate.
     #[must_use]
     pub fn with_pace(self, pace: Option<Arc<Pace>>) -> Workers {
         Workers { pace, ..self }
+    }
+
+    /// Lets them spare the object that is reserved for an injection.
+    #[must_use]
+    pub fn with_reserve(self, reserve: Arc<Reserve>) -> Workers {
+        Workers { reserve, ..self }
     }
 }
 
@@ -173,7 +182,7 @@ pub async fn run_with(
 ) -> Summary {
     let mut shared = Shared::new(&options, workers.sessions, sink, clock);
     shared.schedule.get_mut().pace.clone_from(&workers.pace);
-    let shared = Arc::new(Shared { pace: workers.pace, ..shared });
+    let shared = Arc::new(Shared { pace: workers.pace, reserve: workers.reserve, ..shared });
     let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
     for session in workers.ready {
         tasks.spawn(work(Arc::clone(&shared), session));
@@ -214,6 +223,7 @@ struct Shared {
     /// Wakes workers that are waiting for a start after the end of the load.
     closed: CancellationToken,
     counts: Counts,
+    reserve: Arc<Reserve>,
     pace: Option<Arc<Pace>>,
 }
 
@@ -240,6 +250,7 @@ impl Shared {
             generator: Mutex::new(Generator::new(model, keys, seed, mix)),
             closed: CancellationToken::new(),
             counts: Counts::default(),
+            reserve: Arc::default(),
             pace: None,
         }
     }
@@ -365,7 +376,9 @@ impl Shared {
     ) -> Option<Call> {
         self.counts.started.fetch_add(1, Ordering::Relaxed);
         let process = session.process();
-        let call = call.unwrap_or_else(|| self.generator().next(process));
+        let (call, number) = self.reserve.start(|reserved| {
+            call.unwrap_or_else(|| self.generator().next_sparing(process, reserved))
+        });
         let id = self.sink.invoked(Invocation {
             process,
             node: session.node(&call),
@@ -377,6 +390,7 @@ impl Shared {
         let outcome = session.invoke(&call).await;
         self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
         self.generator().observe(&call, &outcome);
+        self.reserve.finish(&call, number, &outcome);
         let count = match outcome {
             Outcome::Ok(_) => &self.counts.ok,
             Outcome::Fail(_) => &self.counts.failed,

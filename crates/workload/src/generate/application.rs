@@ -67,7 +67,10 @@ impl ModelGenerator for GrowingCounters {
         let key = random.below(self.keys);
         match random.next_is_read() {
             true => Call::Total { key },
-            false => Call::Add { key, delta: random.between(1, self.max_amount) },
+            false => Call::Add {
+                key: random.unreserved(key, self.keys),
+                delta: random.between(1, self.max_amount),
+            },
         }
     }
 

@@ -14,6 +14,7 @@ impl ModelGenerator for Counters {
         if random.next_is_read() {
             return Call::Total { key };
         }
+        let key = random.unreserved(key, self.keys);
         let amount = random.between(1, 5);
         let down = random.with_probability(Ratio::new(0.2));
         Call::Add { key, delta: if down { -amount } else { amount } }

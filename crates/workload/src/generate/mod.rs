@@ -75,9 +75,14 @@ trait ModelGenerator: Send {
 struct Random {
     rng: ChaCha8Rng,
     mix: Mix,
+    reserved: Option<Key>,
 }
 
 impl Random {
+    /// Replaces the reserved key with the next of all `keys`.
+    fn unreserved(&self, key: Key, keys: u32) -> Key {
+        if self.reserved == Some(key) { (key + 1) % keys } else { key }
+    }
     /// Returns a random number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: u32) -> u32 {
         self.rng.random_range(0..n.max(1))
@@ -129,11 +134,20 @@ impl Generator {
             Model::Access => Box::new(access::Credentials::new(keys)),
             Model::Requests => Box::new(requests::Requests { keys }),
         };
-        Generator { random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix }, calls }
+        Generator {
+            random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix, reserved: None },
+            calls,
+        }
     }
 
     /// Returns the next call for this process.
     pub fn next(&mut self, process: Process) -> Call {
+        self.next_sparing(process, None)
+    }
+
+    /// Returns a next call that cannot hide a loss of the `reserved` object, unless that is the only one.
+    pub fn next_sparing(&mut self, process: Process, reserved: Option<Key>) -> Call {
+        self.random.reserved = reserved;
         self.calls.next(&mut self.random, process)
     }
 

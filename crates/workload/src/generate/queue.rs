@@ -14,7 +14,7 @@ impl ModelGenerator for Queues {
     fn next(&mut self, random: &mut Random, _: Process) -> Call {
         let key = random.below(self.keys);
         if random.with_probability(Ratio::new(0.5)) {
-            return Call::Dequeue { key };
+            return Call::Dequeue { key: random.unreserved(key, self.keys) };
         }
         self.next += 1;
         Call::Enqueue { key, element: self.next }

@@ -60,6 +60,7 @@ impl ModelGenerator for Registers {
         if random.next_is_read() {
             return Call::Read { key };
         }
+        let key = random.unreserved(key, self.0.len() as u32);
         let wants_cas = random.with_probability(random.mix.cas);
         let register = &mut self.0[key as usize];
         let from = if wants_cas { register.guess(random) } else { None };

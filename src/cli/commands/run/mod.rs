@@ -149,7 +149,10 @@ pub fn scenario_files(
 ) -> Result<Vec<PathBuf>, firedrill_runner::Error> {
     for folder in if recursive { vec![] } else { skipped_subfolders(paths) } {
         let folder = folder.display();
-        tracing::warn!("the scenarios in the subfolder {folder} do not run; add --recursive");
+        // Not a log message, because `--quiet` would hide it.
+        terminal::say(&format!(
+            "warning: the scenarios in the subfolder {folder} do not run; add --recursive"
+        ));
     }
     find_scenarios(paths, recursive)
 }

@@ -142,6 +142,13 @@ impl Platform {
                     request.result = RequestResult::Answered;
                     return cluster.execute(call, access());
                 }
+                // The old leader may have carried out a request whose answer it never sent.
+                if cluster.system.loses_answer_of(call)
+                    && cluster.outages.last().is_some_and(|o| sent_at < o.period.start + 100.0)
+                    && (sent_at as u64).is_multiple_of(2)
+                {
+                    cluster.execute(call, access());
+                }
                 match (cluster.leader(), cluster.system.gateway) {
                     (None, Gateway::Refuses) => {
                         break (RequestResult::Refused, cluster.system.refusal_time);

@@ -1,5 +1,7 @@
 //! The properties of a simulated system: gateways in front of a replicated store with one leader.
 
+use firedrill::history::Call;
+
 use super::Millis;
 use super::cache::CachePolicy;
 use super::defects::Defect;
@@ -42,6 +44,13 @@ impl System {
     /// The gateways send requests to this number of backends in turn.
     pub fn backends(&self) -> usize {
         if self.defect_size < 3_000.0 { 10 } else { 40 }
+    }
+
+    /// Whether this call can take effect without an answer. The truth about other systems needs acknowledged changes.
+    pub fn loses_answer_of(&self, call: &Call) -> bool {
+        matches!(call, Call::Add { .. } | Call::Dequeue { .. })
+            && self.gateway == Gateway::Discards
+            && self.defect.is_none()
     }
 
     pub fn has(&self, defect: Defect) -> bool {

@@ -3,10 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use firedrill::history::Call;
+
 use super::super::data::{Change, IncompleteRead};
 use super::super::defects::Defect;
 use super::super::platform::RequestResult;
-use super::super::scenario::Model;
+use super::super::scenario::{KEYS, Model};
 use super::{Facts, Figure, Truth};
 
 impl Facts<'_> {
@@ -36,6 +38,7 @@ impl Facts<'_> {
         // `plan` warns of this.
         truth.is_clear &=
             self.setup.scenario.model != Model::Counter || !self.has_unknown_outcome();
+        truth.is_clear &= !self.may_lose_dequeued_elements();
         truth
     }
 
@@ -44,11 +47,23 @@ impl Facts<'_> {
         let (lost, reads) = (self.lost().count(), &self.cluster.data.incomplete_reads);
         let stale = reads.iter().filter(|read| self.is_stale(read)).count();
         let certain = match self.setup.scenario.model {
-            Model::Counter | Model::Queue if self.has_unknown_outcome() => 0,
+            // An addition that timed out can replace a single lost one, but a loss from each counter must show.
+            Model::Counter if self.has_unknown_outcome() => {
+                let short = self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0);
+                usize::from(short == KEYS as usize)
+            }
             Model::Register | Model::Counter => stale,
             _ => lost + stale,
         };
-        Truth::of_count(certain, lost + reads.len(), 0)
+        let truth = Truth::of_count(certain, lost + reads.len(), 0);
+        Truth { is_clear: truth.is_clear && !self.may_lose_dequeued_elements(), ..truth }
+    }
+
+    /// Whether elements can vanish with the answers of their dequeues, which may look exactly like a loss.
+    fn may_lose_dequeued_elements(&self) -> bool {
+        self.setup.scenario.model == Model::Queue
+            && self.setup.system.loses_answer_of(&Call::Dequeue { key: 0 })
+            && self.has_unknown_outcome()
     }
 
     /// The requirement that a process reads its own writes.
@@ -90,7 +105,7 @@ impl Facts<'_> {
         missed.values().sum()
     }
 
-    /// An addition or a dequeue that timed out can explain a missing value. A pass lists that as not tested.
+    /// Whether a client may have given up on a request.
     fn has_unknown_outcome(&self) -> bool {
         let is_slow =
             self.slowest_answer() + self.setup.system.refusal_time >= self.setup.scenario.timeout;

@@ -1,0 +1,117 @@
+//! Keeps one object unchanged across each injection, so that a read shows whether its data has survived.
+//!
+//! A write replaces the value of a register, and an addition or a dequeue of unknown outcome can hide a loss. So from
+//! the start of an injection, these calls avoid one object. They return to it when a call that was sent after the
+//! injection has succeeded there. Other calls still use the object, so its outage remains visible.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+
+use firedrill_record::history::{Call, Key, Outcome, Reply};
+
+/// Chooses and releases the reserved object.
+#[derive(Debug, Default)]
+pub struct Reserve(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    objects: BTreeMap<Key, Object>,
+    reserved: Option<Key>,
+    /// The number of injections in progress.
+    injections: u32,
+    /// The number of calls so far.
+    calls: u64,
+    /// That number at the end of the latest injection.
+    injected_at: u64,
+}
+
+#[derive(Debug, Default)]
+struct Object {
+    /// The number of calls in flight that can hide a loss.
+    in_flight: u32,
+    /// The number of the latest acknowledged write, or 0 if a call of unknown outcome followed it.
+    written_at: u64,
+}
+
+/// Returns the object of a call, and whether the call can hide a loss.
+fn classify(call: &Call) -> Option<(Key, bool)> {
+    match *call {
+        Call::Write { key, .. }
+        | Call::Cas { key, .. }
+        | Call::Add { key, .. }
+        | Call::Dequeue { key } => Some((key, true)),
+        Call::Read { key } | Call::Total { key } | Call::Enqueue { key, .. } => Some((key, false)),
+        _ => None,
+    }
+}
+
+impl Reserve {
+    /// Runs an injection. Reserves the idle object with the latest write, which a fault is most likely to lose.
+    pub async fn during<T>(&self, injection: impl Future<Output = T>) -> T {
+        {
+            let mut state = self.0.lock();
+            let written = state.objects.iter().filter(|(_, object)| object.written_at > 0);
+            let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
+            state.reserved = state.reserved.or(best.map(|(key, _)| *key));
+            state.injections += 1;
+        }
+        let output = injection.await;
+        let mut state = self.0.lock();
+        state.injections -= 1;
+        state.injected_at = state.calls;
+        output
+    }
+
+    /// Returns the call that `generate` chooses for the reserved object, with its number.
+    pub(super) fn start(&self, generate: impl FnOnce(Option<Key>) -> Call) -> (Call, u64) {
+        let mut state = self.0.lock();
+        let call = generate(state.reserved);
+        if let Some((key, true)) = classify(&call) {
+            state.objects.entry(key).or_default().in_flight += 1;
+        }
+        state.calls += 1;
+        (call, state.calls)
+    }
+
+    /// Notes the outcome of the call with this number.
+    pub(super) fn finish(&self, call: &Call, number: u64, outcome: &Outcome) {
+        let Some((key, can_hide_loss)) = classify(call) else { return };
+        let mut state = self.0.lock();
+        if outcome.is_ok() && state.injections == 0 && number > state.injected_at {
+            state.reserved.take_if(|reserved| *reserved == key);
+        }
+        if call.is_read() {
+            return;
+        }
+        let object = state.objects.entry(key).or_default();
+        object.in_flight -= u32::from(can_hide_loss);
+        match outcome {
+            Outcome::Ok(Reply::Done | Reply::Swapped(true)) => object.written_at = number,
+            Outcome::Unknown(_) if can_hide_loss => object.written_at = 0,
+            _ => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn idle_object_is_reserved_until_a_read_after_the_injection() {
+        let (reserve, ok) = (Reserve::default(), Outcome::Ok(Reply::Done));
+        let start = |call: Call| reserve.start(|_| call);
+        let finish = |(call, number), outcome| reserve.finish(&call, number, outcome);
+        (0..3).for_each(|key| finish(start(Call::Write { key, value: 1 }), &ok));
+        start(Call::Write { key: 2, value: 2 });
+        let early = reserve.during(async { start(Call::Read { key: 1 }) }).await;
+        let refused = Outcome::Fail("refused".into());
+        finish(early, &ok);
+        finish(start(Call::Read { key: 1 }), &refused);
+        finish(start(Call::Read { key: 0 }), &ok);
+        assert_eq!(reserve.0.lock().reserved, Some(1));
+        finish(start(Call::Read { key: 1 }), &ok);
+        assert_eq!(reserve.0.lock().reserved, None);
+    }
+}
