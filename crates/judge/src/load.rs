@@ -15,10 +15,15 @@
 use std::time::Duration;
 
 use super::operations::NEVER;
-use firedrill_record::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
+use firedrill_record::history::{
+    DelaySource, FaultSpan, Operation, RateCurve, Record, Stage, Time,
+};
 
 /// An operation that starts this long after its scheduled time had a free worker, so the runner's machine was busy.
 pub const LATE_START: Duration = Duration::from_millis(100);
+
+/// The engine reports a busy runner in shorter intervals, unless it stood still.
+const MEASURED_STALL: Duration = Duration::from_millis(500);
 
 /// The number of accumulated operations among which the earliest due time is searched.
 pub const MAX_BURST: usize = 16;
@@ -119,7 +124,7 @@ impl<'a> Load<'a> {
             record,
             started_at,
             ended_at,
-            stalls: stalls(&points),
+            stalls: stalls(record, &points),
             points,
             answers,
             first_fault,
@@ -190,7 +195,8 @@ impl<'a> Load<'a> {
         let timeout = self.record.header.workload.timeout.0;
         // The operations that were due in a stall take all workers after it.
         let from = if point.is_dropped() { point.at() - timeout } else { point.at() };
-        self.has_stall(from, point.returned().min(point.at() + timeout))
+        let returned = Some(point.returned()).filter(|at| *at < NEVER);
+        self.has_stall(from, returned.unwrap_or(point.at() + timeout))
     }
 
     /// Returns when the next injection after this time starts, or the end of the load.
@@ -200,7 +206,9 @@ impl<'a> Load<'a> {
     }
 }
 
-fn stalls(points: &[Point]) -> Vec<(Time, Time)> {
+/// A stall shows as late starts. If all workers were busy, only the engine's own measurement shows it.
+fn stalls(record: &Record, points: &[Point]) -> Vec<(Time, Time)> {
+    let delays: Vec<_> = record.delays(DelaySource::Runner).collect();
     let mut started = points.iter().filter(|point| !point.is_dropped());
     let (mut stalls, mut last) = (vec![], started.next().map_or(Time::ZERO, Point::at));
     loop {
@@ -208,7 +216,11 @@ fn stalls(points: &[Point]) -> Vec<(Time, Time)> {
         let Some(next) = started.next().map(Point::at) else { return stalls };
         if next.since(last) > LATE_START {
             let from = burst.map(Point::due).fold(next, Time::min).max(last);
-            stalls.extend((next.since(from) > LATE_START).then_some((from, next)));
+            let later = delays[delays.partition_point(|delay| delay.to <= last)..].iter();
+            let overlaps = later.take_while(|delay| delay.from < next);
+            let mut overlaps = overlaps.map(|delay| (delay.from.max(last), delay.to.min(next)));
+            let measured = overlaps.find(|(from, to)| to.since(*from) > MEASURED_STALL);
+            stalls.extend((next.since(from) > LATE_START).then_some((from, next)).or(measured));
         }
         last = next;
     }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use super::load::{Load, Point};
 use firedrill_record::history::{
     Call, Delay, DelaySource, Operation, Outcome, Record, Reply, Stage, Time,
 };
@@ -31,9 +32,14 @@ impl Saturation {
 
     /// Returns the best record that a faster runner could have made: the operations that it dropped succeed at once,
     /// and the others do not wait for it. A check that also fails on that record fails because of the system. `None`:
-    /// the runner was never saturated.
+    /// the runner was never saturated, and dropped nothing after a stall.
     pub fn best_case(&self, record: &Record) -> Option<Record> {
-        self.0.first()?;
+        let load = Load::from_record(record)?;
+        let is_due_to_runner =
+            |due: &Time| self.at(*due).is_some() || load.has_met_stall(&Point::Dropped(*due));
+        if self.0.is_empty() && !record.dropped.iter().any(is_due_to_runner) {
+            return None;
+        }
         let mut best = record.clone();
         for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
             let Some(delay) = self.at(operation.intended) else { continue };
@@ -42,7 +48,7 @@ impl Saturation {
             operation.returned = operation.returned.map(|at| (at - delay).max(operation.intended));
         }
         let (runner_drops, others): (Vec<Time>, _) =
-            record.dropped.iter().copied().partition(|due| self.at(*due).is_some());
+            record.dropped.iter().copied().partition(is_due_to_runner);
         best.dropped = others;
         best.operations.extend(runner_drops.into_iter().map(instant_success));
         Some(best)

@@ -94,7 +94,10 @@ mod sample {
     /// Each of these seeds shows a rule that the first thousand do not need.
     #[test]
     fn laws_hold_for_rare_drills() {
-        for seed in [4_561, 8_900, 12_382, 12_827, 12_881, 23_336, 24_468, 28_171, 29_436] {
+        for seed in [
+            3_571, 4_561, 5_191, 8_696, 8_755, 8_900, 12_382, 12_827, 12_881, 21_505, 23_336,
+            23_454, 24_468, 26_872, 28_171, 29_308, 29_402, 29_436,
+        ] {
             super::simulate::<store::Setup>(seed..seed + 1).assert_laws_hold();
         }
         super::simulate::<monitoring::Setup>(1_125..1_126).assert_laws_hold();

@@ -44,7 +44,7 @@ impl PartialOutage {
         let length = points.len() - first;
         let is_frequent = bursts(later).count() > 1
             && later.len() > rule.allowed(length, load.steady_ratio) as usize;
-        let share = share_of_series(&failed, tolerated)
+        let share = share_of_series(&failed, points.len(), tolerated)
             .or(is_frequent.then(|| later.len() as f64 / length as f64))?;
         let successes = (points.len() - 1 - last) as f64;
         let has_ended = (1.0 - share).powf(successes) <= CHANCE_MAX;
@@ -61,14 +61,18 @@ fn bursts(failed: &[usize]) -> impl Iterator<Item = &[usize]> {
     failed.chunk_by(|a, b| a + 1 == *b)
 }
 
-/// Returns the rate of the latest failures, if it is clearly above the tolerated one. `failed` has their positions.
-fn share_of_series(failed: &[usize], tolerated: f64) -> Option<f64> {
+/// Returns the rate of the latest failures, if it is clearly above the tolerated one. `failed` has their positions
+/// among `count` operations.
+fn share_of_series(failed: &[usize], count: usize, tolerated: f64) -> Option<f64> {
     let mut bursts = bursts(failed).peekable();
     let was_full = bursts.next_if(|burst| burst.len() >= FULL_OUTAGE).is_some();
-    if bursts.count() <= if was_full { STRAGGLERS_MAX } else { 1 } {
+    let (last, earlier) = failed.split_last()?;
+    // Failures are stragglers only if the next one is overdue.
+    let longest_gap = failed.windows(2).map(|pair| pair[1] - pair[0]).max()?;
+    let are_over = was_full && count - last > longest_gap;
+    if bursts.count() <= if are_over { STRAGGLERS_MAX } else { 1 } {
         return None;
     }
-    let (last, earlier) = failed.split_last()?;
     // The lowest rate of any series, because a full outage may have preceded the partial one.
     let series = earlier.iter().rev().zip(1..).skip(GAPS_MIN.min(earlier.len()).checked_sub(1)?);
     let series = series.map(|(first, count)| (f64::from(count), (last - first) as f64));

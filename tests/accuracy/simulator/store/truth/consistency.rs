@@ -36,8 +36,8 @@ impl Facts<'_> {
         let mut changes = self.cluster.data.journals.values().flatten();
         truth.is_clear &= changes.all(|c| c.applied_at < self.load.end + 10_000.0);
         // `plan` warns of this.
-        truth.is_clear &=
-            self.setup.scenario.model != Model::Counter || !self.has_unknown_outcome();
+        truth.is_clear &= self.setup.scenario.model != Model::Counter
+            || !self.has_unknown_outcome() && self.setup.system.apply_time == 0.0;
         truth.is_clear &= !self.may_lose_dequeued_elements();
         truth
     }

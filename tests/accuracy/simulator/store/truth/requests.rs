@@ -79,9 +79,16 @@ impl Facts<'_> {
         // Requests that a stalled store answers late need not show that it was down.
         let faults = self.faults.iter().map(|fault| fault.period());
         let shortest = measure(&self.during(&Vec::from_iter(faults)));
+        // Requests without an answer keep their workers after the outage, so that further operations are dropped.
+        let blocked = periods.iter().map(|period| {
+            let limit = period.end + self.setup.scenario.timeout;
+            let drops = self.dropped.iter().filter(|due| **due <= limit).map(|due| due + 1.0);
+            period.start..drops.fold(period.end, f64::max)
+        });
+        let blocked = measure(&self.during(&Vec::from_iter(blocked)));
         Truth {
             best: short.best.min(long.best).min(shortest.best),
-            worst: short.worst.max(long.worst).max(shortest.worst),
+            worst: short.worst.max(long.worst).max(shortest.worst).max(blocked.worst),
             limit: short.limit,
             is_clear: short.is_clear && long.is_clear && shortest.is_clear,
             figures: vec![],
