@@ -26,12 +26,15 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
             spec => of_store(store::found_by(spec)),
         },
-        RunCheck::Protection(check, _) => vec![Defect::Backups(match check.name() {
-            "data-loss" => backups::Defect::LaggingBackup,
-            "erasure" | "revocation" => backups::Defect::ForgetsRemovals,
-            "no-plaintext" => backups::Defect::ClearText,
-            name => panic!("{name} needs a defect"),
-        })],
+        RunCheck::Protection(check, _) => {
+            let defects: &[_] = match check.name() {
+                "data-loss" => &[backups::Defect::LaggingBackup, backups::Defect::ReusesSnapshot],
+                "erasure" | "revocation" => &[backups::Defect::ForgetsRemovals],
+                "no-plaintext" => &[backups::Defect::ClearText],
+                name => panic!("{name} needs a defect"),
+            };
+            defects.iter().copied().map(Defect::Backups).collect()
+        }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             broker::DELIVERY_DEFECTS.map(Defect::Broker).into()
         }

@@ -158,7 +158,12 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Op
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
     let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
     let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
-    let intervals = interval.0.max(longest) * (1 + stale_backups_in_a_row(backups()));
+    let previous = backups().filter(|backup| backup.to <= start).last();
+    let is_latest_fresh = previous
+        .zip(loss.newest_kept)
+        .is_some_and(|(previous, kept)| kept.operation.invoked > previous.to);
+    let intervals =
+        interval.0.max(longest) * (1 + stale_backups_in_a_row(backups(), is_latest_fresh));
     // A backup that took far longer than all others before it was interrupted may never have ended.
     let has_hung = run.protection.iter().any(|observation| {
         matches!(observation, Observation::BackupInterrupted { from, to }
@@ -169,15 +174,20 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Op
 }
 
 /// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or
-/// exactly as much as the one before. Only the latest backup was restored, so only its size is known to be normal.
-fn stale_backups_in_a_row<'a>(backups: impl Iterator<Item = facts::Backup<'a>>) -> u32 {
+/// exactly as much as the one before. Only the latest backup was restored. So an unchanged size is known to be normal
+/// only if that backup has one, and has data that the one before cannot have (`is_latest_fresh`).
+fn stale_backups_in_a_row<'a>(
+    backups: impl Iterator<Item = facts::Backup<'a>>,
+    is_latest_fresh: bool,
+) -> u32 {
     let size = |backup: facts::Backup| backup.files.iter().map(|file| file.1 as f64).sum();
     let sizes: Vec<f64> = backups.map(size).collect();
     let repeats = |at: usize| at > 0 && sizes[at] == sizes[at - 1];
     let Some(latest) = sizes.len().checked_sub(1) else { return 0 };
     // If the data grows evenly from nothing, the first of n backups has 1/n of the size of the latest.
     let smallest = sizes[latest] / sizes.len() as f64 / 10.0;
-    let is_stale = |at: usize| sizes[at] < smallest || repeats(at) && !repeats(latest);
+    let is_fixed_size = repeats(latest) && is_latest_fresh;
+    let is_stale = |at: usize| sizes[at] < smallest || repeats(at) && !is_fixed_size;
     let series = (0..latest).scan(0, |length, at| {
         *length = if is_stale(at) { *length + 1 } else { 0 };
         Some(*length)

@@ -1,11 +1,15 @@
 //! A database that is destroyed and restored from a backup, with rules about its data.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::fs;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock};
 
+use firedrill::drill::Options;
 use firedrill::history::protection::AccessCall;
 use firedrill::history::run::Run;
 use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+use firedrill::target::provider::backups_in;
 
 use super::platform::{Behavior, Platform};
 use super::stricter;
@@ -21,6 +25,8 @@ const WITHIN: Millis = 1_000.0;
 pub enum Defect {
     /// Backups are made of a replica that is many seconds behind.
     LaggingBackup,
+    /// The backup job copies a snapshot that is renewed only for every third or fourth backup.
+    ReusesSnapshot,
     /// A restore brings back the items that were erased or revoked after the backup.
     ForgetsRemovals,
     /// The data files are not encrypted.
@@ -42,6 +48,8 @@ pub struct Setup {
     defect: Option<Defect>,
     /// The age of the data in a backup when it starts.
     lag: Millis,
+    /// How many backups in a row have the same data.
+    copies: usize,
     backup_time: Millis,
     /// Operations per second.
     rate: f64,
@@ -60,11 +68,14 @@ struct Data {
     items: BTreeSet<Item>,
     /// The time whose data the latest complete backup has.
     backup: Option<Millis>,
+    /// The number of complete backups.
+    backups: usize,
     /// How many removed items a restore has brought back.
     revived: usize,
 }
 
-struct Database(Setup, Mutex<Data>);
+/// The last field is the folder of its backups.
+struct Database(Setup, Mutex<Data>, OnceLock<PathBuf>);
 
 impl Behavior for Database {
     fn is_served_during_faults(&self) -> bool {
@@ -97,7 +108,13 @@ impl Behavior for Database {
     fn finish_command(&self, name: &str, started_at: Millis) {
         let (setup, data) = (&self.0, &mut *self.1.lock().unwrap());
         if name == "backup" {
-            return data.backup = Some(started_at - setup.lag);
+            if data.backups.is_multiple_of(setup.copies) {
+                data.backup = Some(started_at - setup.lag);
+            }
+            data.backups += 1;
+            let saved = data.journal.iter().filter(|(at, ..)| Some(*at) <= data.backup).count();
+            let file = self.2.get().unwrap().join(data.backups.to_string());
+            return fs::write(file, "item".repeat(saved)).unwrap();
         }
         let before = std::mem::take(&mut data.items);
         for (at, item, is_added) in &data.journal {
@@ -140,8 +157,11 @@ impl Setup {
             Check::DataLoss => {
                 // The lag shows only in the writes that a backup lacks, and a backup counts when it is complete.
                 let gap = 1_000.0 / self.rate * 8.0;
-                let loss = self.every.max(self.backup_time) + self.backup_time + self.lag;
-                let (best, worst, limit) = (self.every + self.lag, loss + 10.0, self.at_most);
+                let intervals = self.copies.min(data.backups) as f64;
+                let loss =
+                    intervals * self.every.max(self.backup_time) + self.backup_time + self.lag;
+                let best = intervals * self.every + self.lag;
+                let (worst, limit) = (loss + 10.0, self.at_most);
                 let is_clear = worst + gap <= limit;
                 ("data-loss", Truth { best, worst, limit, is_clear, figures: vec![] })
             }
@@ -158,6 +178,7 @@ impl Simulation for Setup {
         let (check, defect) = dice.pick(&[
             (Check::DataLoss, Defect::LaggingBackup),
             (Check::DataLoss, Defect::LaggingBackup),
+            (Check::DataLoss, Defect::ReusesSnapshot),
             (Check::Erasure, Defect::ForgetsRemovals),
             (Check::Revocation, Defect::ForgetsRemovals),
             (Check::NoPlaintext, Defect::ClearText),
@@ -167,15 +188,19 @@ impl Simulation for Setup {
             Some(Defect::LaggingBackup) => dice.between(500.0, 6_000.0),
             _ => 0.0,
         };
+        let copies = if defect == Some(Defect::ReusesSnapshot) { dice.pick(&[3, 4]) } else { 1 };
+        // The disaster can come after each copy of the second snapshot.
+        let intervals = if copies > 1 { copies + dice.index(copies) } else { 1 };
         Setup {
             seed,
+            copies,
             check,
             defect,
             lag,
             backup_time: dice.between(10.0, 1_500.0),
             rate: dice.between(10.0, 40.0),
             every,
-            disaster_at: 8_000.0 + every + dice.between(1.0, every),
+            disaster_at: 8_000.0 + intervals as f64 * every + dice.between(1.0, every),
             at_most: dice.between(2_000.0, 20_000.0),
         }
     }
@@ -207,8 +232,12 @@ impl Simulation for Setup {
     }
 
     fn run(&self) -> (Drill, Reality) {
-        let database = Arc::new(Database(self.clone(), Mutex::default()));
-        let start = |options: &mut _| Platform::new(options, database.clone());
+        let database = Arc::new(Database(self.clone(), Mutex::default(), OnceLock::new()));
+        let start = |options: &mut Options| {
+            let folder = backups_in(&options.protection.as_ref().unwrap().paths.data);
+            fs::create_dir_all(database.2.get_or_init(|| folder)).unwrap();
+            Platform::new(options, database.clone())
+        };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
         let data = database.1.lock().unwrap();
         let (truth, description) =
