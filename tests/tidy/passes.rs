@@ -2,16 +2,9 @@
 
 use super::{Source, is_within, only_for_tests, repository};
 
-/// The rule itself, the verdicts of programs and of people, and the cases about the drill, which have no requirement.
-const EXEMPT: [&str; 7] = [
-    "claim.rs",
-    "exec.rs",
-    "actions/mod.rs",
-    "validity.rs",
-    "injection.rs",
-    "guards.rs",
-    "protection/restores.rs",
-];
+/// The rule itself, the verdicts of programs, and the cases about the drill, which have no requirement.
+const EXEMPT: [&str; 6] =
+    ["claim.rs", "exec.rs", "validity.rs", "injection.rs", "guards.rs", "protection/restores.rs"];
 
 fn names_a_pass(line: &str) -> bool {
     let comparisons = ["== Code::Ok", "!= Code::Ok", "(Code::Ok, _) |"];

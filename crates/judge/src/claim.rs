@@ -12,6 +12,9 @@
 
 use super::{Code, Finding, Verdict};
 
+/// Why the record allows no pass: a code whose verdict is inconclusive, and its sentence.
+pub type Doubt = (Code, String);
+
 /// A measured range with its upper limit. Lower values are better.
 #[derive(Debug, Clone, Copy)]
 #[must_use]

@@ -5,6 +5,7 @@
 
 mod text;
 
+use super::claim::Doubt;
 use super::client_delay::ClientDelays;
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
@@ -24,6 +25,13 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     let measured = evidence::require(check.subject(), drill.record, check.measure(drill));
     let doubt = match measured.verdict {
         Verdict::Fail if check.subject() == Subject::Service => better_case(drill, verdict_on),
+        Verdict::Inconclusive
+            if check.subject() == Subject::Service && measured.code == Code::TooUncertain =>
+        {
+            let best = Saturation::from_record(&drill.run.record).best_case(drill.record);
+            best.filter(|best| verdict_on(best) == Verdict::Pass)
+                .map(|_| (Code::RunnerBusy, text::SATURATED.into()))
+        }
         Verdict::Pass => check.average().and_then(|average| {
             let added = actions::needed_time(drill, average, &measured, verdict_on)?;
             Some((Code::TooUncertain, text::diluted(added)))
@@ -42,7 +50,7 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
 
 /// Why bad service may say nothing about the system: no fault was injected, the machine was overloaded, or the check
 /// might not have failed with a faster runner or client.
-fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<(Code, String)> {
+fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<Doubt> {
     let whole = &drill.run.record;
     let (runner, clients) = (Saturation::from_record(whole), ClientDelays::from_record(whole));
     let helps = |best: Option<Record>| best.is_some_and(|best| verdict_on(&best) != Verdict::Fail);

@@ -27,7 +27,8 @@ pub fn judge_all(
     let has_data_loss_check =
         checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
     let (record, drill) = (&run.record, Drill { has_data_loss_check, budget, ..Drill::of(run) });
-    let mut cases = cases_of_drill(run, checks);
+    let hypotheses = actions::hypothesis_cases(run);
+    let mut cases = cases_of_drill(run, checks, !checks.is_empty() || !hypotheses.is_empty());
     let first_check = cases.len();
     let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
@@ -56,7 +57,7 @@ pub fn judge_all(
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
-    actions::apply(run, &mut cases);
+    cases.extend(hypotheses);
     for (index, (check, _)) in (first_check..).zip(requirements()) {
         if check.subject() == Subject::Results {
             let figures = KeyFigures::measure(record, checks, &cases);
@@ -67,7 +68,7 @@ pub fn judge_all(
 }
 
 /// The cases about the drill itself, its faults and its restores.
-fn cases_of_drill(run: &Run, checks: &[RunCheck]) -> Vec<Case> {
+fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
     let record = &run.record;
     let has_deaths_check = checks.iter().any(|c| matches!(c.spec(), Some(Spec::NodeDeaths(_))));
     let mut cases = vec![
@@ -80,9 +81,11 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck]) -> Vec<Case> {
     }
     cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
     if record.faults.is_empty() {
-        cases.push(drill_case("faults", Finding::new(Code::NotApplicable, text::BASELINE)));
+        let doubt = actions::finished_without_fault(run).filter(|_| has_checks);
+        let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
+        cases.push(drill_case("faults", Finding::new(code, summary)));
     }
-    cases.extend(record.faults.iter().flat_map(injection::cases));
+    cases.extend(record.faults.iter().flat_map(|fault| injection::cases(run, fault, has_checks)));
     cases.extend(restores::cases(run));
     cases
 }

@@ -11,7 +11,8 @@ mod text;
 
 use std::time::Duration;
 
-use super::{Case, CaseKind, Code, Finding, Verdict};
+use super::claim::{Claim, Doubt};
+use super::{Case, CaseKind, Code};
 use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Time};
@@ -62,65 +63,51 @@ pub(super) fn changes_of_plan(run: &Run) -> impl Iterator<Item = String> {
     }))
 }
 
-/// Changes the cases of the faults, and appends one for each marked hypothesis.
-pub(super) fn apply(run: &Run, cases: &mut Vec<Case>) {
-    let marks = run.hypotheses.iter().filter_map(|(id, expected)| {
+/// One case for each hypothesis that a person has marked.
+pub(super) fn hypothesis_cases(run: &Run) -> Vec<Case> {
+    let cases = run.hypotheses.iter().filter_map(|(id, expected)| {
         let fault = run.record.faults.iter().find(|f| f.id == *id && f.injected.is_some())?;
         let (action, confirmed) = hypothesis_mark(run, *id)?;
-        let code = if confirmed { Code::Ok } else { Code::HypothesisRefuted };
-        let finding = Finding::new(code, text::hypothesis(expected, action, confirmed));
-        let name = format!("hypothesis of fault {}", fault.number());
-        let line = fault.planned_line();
-        Some(Case {
-            name,
-            kind: CaseKind::Check,
-            line,
-            finding: finding.during(Some(fault)),
-            seconds: 0.0,
-        })
+        let finding = Claim::violations(usize::from(!confirmed))
+            .finding(Code::HypothesisRefuted, text::hypothesis(expected, action, confirmed))
+            .during(Some(fault));
+        let (name, line) =
+            (format!("hypothesis of fault {}", fault.number()), fault.planned_line());
+        Some(Case { name, kind: CaseKind::Check, line, finding, seconds: 0.0 })
     });
-    cases.extend(marks);
-    let has_checks = cases.iter().any(|case| case.kind == CaseKind::Check);
-    let is_finish = |action: &Action| action.kind == ActionKind::Finish;
-    if has_checks && run.record.faults.is_empty() && run.actions.iter().any(is_finish) {
-        let faults = cases.iter_mut().filter(|case| case.name == "faults");
-        faults.for_each(|case| replace(&mut case.finding, Code::NoFault, text::NO_FAULT.into()));
+    cases.collect()
+}
+
+fn find(run: &Run, kind: ActionKind) -> Option<&Action> {
+    run.actions.iter().find(|action| action.kind == kind)
+}
+
+/// Says that a person ended the drill before any fault.
+pub(super) fn finished_without_fault(run: &Run) -> Option<Doubt> {
+    find(run, ActionKind::Finish).map(|_| (Code::NoFault, text::NO_FAULT.into()))
+}
+
+/// Says that a person skipped a fault.
+pub(super) fn skipped(run: &Run, fault: &FaultSpan) -> Option<Doubt> {
+    let action = find(run, ActionKind::Skip { fault: fault.id })?;
+    Some((Code::FaultSkipped, text::skipped(fault, action)))
+}
+
+/// Says that a fault did not overlap another one as planned.
+pub(super) fn separated(run: &Run, fault: &FaultSpan) -> Option<Doubt> {
+    let action = find(run, ActionKind::InjectNow { fault: fault.id })
+        .or(find(run, ActionKind::HoldExpired { fault: fault.id }))?;
+    let other = run.record.faults.iter().find(|other| overlap::is_lost(fault, other))?;
+    Some((Code::FaultCutShort, text::separated(fault, other, action)))
+}
+
+/// Says that a fault ended before the plan or the tests were done with it.
+pub(super) fn ended_early(run: &Run, fault: &FaultSpan) -> Option<Doubt> {
+    if let Some(action) = find(run, ActionKind::Expired { fault: fault.id }) {
+        return Some((Code::FaultExpired, text::expired(fault, action)));
     }
-    for case in cases.iter_mut().filter(|c| matches!(c.kind, CaseKind::Injection | CaseKind::Heal))
-    {
-        let Some(fault) = run.record.faults.iter().find(|f| Some(f.id) == case.finding.fault)
-        else {
-            continue;
-        };
-        let find = |kind| run.actions.iter().find(|action| action.kind == kind);
-        let finding = &mut case.finding;
-        if let Some(action) = find(ActionKind::Skip { fault: fault.id }) {
-            replace(finding, Code::FaultSkipped, text::skipped(fault, action));
-        } else if case.kind == CaseKind::Injection {
-            if let Some(action) = find(ActionKind::InjectNow { fault: fault.id })
-                .or(find(ActionKind::HoldExpired { fault: fault.id }))
-                && let Some(other) = run.record.faults.iter().find(|f| overlap::is_lost(fault, f))
-                && finding.verdict == Verdict::Pass
-            {
-                replace(finding, Code::FaultCutShort, text::separated(fault, other, action));
-            }
-            let Response { time_to_detect, time_to_mitigate } = response(run, fault);
-            for (name, time) in
-                [("time_to_detect_ms", time_to_detect), ("time_to_mitigate_ms", time_to_mitigate)]
-            {
-                finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
-            }
-        } else if let Some(action) = find(ActionKind::Expired { fault: fault.id }) {
-            if has_checks && finding.verdict == Verdict::Pass {
-                replace(finding, Code::FaultExpired, text::expired(fault, action));
-            }
-        } else if let Some(action) = find(ActionKind::Heal { fault: fault.id })
-            && let Some(length) = cut_short(fault, action).filter(|_| has_checks)
-            && finding.verdict == Verdict::Pass
-        {
-            replace(finding, Code::FaultCutShort, text::cut_short(fault, action, length));
-        }
-    }
+    let action = find(run, ActionKind::Heal { fault: fault.id })?;
+    Some((Code::FaultCutShort, text::cut_short(fault, action, cut_short(fault, action)?)))
 }
 
 /// How long a planned fault lasted, if that is less than planned. For other faults, the duration is only a limit.
@@ -129,8 +116,4 @@ fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
     // `firedrill inject` plans a day for a fault that lasts until a person heals it.
     let is_planned = fault.is_planned() && fault.planned_for < Duration::from_secs(24 * 3600);
     (is_planned && length < fault.planned_for).then_some(length)
-}
-
-fn replace(finding: &mut Finding, code: Code, summary: String) {
-    (finding.verdict, finding.code, finding.summary) = (code.verdict(), code, summary);
 }

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::requirement::{Average, Drill};
-use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, fixtures, judge_all, spec};
+use crate::{
+    Budget, Finding, RunCheck, Scope, ScopedCheck, Spec, Verdict, fixtures, judge_all, spec,
+};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
 };

@@ -8,6 +8,7 @@ use crate::redundancy_tests::{
 };
 use crate::spec::{self, Availability, Exec, Latency, NodeDeaths, Recovery, When};
 use crate::{Finding, Spec, injection, validity};
+use firedrill_record::history::run::Run;
 use firedrill_record::history::{
     MemberStatus, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
@@ -87,8 +88,8 @@ fn drill_is_described() {
 
 fn faults() -> Vec<Finding> {
     let check = |change: fn(&mut Record)| {
-        let record = changed(change);
-        injection::cases(&record.faults[0]).map(|case| case.finding)
+        let run = Run::from(changed(change));
+        injection::cases(&run, &run.record.faults[0], true).map(|case| case.finding)
     };
     let all = [
         check(|_| {}),

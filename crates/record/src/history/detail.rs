@@ -141,6 +141,18 @@ pub struct Delay {
     pub length: Duration,
 }
 
+impl DelaySource {
+    fn name(self) -> &'static str {
+        if self == DelaySource::Runner { Sample::SATURATION } else { Sample::CLIENT_DELAY }
+    }
+
+    /// Creates the sample that records a [`Delay`].
+    pub fn sample(self, from: Time, to: Time, length: Duration) -> Sample {
+        let value = SampleValue::Number(length.as_secs_f64());
+        Sample { probe: self.name().into(), at: from, returned: to, value }
+    }
+}
+
 impl Record {
     /// Returns the planned rate over time, with all surges. `None`: it is constant.
     pub fn planned_rate(&self) -> Option<RateCurve> {
@@ -154,9 +166,7 @@ impl Record {
 
     /// Returns the times in which this part of firedrill was slow, in order.
     pub fn delays(&self, by: DelaySource) -> impl Iterator<Item = Delay> {
-        let name =
-            if by == DelaySource::Runner { Sample::SATURATION } else { Sample::CLIENT_DELAY };
-        self.numbers(name).filter_map(|(sample, seconds)| {
+        self.numbers(by.name()).filter_map(|(sample, seconds)| {
             let length = Duration::try_from_secs_f64(seconds).ok()?;
             Some(Delay { from: sample.at, to: sample.returned, length })
         })

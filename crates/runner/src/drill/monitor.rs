@@ -11,7 +11,7 @@ use crate::events::Bus;
 use firedrill_core::event::{EventKind, Progress};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
-use firedrill_record::history::{Call, Outcome, Reply, Sample, SampleValue, Stage, Steady, Time};
+use firedrill_record::history::{Call, DelaySource, Outcome, Reply, Stage, Steady, Time};
 use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
 use firedrill_workload::{Clock, Sink};
@@ -275,14 +275,11 @@ impl Sink for Monitor {
     }
 
     fn saturated(&self, at: Time, returned: Time, delay: Duration) {
-        let (probe, value) = (Sample::SATURATION.into(), SampleValue::Number(delay.as_secs_f64()));
-        self.bus.emit(EventKind::Sample(Sample { probe, at, returned, value }));
+        self.bus.emit(EventKind::Sample(DelaySource::Runner.sample(at, returned, delay)));
     }
 
     fn client_delayed(&self, at: Time, returned: Time, delay: Duration) {
-        let (probe, value) =
-            (Sample::CLIENT_DELAY.into(), SampleValue::Number(delay.as_secs_f64()));
-        self.bus.emit(EventKind::Sample(Sample { probe, at, returned, value }));
+        self.bus.emit(EventKind::Sample(DelaySource::Client.sample(at, returned, delay)));
     }
 }
 
