@@ -34,6 +34,7 @@ pub mod node_process;
 pub mod plaintext;
 pub mod process;
 pub mod proxy;
+pub mod sockets;
 pub mod tree;
 
 pub use error::{AgentError, KernelOperation, LaunchError, StuckState};

@@ -217,6 +217,8 @@ codes! {
         DataNotDestroyed "data-not-destroyed",
         /// An outage lasted until firedrill healed a fault, so the system may never recover by itself.
         EndedByHeal "ended-by-heal",
+        /// Nodes talked by a path that the fault of their link does not affect.
+        FaultBypassed "fault-bypassed",
         /// A person healed a fault before its planned duration was over.
         FaultCutShort "fault-cut-short",
         /// A requested fault ended at its time limit before the tests deleted it.
@@ -235,6 +237,8 @@ codes! {
         FaultsOverlap "faults-overlap",
         /// The check reached its limit of time, memory or steps.
         LimitReached "limit-reached",
+        /// The load caused no traffic at any node.
+        LoadMissedNodes "load-missed-nodes",
         /// The state of a member cannot be determined.
         MemberStateUnknown "member-state-unknown",
         /// The state of the members was not recorded.
@@ -257,6 +261,8 @@ codes! {
         NoRecord "no-record",
         /// No operation succeeded, or no write did.
         NoSuccess "no-success",
+        /// A fault cut off a whole group, which had no traffic on any link of that fault.
+        NoTraffic "no-traffic",
         /// No operation met a fault, so nothing would have shown its effect.
         NoWitness "no-witness",
         /// A node died of another cause than firedrill.

@@ -16,6 +16,7 @@ use firedrill_record::history::file::Invocation;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_record::history::scaling::SizeSample;
+use firedrill_record::history::traffic::TrafficObservation;
 use firedrill_record::history::{
     End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
 };
@@ -207,6 +208,8 @@ pub enum EventKind {
         /// Whether the number of its ready nodes, or the autoscaler's decision, has changed.
         is_change: bool,
     },
+    /// A fact about the traffic of the nodes.
+    Traffic(TrafficObservation),
     /// The drill has ended.
     Ended(End),
 }
@@ -220,6 +223,7 @@ impl EventKind {
             || matches!(
                 self,
                 EventKind::Protection(Removal { .. } | Read { .. } | ErasureRead { .. })
+                    | EventKind::Traffic(_)
             )
     }
 }

@@ -30,7 +30,7 @@ impl Topology for RunningTarget {
         async move {
             // Lock one member at a time. Holding one lock while waiting for another could cause a deadlock.
             let state = self.members.get(id)?.state.lock().await;
-            Some(NetworkNode { place: state.place(), agent: state.node_network.agent.clone() })
+            Some(state.node_network.node(state.place()))
         }
         .boxed()
     }

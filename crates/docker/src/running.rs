@@ -24,7 +24,7 @@ use super::member::{Context, Member, NodeState};
 use super::ports::{self, Ports};
 use super::restore::What;
 use crate::error::NodeError;
-use firedrill_agent::control::{NodeAddresses, ProcessFaults, Wiring};
+use firedrill_agent::control::{NodeAddresses, ProcessFaults, TrafficMeter, Wiring};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Life, Links};
@@ -46,6 +46,7 @@ pub(super) struct RunningTarget {
     pub(super) ports: BTreeMap<NodeId, Ports>,
     pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
+    pub(super) traffic: TrafficMeter,
     pub(super) added: parking_lot::Mutex<crate::added::Added>,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,

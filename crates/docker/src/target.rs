@@ -28,6 +28,7 @@ use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
@@ -97,6 +98,7 @@ impl Docker {
             ports,
             addresses,
             bypasses,
+            traffic: Default::default(),
             added: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
@@ -249,6 +251,25 @@ async fn blocking<T: Send + 'static>(
 impl Target for Docker {
     fn inventory(&self) -> Inventory {
         managed::inventory(&self.options.nodes)
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let target = self.handle.up().ok()?;
+            Some(target.traffic.read(&*target).await)
+        }
+        .boxed()
+    }
+
+    fn owner_of_port(&self, port: u16) -> BoxFuture<'_, Option<String>> {
+        async move {
+            let all = crate::engine::containers(&self.handle.up().ok()?.context.api, None).await;
+            let mut owner = all.ok()?.into_iter().filter(|container| {
+                container.ports.iter().flatten().any(|bound| bound.public_port == Some(port))
+            });
+            Some(format!("container {}", owner.next()?.names?.first()?.trim_start_matches('/')))
+        }
+        .boxed()
     }
 
     fn group_sizes<'a>(

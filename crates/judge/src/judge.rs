@@ -12,7 +12,7 @@ use super::requirement::{Drill, Subject};
 use super::scaling::Demand;
 use super::{
     Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, actions, guards, injection,
-    validity,
+    traffic, validity,
 };
 use firedrill_record::history::run::Run;
 
@@ -79,6 +79,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     if record.header.workload.has_clients() {
         cases.push(drill_case("enough work", validity::work(record)));
     }
+    cases.extend(traffic::judge(run, has_checks).map(|finding| drill_case("traffic", finding)));
     cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
     if record.faults.is_empty() {
         let doubt = actions::finished_without_fault(run).filter(|_| has_checks);

@@ -3,8 +3,8 @@
 //!
 //! # Modules
 //!
-//! - `checks` lists the checks, and `requirement` is their interface. `judge` runs them. `validity`, `injection` and
-//!   `guards` judge the drill itself.
+//! - `checks` lists the checks, and `requirement` is their interface. `judge` runs them. `validity`, `injection`,
+//!   [`traffic`] and `guards` judge the drill itself.
 //! - `claim` has the rule by which a measured range becomes a verdict, and `doubts` applies the doubts that checks
 //!   share. `evidence` has the witnesses of the checks of data.
 //! - `window` has the time of a fault, and `return_time` measures how long something takes to come back.
@@ -69,6 +69,7 @@ mod service;
 pub mod spec;
 pub mod statistics;
 mod timeline;
+pub mod traffic;
 mod validity;
 mod window;
 #[cfg(test)]

@@ -37,7 +37,7 @@ impl Topology for RunningTarget {
         async move {
             // Lock only one node at a time, to avoid deadlocks.
             let state = self.members.get(id)?.state.lock().await;
-            Some(NetworkNode { place: state.location(), agent: state.node_network.agent.clone() })
+            Some(state.node_network.node(state.location()))
         }
         .boxed()
     }

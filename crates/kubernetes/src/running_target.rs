@@ -42,6 +42,7 @@ pub(super) struct RunningTarget {
     pub context: Context,
     /// When the drill began.
     pub started_at: Instant,
+    pub traffic: firedrill_agent::control::TrafficMeter,
     /// Writes Events on the pods. `None` after the drill.
     pub event_queue: Mutex<Option<Arc<EventQueue>>>,
     pub members: BTreeMap<NodeId, Member>,

@@ -25,6 +25,7 @@ use firedrill_agent::network::probe::Prober;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
 use firedrill_target::{Notice, Proof, Target, TargetError, managed};
@@ -81,6 +82,7 @@ impl Kubernetes {
                 added_pods: Default::default(),
             },
             started_at: tokio::time::Instant::now(),
+            traffic: Default::default(),
             event_queue: Mutex::new(Some(Arc::new(events::EventQueue::start(
                 cluster.clone(),
                 options.run.clone(),
@@ -328,6 +330,14 @@ impl Target for Kubernetes {
         groups: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
         async move { self.handle.up()?.group_sizes(groups).await }.boxed()
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let target = self.handle.up().ok()?;
+            Some(target.traffic.read(&*target).await)
+        }
+        .boxed()
     }
 
     fn stop_request(&self) -> Option<String> {

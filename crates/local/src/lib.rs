@@ -29,9 +29,10 @@ use tokio_util::sync::CancellationToken;
 use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
-use firedrill_agent::proxy::{Dialers, Fronts, Switchboard};
+use firedrill_agent::proxy::{Dialers, Fronts, Meter, Survey, Switchboard};
 use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Replaced};
 use firedrill_core::secret::files;
+use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_scenario::Template;
 use firedrill_target::handle::Handle;
@@ -132,7 +133,7 @@ pub fn cannot(condition: &Condition) -> Option<String> {
 ///
 /// When several nodes heal at once, apply their conditions concurrently, because some nodes become ready only when
 /// enough of the others are up. A node that advertises its own address (`{listen.NAME}`) instead of its proxy address
-/// (`{address.NAME}`) bypasses the proxies, which then cannot cut it off.
+/// (`{address.NAME}`) bypasses the proxies, which then cannot cut it off; [`Target::traffic`] shows that.
 #[derive(Debug)]
 pub struct Local {
     options: Options,
@@ -146,6 +147,7 @@ struct RunningTarget {
     switchboard: Arc<Switchboard>,
     dialers: Arc<Dialers>,
     fronts: Fronts,
+    survey: Arc<Mutex<Survey>>,
     nodes: BTreeMap<NodeId, LocalNode>,
     ending: CancellationToken,
     /// Each node's earlier link faults that are not yet proven to be gone.
@@ -196,8 +198,12 @@ impl Local {
         let dialers = Arc::new(Dialers::new(roster.clone()));
         let fronts = Fronts::new(switchboard.clone(), dialers.clone());
         let addresses = address::allocate(options, &fronts)?;
-        let ending = CancellationToken::new();
-        let node = |id, group| self.node(id, group, &addresses, &spawner, &roster, &ending);
+        let (ending, meter) = (CancellationToken::new(), &switchboard.meter);
+        let ports = addresses.values().flat_map(BTreeMap::values);
+        let proxies = ports.flat_map(|port| [port.peer, port.client]).collect();
+        let survey = Survey::new(meter.clone(), roster.clone(), ids.into_iter().collect(), proxies);
+        let node =
+            |id, group| self.node(id, group, &addresses, &spawner, (&roster, meter), &ending);
         let nodes = options.nodes().map(|(id, _, group)| Ok((id.clone(), node(id, group)?)));
         let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
         Ok(RunningTarget {
@@ -205,6 +211,7 @@ impl Local {
             switchboard,
             dialers,
             fronts,
+            survey: Arc::new(survey.into()),
             nodes,
             ending,
             replaced: Mutex::default(),
@@ -217,7 +224,7 @@ impl Local {
         group: &Group,
         addresses: &Addresses,
         spawner: &Spawner,
-        roster: &Arc<Roster>,
+        (roster, meter): (&Arc<Roster>, &Arc<Meter>),
         ending: &CancellationToken,
     ) -> Result<LocalNode, TargetError> {
         let options = &self.options;
@@ -250,6 +257,7 @@ impl Local {
             stop_timeout: group.stop_timeout,
             spawner: spawner.clone(),
             roster: roster.clone(),
+            meter: meter.clone(),
             notices: self.handle.notices.clone(),
             ending: ending.clone(),
             state: Default::default(),
@@ -342,6 +350,14 @@ impl Target for Local {
         _: Duration,
     ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
         None
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let survey = self.handle.up().ok()?.survey.clone();
+            tokio::task::spawn_blocking(move || survey.lock().read()).await.ok()
+        }
+        .boxed()
     }
 
     fn storage(&self) -> Option<&dyn target::Storage> {

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::net::TcpStream;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -20,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{IN_BACKGROUND, NodeError, NotReady};
 use firedrill_agent::AgentError;
 use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
+use firedrill_agent::proxy::Meter;
 use firedrill_core::condition::Life;
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
@@ -45,6 +45,7 @@ pub(super) struct LocalNode {
     pub stop_timeout: Duration,
     pub spawner: Spawner,
     pub roster: Arc<Roster>,
+    pub meter: Arc<Meter>,
     pub notices: mpsc::UnboundedSender<Notice>,
     /// Cancelled when the run ends. After that, no process is started or waited for.
     pub ending: CancellationToken,
@@ -178,7 +179,7 @@ impl LocalNode {
                 });
             }
             let left = limit.saturating_sub(started_at.elapsed());
-            if let Ok(Ok(_)) = timeout(left, TcpStream::connect(self.ready)).await {
+            if let Ok(Ok(_)) = timeout(left, self.meter.connect(self.ready)).await {
                 state.ready = true;
                 self.notice(NodeEventKind::Ready);
                 return Ok(());

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use parking_lot::MutexGuard;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::RunningTarget;
@@ -147,7 +146,7 @@ fn gone(members: &[Member]) -> Finding {
 /// Also returns whether the port accepts connections.
 async fn port_open(node: &LocalNode, is_connected: bool) -> (Finding, bool) {
     let started_at = Instant::now();
-    let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
+    let answer = timeout(CONNECT, node.meter.connect(node.ready)).await;
     let (took, is_open) = (ms(started_at.elapsed()), matches!(answer, Ok(Ok(_))));
     let finding = match answer {
         Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
@@ -162,7 +161,7 @@ async fn port_open(node: &LocalNode, is_connected: bool) -> (Finding, bool) {
 
 async fn port_closed(node: &LocalNode) -> Finding {
     let started_at = Instant::now();
-    let answer = timeout(CONNECT, TcpStream::connect(node.ready)).await;
+    let answer = timeout(CONNECT, node.meter.connect(node.ready)).await;
     let took = ms(started_at.elapsed());
     match answer {
         Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => {

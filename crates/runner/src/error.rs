@@ -190,6 +190,12 @@ pub(crate) enum Abort {
          system need not carry that rate, lower `steady_state`"
     )]
     MissedStage(u32),
+    #[error(
+        "the workload's `url` leads to {address}{}, and a request there reached no node; nothing \
+         was written; remove `url`, so that the clients use the nodes' own addresses",
+        owner.as_ref().map(|owner| format!(", which belongs to {owner}")).unwrap_or_default()
+    )]
+    UrlMissesNodes { address: String, owner: Option<String> },
     #[error("after the last heal, {0}")]
     StillDegraded(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.

@@ -88,6 +88,7 @@ impl OtherTarget {
             notes,
             platform,
             keeps_data,
+            is_trial: false,
         })
     }
 }

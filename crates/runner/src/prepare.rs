@@ -96,6 +96,7 @@ impl Runner {
             platform,
             keeps_data,
             generators: vec![],
+            is_trial: false,
         })
     }
 }

@@ -32,6 +32,7 @@ use firedrill_core::condition::finding::Finding;
 use firedrill_core::event::Event;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 
 pub use error::{BlockOnError, ContextError, Refused, TargetError};
@@ -183,6 +184,14 @@ pub trait Target: Send + Sync {
         _groups: &'a [String],
     ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
         async { Ok(vec![]) }.boxed()
+    }
+    /// The traffic of the nodes since the previous call. `None`: the target does not measure it.
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async { None }.boxed()
+    }
+    /// Names what the platform runs at a port of this machine, if that is no plain process.
+    fn owner_of_port(&self, _port: u16) -> BoxFuture<'_, Option<String>> {
+        async { None }.boxed()
     }
     /// The reason to end the drill, if a user has requested that through the platform.
     fn stop_request(&self) -> Option<String> {

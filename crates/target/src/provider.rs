@@ -185,6 +185,8 @@ pub struct Prepared {
     pub keeps_data: bool,
     /// The addresses of the load generators. Faults of the clients' links also apply to them.
     pub generators: Vec<std::net::IpAddr>,
+    /// Whether a search has chosen the faults.
+    pub is_trial: bool,
 }
 
 impl Prepared {

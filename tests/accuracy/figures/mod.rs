@@ -174,6 +174,7 @@ fn drill_controlled(
         steady_probes: vec![],
         awaited: vec![],
         scaling: Default::default(),
+        traffic: Default::default(),
         generators: None,
         live_checker: None,
         cleanup: None,

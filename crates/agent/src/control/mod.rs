@@ -13,6 +13,7 @@ mod node_network;
 mod node_process;
 mod resources;
 mod shaping;
+mod traffic;
 
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
 pub use kernel::is_old as is_old_kernel;
@@ -23,6 +24,7 @@ pub use node_network::{
 pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped};
+pub use traffic::TrafficMeter;
 
 pub use crate::RUN_LABEL;
 pub use crate::error::ControlError;

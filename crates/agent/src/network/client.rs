@@ -21,6 +21,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         addresses: addresses().map_err(|e| KernelOperation::ListAddresses.error(e))?,
         gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
+        counts_traffic: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

@@ -5,9 +5,11 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use tokio::net::{TcpListener, TcpStream};
+use socket2::SockRef;
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
+use super::netfilter::traffic::PROBE_MARK;
 use super::protocol::Connect;
 use crate::mysql;
 use firedrill_core::runtime;
@@ -34,8 +36,27 @@ pub(super) async fn accept_all() -> io::Result<u16> {
 
 /// Connects to an address. Returns the outcome and the duration in nanoseconds.
 pub async fn connect(to: SocketAddr, wait: Duration) -> (Connect, u64) {
+    measure(to, wait, TcpStream::connect(to)).await
+}
+
+/// Like [`connect`], with the mark that tells it from the node's own traffic.
+pub(super) async fn connect_uncounted(to: SocketAddr, wait: Duration) -> (Connect, u64) {
+    let attempt = async {
+        let socket = if to.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        // Without the mark, the attempt only counts as traffic.
+        let _ = SockRef::from(&socket).set_mark(PROBE_MARK);
+        socket.connect(to).await
+    };
+    measure(to, wait, attempt).await
+}
+
+async fn measure(
+    to: SocketAddr,
+    wait: Duration,
+    attempt: impl Future<Output = io::Result<TcpStream>>,
+) -> (Connect, u64) {
     let started_at = Instant::now();
-    let attempt = timeout(wait, TcpStream::connect(to)).await;
+    let attempt = timeout(wait, attempt).await;
     let took = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
     let how = match attempt {
         Ok(Ok(stream)) => {

@@ -191,6 +191,11 @@ impl NetworkFaults {
         self.filter.watch(watched).map_err(NetworkError::CountPackets)
     }
 
+    /// The packet filter, which also counts the traffic.
+    pub(super) fn filter(&mut self) -> &mut Netfilter {
+        &mut self.filter
+    }
+
     fn validate(&self, links: &[LinkFault]) -> Result<(), NetworkError> {
         let cut = |fault: &&LinkFault| fault.link == Link::CUT;
         if let Some(fault) = links.iter().find(|fault| !fault.ports.is_empty() && !cut(fault)) {

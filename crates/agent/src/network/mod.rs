@@ -14,6 +14,7 @@
 //! | `netem` | delays, limits and random faults, if the kernel has netem |
 //! | `shaper` | the same in user space, because many kernels have no netem |
 //! | `dns` | DNS faults |
+//! | `meter` | the traffic of the node's own processes |
 //! | [`probe`], [`connect`] | measurements of links |
 
 mod callers;
@@ -25,6 +26,7 @@ mod dns;
 mod faults;
 mod gateways;
 mod interfaces;
+mod meter;
 mod netem;
 mod netfilter;
 mod netlink;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::conversation;
 use firedrill_core::condition::{Dns, Link};
+use firedrill_record::history::traffic::Volume;
 
 /// A line to the agent.
 pub type Request = conversation::Request<Order>;
@@ -34,6 +35,9 @@ pub struct Hello {
     pub gateways: Option<BTreeSet<IpAddr>>,
     /// How the agent can shape traffic, given the kernel and the container.
     pub shaping: Shaping,
+    /// Whether it knows [`Order::Traffic`].
+    #[serde(default)]
+    pub counts_traffic: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -102,6 +106,32 @@ pub enum Order {
     Watch(Vec<Watched>),
     /// Searches the packets from these addresses for the marks. The answer has the result since the previous order.
     Search(crate::plaintext::Marks, BTreeSet<IpAddr>),
+    /// Requests the traffic of the node's processes since the previous such order. The first one starts to count.
+    Traffic,
+}
+
+/// The traffic of a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeTraffic {
+    /// The traffic with each peer.
+    pub flows: Vec<NodeFlow>,
+    /// How many of its queries a DNS fault has affected.
+    pub failed_queries: u64,
+    /// Whether all packets were counted.
+    pub is_complete: bool,
+}
+
+/// The traffic of a node with one peer and one port.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeFlow {
+    /// The address of the peer.
+    pub peer: IpAddr,
+    /// The port of the server.
+    pub port: u16,
+    /// Whether the node is the server.
+    pub is_server: bool,
+    /// The traffic, with the headers of its packets.
+    pub volume: Volume,
 }
 
 /// Outgoing packets to count.
@@ -270,6 +300,8 @@ pub enum Done {
     Watched(Vec<u64>),
     /// The result of a search, with the senders' addresses as places.
     Searched(crate::plaintext::Scan),
+    /// The traffic of the node.
+    Traffic(NodeTraffic),
 }
 
 /// Outcome of a TCP connect.

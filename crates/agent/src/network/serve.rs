@@ -13,9 +13,10 @@ use super::dns::look_up;
 use super::faults::NetworkFaults;
 use super::gateways::gateways;
 use super::interfaces::addresses;
+use super::meter::Meter;
 use super::netfilter::is_claimed;
 use super::probe::Prober;
-use super::protocol::{Done, Hello, Order, Shaping};
+use super::protocol::{Done, Hello, Order, Shaping, Transport};
 use crate::conversation::{ExitReason, OrderHandler, Responder, SessionOptions, run_session};
 use crate::error::NetworkError;
 use crate::plaintext::Scan;
@@ -35,7 +36,8 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
         }
         claimed => Ok(claimed?),
     };
-    let mut agent = NetworkAgent { faults, prober, connect_port, capture: None };
+    let mut agent =
+        NetworkAgent { faults, prober, connect_port, capture: None, meter: Meter::default() };
     let hello = agent.hello()?;
     run_session(options, &hello, &mut agent).await
 }
@@ -46,6 +48,7 @@ struct NetworkAgent {
     prober: Prober,
     connect_port: u16,
     capture: Option<std::io::Result<Capture>>,
+    meter: Meter,
 }
 
 impl NetworkAgent {
@@ -60,6 +63,7 @@ impl NetworkAgent {
                 Ok(faults) => faults.shaping().clone(),
                 Err(cause) => Shaping::Unfiltered(cause.to_string()),
             },
+            counts_traffic: true,
         })
     }
 }
@@ -89,6 +93,12 @@ impl OrderHandler for NetworkAgent {
             Order::Beat => faults.map_or(Ok(()), NetworkFaults::refresh).map(|()| Done::Beaten),
             Order::Count => faults.and_then(NetworkFaults::count).map(Done::Counted),
             Order::Watch(watched) => faults.and_then(|k| k.watch(&watched)).map(Done::Watched),
+            Order::Traffic => faults.and_then(|faults| {
+                let probes =
+                    [(Transport::Udp, self.prober.port()), (Transport::Tcp, self.connect_port)];
+                let traffic = self.meter.read(faults.filter(), probes);
+                traffic.map(Done::Traffic).map_err(NetworkError::CountPackets)
+            }),
             Order::Search(marks, peers) => {
                 let mut scan = Scan::default();
                 match self.capture.get_or_insert_with(|| Capture::start(marks)) {
@@ -107,7 +117,7 @@ impl OrderHandler for NetworkAgent {
             Order::Connect { to, wait } => {
                 let responder = responder.clone();
                 runtime::spawn(async move {
-                    let (how, took) = connect::connect(to, wait).await;
+                    let (how, took) = connect::connect_uncounted(to, wait).await;
                     responder.succeed(id, Done::Connected { how, took });
                 });
                 return;

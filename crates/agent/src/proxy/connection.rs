@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
+use super::meter::{Counter, Meter};
 use super::pump::{StreamEnd, pump};
 use super::switchboard::LiveLink;
 use firedrill_core::condition::{Delivery, Link};
+use firedrill_record::history::traffic::Volume;
 
 /// The live links of a connection, from the client's point of view.
 #[derive(Debug, Clone)]
@@ -17,6 +19,8 @@ pub(super) struct Path {
     pub forward: LiveLink,
     /// From the node to the client.
     pub backward: LiveLink,
+    /// Counts the data of both.
+    pub counter: Counter,
 }
 
 impl Path {
@@ -46,7 +50,13 @@ impl Path {
 
 /// Serves an accepted connection until it ends. If `gated`, the connection first waits until a TCP handshake could
 /// complete over the link.
-pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, gated: bool) {
+pub(super) async fn serve(
+    mut dialer: TcpStream,
+    node: SocketAddr,
+    path: Path,
+    gated: bool,
+    meter: &Meter,
+) {
     // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only
     // slower.
     let _ = dialer.set_nodelay(true);
@@ -54,7 +64,7 @@ pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, g
         return reset(&[&dialer]);
     }
     let mut node = tokio::select! {
-        connected = TcpStream::connect(node) => match connected {
+        connected = meter.connect(node) => match connected {
             Ok(node) => node,
             Err(_) => {
                 // The refusal must also travel back over the link.
@@ -66,10 +76,11 @@ pub(super) async fn serve(mut dialer: TcpStream, node: SocketAddr, path: Path, g
     };
     let _ = node.set_nodelay(true);
     let (forward, backward) = (path.forward.clone(), path.backward.clone());
+    let counter = path.counter.clone();
     let clean = tokio::select! {
         biased;
         () = path.reset() => false,
-        clean = copy_both_ways(&mut dialer, &mut node, forward, backward) => clean,
+        clean = copy_both_ways(&mut dialer, &mut node, forward, backward, &counter) => clean,
     };
     if !clean {
         reset(&[&dialer, &node]);
@@ -82,11 +93,14 @@ async fn copy_both_ways(
     node: &mut TcpStream,
     forward: LiveLink,
     backward: LiveLink,
+    counter: &Counter,
 ) -> bool {
     let ((from_dialer, to_dialer), (from_node, to_node)) = (dialer.split(), node.split());
+    let sent = |bytes| *counter.lock() += Volume::new(0, 1, bytes, 0);
+    let received = |bytes| *counter.lock() += Volume::new(0, 1, 0, bytes);
     // Pin the futures in place: moving them would double their memory, and there may be thousands of connections.
-    let mut forward = pin!(pump(from_dialer, to_node, forward));
-    let mut backward = pin!(pump(from_node, to_dialer, backward));
+    let mut forward = pin!(pump(from_dialer, to_node, forward, &sent));
+    let mut backward = pin!(pump(from_node, to_dialer, backward, &received));
     let (first, mut rest) = tokio::select! {
         end = &mut forward => (end, backward),
         end = &mut backward => (end, forward),

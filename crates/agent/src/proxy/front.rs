@@ -13,9 +13,11 @@ use tokio_util::task::TaskTracker;
 
 use super::connection::{Path, serve};
 use super::dialer::Dialers;
+use super::meter::Counter;
 use super::switchboard::Switchboard;
 use crate::AgentError;
 use firedrill_core::condition::Peer;
+use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::inventory::NodeId;
 
 /// Length of the accept queue. If it overflows, a client retries only after a second, and the delay would be
@@ -134,12 +136,21 @@ impl FrontContext {
     async fn connection(self, stream: TcpStream, from: SocketAddr) {
         let (peer, backend) = self.identify(from).await;
         let node = Peer::Node(self.front.node.clone());
+        let caller = match &peer {
+            Peer::Node(id) => Party::Node(id.clone()),
+            Peer::Clients | Peer::Outside(_) => Party::Clients,
+        };
+        let route =
+            Route::new(caller, Party::Node(self.front.node.clone()), backend.address.port());
+        // Only firedrill's own probes are not gated.
+        let counts = backend.gated && route.caller != route.server;
         let path = Path {
+            counter: if counts { self.board.meter.open(route) } else { Counter::default() },
             forward: self.board.live_link(&peer, &node),
             backward: self.board.live_link(&node, &peer),
         };
         tracing::debug!(%peer, %node, front = %self.front.address, "connection");
-        serve(stream, backend.address, path, backend.gated).await;
+        serve(stream, backend.address, path, backend.gated, &self.board.meter).await;
     }
 
     async fn identify(&self, from: SocketAddr) -> (Peer, Backend) {

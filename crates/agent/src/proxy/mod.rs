@@ -32,10 +32,14 @@ mod connection;
 mod delay;
 mod dialer;
 mod front;
+mod meter;
 mod pump;
 mod socket;
+mod survey;
 mod switchboard;
 
 pub use dialer::{Claim, Claimed, Dialers};
 pub use front::{Front, Fronts, Listening};
+pub use meter::Meter;
+pub use survey::Survey;
 pub use switchboard::Switchboard;

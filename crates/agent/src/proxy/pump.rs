@@ -30,6 +30,7 @@ pub(super) async fn pump(
     mut from: ReadHalf<'_>,
     to: WriteHalf<'_>,
     live_link: LiveLink,
+    count: &(dyn Fn(u64) + Sync),
 ) -> StreamEnd {
     let (LiveLink { mut link, bucket, tap }, mut tail) = (live_link, vec![]);
     let mut pump = Pump {
@@ -54,7 +55,8 @@ pub(super) async fn pump(
             // `read` instead of `readable` and `try_read`: after a short read, tokio knows that no more data is
             // available.
             read = from.read(&mut buffer), if pump.line.has_room() => {
-                let bytes = read.map(|count| buffer.get(..count).unwrap_or_default());
+                read.iter().filter(|length| **length > 0).for_each(|length| count(*length as u64));
+                let bytes = read.map(|length| buffer.get(..length).unwrap_or_default());
                 if let (Some((tap, name)), Ok(bytes)) = (&tap, &bytes) {
                     tap.feed(name, &mut tail, bytes);
                 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::delay::Bucket;
+use super::meter::Meter;
 use crate::plaintext::Tap;
 use firedrill_core::condition::{Link, Links, Peer};
 use firedrill_record::inventory::NodeId;
@@ -21,6 +22,8 @@ pub struct Switchboard {
     live: HashMap<(Peer, Peer), LinkState>,
     /// Searches the traffic between nodes.
     pub tap: Arc<Tap>,
+    /// Counts all traffic.
+    pub meter: Arc<Meter>,
 }
 
 #[derive(Debug, Default)]
@@ -50,7 +53,12 @@ impl Switchboard {
             .flat_map(|a| peers.iter().map(move |b| (a.clone(), b.clone())))
             .map(|pair| (pair, LinkState::default()))
             .collect();
-        Switchboard { requested: Mutex::default(), live, tap: Arc::default() }
+        Switchboard {
+            requested: Mutex::default(),
+            live,
+            tap: Arc::default(),
+            meter: Arc::default(),
+        }
     }
 
     /// Sets the links in one node's condition. The change is in effect when this returns, also for open connections.

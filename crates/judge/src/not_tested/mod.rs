@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod tests;
 mod text;
+mod traffic;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -35,6 +36,14 @@ pub enum NotTestedCode {
     BackupSchedule,
     /// An addition of unknown outcome can replace a single lost one in a total.
     UnknownOutcomes,
+    /// The links of a network fault had no traffic at that time.
+    IdleLink,
+    /// No query met a DNS fault.
+    NoDnsQueries,
+    /// Nothing used a node before its fault, or after its return.
+    UnusedNode,
+    /// The traffic of some nodes could not be measured.
+    UnmeasuredTraffic,
 }
 
 impl NotTestedCode {
@@ -46,6 +55,10 @@ impl NotTestedCode {
             NotTestedCode::RestoreSize => "restore-size",
             NotTestedCode::BackupSchedule => "backup-schedule",
             NotTestedCode::UnknownOutcomes => "unknown-outcomes",
+            NotTestedCode::IdleLink => "idle-link",
+            NotTestedCode::NoDnsQueries => "no-dns-queries",
+            NotTestedCode::UnusedNode => "unused-node",
+            NotTestedCode::UnmeasuredTraffic => "unmeasured-traffic",
         }
     }
 }
@@ -77,7 +90,8 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
     ];
-    all.into_iter().filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
+    let all = all.into_iter().chain(traffic::not_tested(run));
+    all.filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
 }
 
 /// A check that passed, with its result.

@@ -1,8 +1,12 @@
 //! The sentences about what a run has not tested.
 
+use std::collections::BTreeSet;
+
 use super::Shortfall;
-use crate::describe::count as count_of;
+use crate::describe::{self, count as count_of};
+use crate::traffic::text::{self, names};
 use firedrill_record::history::FaultSpan;
+use firedrill_record::inventory::NodeId;
 
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
                                    data loss holds only for the age of that backup";
@@ -24,11 +28,7 @@ pub fn unsynced_writes(fault: &FaultSpan) -> String {
 
 /// `bytes`: the size of the files that the latest backup changed, if it is known.
 pub fn restore_size(bytes: Option<u64>) -> String {
-    let size = bytes.map(|bytes| match bytes as f64 {
-        ..1e4 => format!(", whose latest backup wrote {bytes} bytes"),
-        bytes @ ..1e7 => format!(", whose latest backup wrote {:.0} kB", bytes / 1e3),
-        bytes => format!(", whose latest backup wrote {:.0} MB", bytes / 1e6),
-    });
+    let size = bytes.map(|size| format!(", whose latest backup wrote {}", text::bytes(size)));
     format!(
         "a restore of more data: the recovery time holds only for the data of this drill{}",
         size.unwrap_or_default()
@@ -45,4 +45,38 @@ pub fn repeated_backups(repeated: usize, all: usize) -> String {
         "the schedule of backups: only the latest one was restored, and {repeated} of {all} had \
          the size of the one before, so they may have had no newer data"
     )
+}
+
+/// Names the first fault, and counts the others.
+fn faults(all: &[&FaultSpan]) -> String {
+    let first = all.first().map(|fault| describe::fault(fault)).unwrap_or_default();
+    match all.len().saturating_sub(1) {
+        0 => first,
+        more => format!("{first} (and {})", count_of(more, "more fault")),
+    }
+}
+
+pub fn idle_links(all: &[&FaultSpan]) -> String {
+    format!("a fault of a link in use: no traffic of the system met {}", faults(all))
+}
+
+pub fn no_dns_queries(all: &[&FaultSpan]) -> String {
+    format!("a failing lookup: no query of the system met {}", faults(all))
+}
+
+pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
+    format!(
+        "whether {question}: the traffic of {} was not measured, which needs a current agent there",
+        names(nodes)
+    )
+}
+
+pub fn unused_nodes(before: BTreeSet<&NodeId>, after: BTreeSet<&NodeId>) -> String {
+    let parts = [
+        (before, "the loss of a node in use", "had no traffic before the fault"),
+        (after, "a node after its return", "got no request after the heal"),
+    ];
+    let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
+    let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));
+    parts.collect::<Vec<_>>().join("; ")
 }

@@ -23,6 +23,7 @@ pub mod run;
 mod sample;
 pub mod scaling;
 mod time;
+pub mod traffic;
 pub mod transactions;
 
 pub use detail::{Delay, DelaySource, Detail, END_OF_PLAN, Timing};

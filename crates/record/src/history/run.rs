@@ -18,6 +18,7 @@ use super::deliveries::Subscriptions;
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
 use super::scaling::SizeSample;
+use super::traffic::{Traffic, TrafficObservation};
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
 
@@ -56,6 +57,8 @@ pub struct Run {
     pub protection: Vec<Observation>,
     /// The sizes of the groups, in order, if the rate changes or a check needs them.
     pub sizes: Vec<SizeSample>,
+    /// The traffic of the nodes.
+    pub traffic: Traffic,
 }
 
 /// What a fault changed on one node.
@@ -238,6 +241,8 @@ pub enum Entry {
     Protection(Observation),
     /// The size of a group.
     Size(SizeSample),
+    /// A fact about the traffic.
+    Traffic(TrafficObservation),
 }
 
 impl From<Record> for Run {
@@ -255,6 +260,7 @@ impl From<Record> for Run {
             hypotheses: BTreeMap::new(),
             protection: vec![],
             sizes: vec![],
+            traffic: Traffic::default(),
         }
     }
 }
@@ -319,6 +325,7 @@ impl Run {
             Entry::Changes(changes) => self.changes.extend(changes),
             Entry::Protection(observation) => self.protection.push(observation),
             Entry::Size(sample) => self.sizes.push(sample),
+            Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }

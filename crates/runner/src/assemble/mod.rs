@@ -11,6 +11,7 @@ mod mysql;
 pub(crate) mod preflight;
 mod probes;
 mod tls_probe;
+mod traffic;
 
 pub(crate) use access::access;
 pub(crate) use probes::single as single_probe;
@@ -296,6 +297,7 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         pace: workload.and_then(|workload| pace(workload, surge.is_some())),
         generators: None,
         scaling: groups::scaling(scenario),
+        traffic: traffic::options(prepared),
         messaging: messages::options(scenario, plan.seed),
         settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
         redundancy: groups::redundancy(scenario, None),

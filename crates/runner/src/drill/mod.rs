@@ -35,6 +35,7 @@ mod stages;
 mod status;
 pub mod subscribers;
 mod timeline;
+pub mod traffic;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -126,6 +127,8 @@ pub struct Options {
     pub pace: Option<pace::Options>,
     /// The groups whose sizes are observed.
     pub scaling: scaling::Options,
+    /// How to find out whether the load reaches the nodes.
+    pub traffic: traffic::Options,
     /// The subscribers, for the model `messages`.
     pub messaging: Option<subscribers::Messaging>,
     /// Pause before the final reads, in which the healed system settles.

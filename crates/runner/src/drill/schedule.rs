@@ -408,6 +408,7 @@ impl Drill {
                 timeline.heals.insert((change.effective + length, id));
                 (span.what, span.nodes) = (effect.what, effect.victims);
                 span.injected = Some(change);
+                self.record_scope(id, &effect.conditions);
                 let (fault, conditions) = (Box::new(span.clone()), Some(effect.conditions));
                 self.emit(EventKind::Injected { fault, conditions });
             }

@@ -78,6 +78,7 @@ impl Drill {
         self.unless_stopped(self.target.prepare(upcoming)).await?.map_err(Abort::failed)?;
         self.emit(EventKind::NodesReady(inventory.clone()));
         book.complete(&inventory);
+        self.unless_stopped(self.test_url()).await??;
         let systems = self.systems(&book, &make_driver)?;
         let credentials = self.prepare_protection(&systems).await?;
         self.initialize(&systems).await?;
@@ -207,6 +208,7 @@ impl Drill {
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;
         self.count_nodes(false).await.map_err(Abort::failed)?;
+        let is_measured = self.unless_stopped(self.start_counting()).await?;
         let mut counts_from = clock.now();
         self.bus.emit_at(counts_from, EventKind::Stage(Stage::Load));
         self.emit(EventKind::LoadStarted(LoadSpan { began: counts_from, ended: None }));
@@ -230,7 +232,10 @@ impl Drill {
         };
         let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
         let sizes = self.stop.hard.run_until_cancelled(self.follow_sizes(&end_of_load));
-        let (scheduled, ..) = tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes));
+        let traffic = self.follow_traffic(is_measured, &end_of_load);
+        let traffic = Box::pin(self.stop.hard.run_until_cancelled(traffic));
+        let (scheduled, ..) =
+            tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes), traffic);
         let ended = tokio::select! {
             biased;
             () = self.stop.hard.cancelled() => Err(Abort::Interrupted),

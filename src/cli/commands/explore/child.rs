@@ -112,6 +112,7 @@ pub fn run(args: &RunArgs, logs: &Logs) -> Result<Exit, CliError> {
         Err(invalid) => RunReport::aborted("", &invalid.file, &invalid.to_string()),
         Ok(mut drill) => {
             drill.scenario.notify.clear();
+            drill.is_trial = true;
             let launch = Launch {
                 runner: &runner,
                 drill: &drill,

@@ -94,6 +94,14 @@ impl NodeNetwork {
         self.dns = condition.dns.clone();
     }
 
+    /// Describes the node at this location, for measurements.
+    pub fn node(&self, place: NetworkLocation) -> NetworkNode {
+        let hosts = self.outside.iter();
+        let outside =
+            hosts.flat_map(|(name, host)| host.addresses.iter().map(|a| (*a, name.clone())));
+        NetworkNode { place, agent: self.agent.clone(), outside: outside.collect() }
+    }
+
     /// Returns true if no network fault is requested.
     pub fn is_healthy(&self) -> bool {
         self.links.is_healthy() && self.dns.is_healthy()

@@ -47,6 +47,8 @@ pub struct NetworkNode {
     pub place: NetworkLocation,
     /// The node's network agent.
     pub agent: Option<Arc<Agent>>,
+    /// The addresses of the outside hosts that its faults name.
+    pub outside: BTreeMap<IpAddr, String>,
 }
 
 /// The nodes of a target, as needed for measurements.
@@ -81,7 +83,7 @@ impl NodeNetwork {
         id: &NodeId,
         place: &NetworkLocation,
     ) -> (Vec<Finding>, ProvenRevisions) {
-        let node = NetworkNode { place: place.clone(), agent: self.agent.clone() };
+        let node = self.node(place.clone());
         let mut findings = self.prove_links(topology, id, &node).await;
         let (cut_findings, cuts) = self.prove_cuts(topology, id, &node).await;
         let (dns_findings, names) = self.prove_dns(&node).await;

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant as Deadline, timeout_at};
 use tokio_util::bytes::Bytes;
 
-use super::query::build_query;
+use super::query::{PROBE_ID, build_query};
 use super::resolv_conf::ResolvConf;
 use super::udp::receive_answer;
 use super::{PORT, tcp, upstream};
@@ -108,7 +108,7 @@ async fn exchange(
     resolver: SocketAddr,
 ) -> io::Result<Message<Vec<u8>>> {
     let invalid = || io::Error::from(io::ErrorKind::InvalidData);
-    let query = build_query(rand::random(), name, kind).ok_or_else(invalid)?;
+    let query = build_query(PROBE_ID, name, kind).ok_or_else(invalid)?;
     let socket = upstream::plain_datagrams(resolver)?;
     let answer = loop {
         socket.send(&query).await?;

@@ -42,6 +42,7 @@ use crate::error::DnsError;
 use firedrill_core::condition::Dns;
 use firedrill_core::runtime;
 pub(super) use look_up::look_up;
+pub(super) use query::take_failed_queries;
 
 const PORT: u16 = 53;
 /// Attempts to find a port that is free for both UDP and TCP.

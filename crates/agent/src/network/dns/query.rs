@@ -3,6 +3,7 @@
 //! Invariant: any input has a result. Messages that are not a standard query are forwarded to the resolver.
 
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use domain::base::iana::{Opcode, Rcode, Rtype};
 use domain::base::message_builder::{AnswerBuilder, MessageBuilder, PushError};
@@ -15,6 +16,10 @@ use firedrill_core::condition::{Dns, Resolution};
 const FORGED_TTL: Ttl = Ttl::from_secs(1);
 /// Largest UDP payload that avoids fragmentation on common networks, as recommended by DNS flag day 2020.
 const UDP_PAYLOAD_SIZE: u16 = 1232;
+/// The ID of the queries with which the agent proves a fault. Each has a socket of its own.
+pub(super) const PROBE_ID: u16 = 0x6664;
+
+static FAILED_QUERIES: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Action {
@@ -28,7 +33,15 @@ pub(super) enum Action {
 
 /// Returns how to handle a message to a resolver.
 pub(super) fn decide(message: &[u8], dns: &Dns) -> Action {
-    faulty_action(message, dns).unwrap_or(Action::Forward)
+    let action = faulty_action(message, dns);
+    let is_counted = action.is_some() && !message.starts_with(&PROBE_ID.to_be_bytes());
+    FAILED_QUERIES.fetch_add(is_counted.into(), Ordering::Relaxed);
+    action.unwrap_or(Action::Forward)
+}
+
+/// Returns how many queries of the node's processes a fault has affected since the previous call.
+pub(in crate::network) fn take_failed_queries() -> u64 {
+    FAILED_QUERIES.swap(0, Ordering::Relaxed)
 }
 
 fn faulty_action(bytes: &[u8], dns: &Dns) -> Option<Action> {

@@ -8,6 +8,7 @@ use socket2::SockRef;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
 use crate::network::netfilter::AGENT_QUERY_MARK;
+use crate::network::netfilter::traffic::PROBE_MARK;
 
 /// Returns a UDP socket that is connected to the resolver and bypasses the redirection.
 pub(super) fn datagrams(resolver: SocketAddr) -> io::Result<UdpSocket> {
@@ -18,7 +19,10 @@ pub(super) fn datagrams(resolver: SocketAddr) -> io::Result<UdpSocket> {
 
 /// Returns a UDP socket that is connected to the resolver and redirected like that of any process.
 pub(super) fn plain_datagrams(resolver: SocketAddr) -> io::Result<UdpSocket> {
-    connected(unbound(resolver)?, resolver)
+    let socket = unbound(resolver)?;
+    // Without the mark, the query only counts as traffic.
+    let _ = SockRef::from(&socket).set_mark(PROBE_MARK);
+    connected(socket, resolver)
 }
 
 /// Opens a TCP connection to the resolver that bypasses the redirection.

@@ -12,10 +12,15 @@ const NEW_CHAIN: u16 = 3;
 const NEW_RULE: u16 = 6;
 pub(super) const GET_RULE: u16 = 7;
 const DELETE_RULE: u16 = 8;
+const NEW_SET: u16 = 9;
+pub(super) const GET_ELEMENTS: u16 = 13;
+const DELETE_ELEMENTS: u16 = 14;
 
 /// The kernel deletes the table when the socket that created it closes, and no other process can modify it
 /// (`NFT_TABLE_F_OWNER`).
 const OWNED: u32 = 0x2;
+/// Rules can add to the set (`NFT_SET_EVAL`).
+const DYNAMIC: u32 = 0x20;
 const ACCEPT: u32 = 1;
 /// Priority before other rules, which then see only the packets that a real network would have delivered.
 const EARLY: i32 = -500;
@@ -54,6 +59,10 @@ pub(super) enum Hook<'a> {
     Input,
     /// Packets from the node itself.
     Output,
+    /// Like `Input`, before those chains.
+    FirstInput,
+    /// Like `Output`, before those chains.
+    FirstOutput,
     /// Packets from the node itself, after all `Output` chains. The kernel routes a packet again if a rule changes
     /// its destination.
     Reroute,
@@ -106,12 +115,13 @@ impl Batch {
             let (number, device) = match hook {
                 Hook::Ingress(device) => (0, Some(device)),
                 Hook::Egress(device) => (1, Some(device)),
-                Hook::Input => (1, None),
-                Hook::Output | Hook::Reroute | Hook::RerouteLast => (3, None),
+                Hook::Input | Hook::FirstInput => (1, None),
+                Hook::Output | Hook::FirstOutput | Hook::Reroute | Hook::RerouteLast => (3, None),
             };
             let (priority, kind) = match hook {
                 Hook::Reroute => (UNTRACKED, "route"),
                 Hook::RerouteLast => (UNTRACKED + 1, "route"),
+                Hook::FirstInput | Hook::FirstOutput => (EARLY - 1, "filter"),
                 _ => (EARLY, "filter"),
             };
             m.nest(4, |m| {
@@ -125,6 +135,25 @@ impl Batch {
             m.text(7, kind);
         }
         let m = self.message(DELETE_RULE, 0, table);
+        m.text(1, Table::NAME);
+        m.text(2, name);
+    }
+
+    /// Creates a set to which rules add at most `size` keys. `types`: the parts of a key, as `nft` numbers them.
+    pub(super) fn set(&mut self, table: Table, name: &str, types: &[u32], length: u32, size: u32) {
+        let m = self.message(NEW_SET, CREATE, table);
+        m.text(1, Table::NAME);
+        m.text(2, name);
+        m.number(3, DYNAMIC);
+        m.number(4, types.iter().fold(0, |all, part| all << 6 | part));
+        m.number(5, length);
+        m.nest(9, |m| m.number(1, size));
+        m.number(10, length); // any number that differs between the sets of a transaction
+    }
+
+    /// Deletes all keys of a set.
+    pub(super) fn empty_set(&mut self, table: Table, name: &str) {
+        let m = self.message(DELETE_ELEMENTS, 0, table);
         m.text(1, Table::NAME);
         m.text(2, name);
     }

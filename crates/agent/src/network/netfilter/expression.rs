@@ -1,6 +1,8 @@
 //! The expressions of a rule, as defined in `linux/netfilter/nf_tables.h`. Each loads a value into a register,
 //! compares a register, or acts on the packet.
 
+mod sets;
+
 use std::net::IpAddr;
 
 use crate::network::netlink::Messages;
@@ -87,7 +89,7 @@ pub(super) enum End {
 }
 
 impl Transport {
-    fn number(self) -> u8 {
+    pub(super) fn number(self) -> u8 {
         match self {
             Transport::Tcp => TCP,
             Transport::Udp => UDP,
@@ -138,8 +140,12 @@ impl Expressions<'_> {
     }
 
     fn payload(&mut self, header: Header, offset: u32, length: u32) {
+        self.payload_into(REGISTER, header, offset, length);
+    }
+
+    fn payload_into(&mut self, register: u32, header: Header, offset: u32, length: u32) {
         self.expression("payload", |m| {
-            m.number(1, REGISTER);
+            m.number(1, register);
             m.number(2, header as u32);
             m.number(3, offset);
             m.number(4, length);
@@ -333,6 +339,11 @@ impl Expressions<'_> {
 
     /// Matches if the loaded byte has one of these bits.
     fn has_bits(&mut self, bits: u8) {
+        self.keep_bits(bits);
+        self.compare(Compare::NotEqual, &[0]);
+    }
+
+    fn keep_bits(&mut self, bits: u8) {
         self.expression("bitwise", |m| {
             m.number(1, REGISTER);
             m.number(2, REGISTER);
@@ -340,7 +351,6 @@ impl Expressions<'_> {
             m.nest(4, |m| m.attribute(1, &[bits]));
             m.nest(5, |m| m.attribute(1, &[0]));
         });
-        self.compare(Compare::NotEqual, &[0]);
     }
 
     /// Matches only TCP, or everything except TCP.
@@ -361,7 +371,7 @@ impl Expressions<'_> {
         self.compare(Compare::Equal, &LOOPBACK.to_ne_bytes());
     }
 
-    fn transport(&mut self, protocol: u8) {
+    pub(super) fn transport(&mut self, protocol: u8) {
         self.meta(Meta::Transport);
         self.compare(Compare::Equal, &[protocol]);
     }
@@ -452,8 +462,12 @@ impl Expressions<'_> {
     }
 
     fn load(&mut self, value: &[u8]) {
+        self.load_into(REGISTER, value);
+    }
+
+    pub(super) fn load_into(&mut self, register: u32, value: &[u8]) {
         self.expression("immediate", |m| {
-            m.number(1, REGISTER);
+            m.number(1, register);
             m.nest(2, |m| m.attribute(1, value));
         });
     }

@@ -22,6 +22,7 @@ mod expression;
 mod redirect;
 mod rules;
 mod selector;
+pub(super) mod traffic;
 mod watch;
 
 use std::collections::BTreeSet;
@@ -30,9 +31,9 @@ use std::net::IpAddr;
 
 use rustix::io::Errno;
 
-use self::batch::{Batch, GET_RULE, Hook, Table};
+use self::batch::{Batch, GET_ELEMENTS, GET_RULE, Hook, Table};
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
-use super::protocol::{LinkFault, Watched};
+use super::protocol::{LinkFault, Transport, Watched};
 use crate::{AgentError, KernelOperation};
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
 pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
@@ -107,6 +108,35 @@ impl Netfilter {
         self.socket.execute(batch.end())?;
         self.watched = counters;
         Ok(packets)
+    }
+
+    /// Starts to count the node's traffic; see [`traffic::write`].
+    pub(super) fn start_counting(
+        &mut self,
+        listeners: &BTreeSet<u16>,
+        probes: [(Transport, u16); 2],
+    ) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        traffic::write(&mut batch, listeners, probes);
+        self.socket.execute(batch.end())
+    }
+
+    /// Returns the counters of the node's traffic, each with its packets and its bytes.
+    pub(super) fn traffic(&mut self) -> io::Result<Vec<(traffic::Key, [u64; 2])>> {
+        let (mut request, mut all) = (self.socket.messages(), vec![]);
+        let header = batch::header(Some(Table::Internet));
+        request.message(batch::kind(GET_ELEMENTS), REQUEST | DUMP, &header);
+        request.text(1, Table::NAME);
+        request.text(2, traffic::COUNTERS);
+        self.socket.dump(request, |reply| all.extend(traffic::counters(reply)))?;
+        Ok(all)
+    }
+
+    /// Removes these counters.
+    pub(super) fn reset_traffic(&mut self) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        batch.empty_set(Table::Internet, traffic::COUNTERS);
+        self.socket.execute(batch.end())
     }
 
     /// Sums the counters of the rules whose comment is `prefix` and an index below `length`.

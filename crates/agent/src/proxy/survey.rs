@@ -1,0 +1,218 @@
+//! Finds the connections of local nodes that do not pass the proxies, in the kernel's list of sockets.
+//!
+//! The list keeps a closed connection for a minute, but without its owner and its bytes. So a short connection to a
+//! node is seen, and further listings try to catch its caller with an open one. A short connection to another host is
+//! missed.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::meter::Meter;
+use crate::process::{Member, Roster};
+use crate::sockets::{self, Socket};
+use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
+use firedrill_record::inventory::NodeId;
+
+/// The name of callers on this machine that are not known to be nodes.
+const OTHER_PROCESS: &str = "other processes";
+/// How long a reading may try to catch callers, and how many readings do that for one listener.
+const CATCH_TIME: Duration = Duration::from_millis(100);
+const CATCHES_MAX: u32 = 20;
+
+/// The caller's address, and the server's.
+type Ends = [SocketAddr; 2];
+
+/// Measures the traffic of local nodes.
+#[derive(Debug)]
+pub struct Survey {
+    meter: Arc<Meter>,
+    roster: Arc<Roster>,
+    nodes: BTreeSet<NodeId>,
+    /// The addresses of the proxies.
+    fronts: HashSet<SocketAddr>,
+    /// The listeners of the nodes, also those that have closed, by their addresses.
+    listeners: BTreeMap<SocketAddr, Listener>,
+    /// The connections of the previous listing, with the counts that were reported. `None`: there was no listing.
+    known: Option<HashMap<Ends, [u64; 3]>>,
+}
+
+#[derive(Debug)]
+struct Listener {
+    node: NodeId,
+    socket: Socket,
+    /// The callers that were seen with an open connection to it.
+    callers: BTreeSet<Party>,
+    catches: u32,
+}
+
+impl Survey {
+    /// Creates a survey of these nodes.
+    pub fn new(
+        meter: Arc<Meter>,
+        roster: Arc<Roster>,
+        nodes: BTreeSet<NodeId>,
+        fronts: HashSet<SocketAddr>,
+    ) -> Survey {
+        Survey { meter, roster, nodes, fronts, listeners: BTreeMap::new(), known: None }
+    }
+
+    /// Returns all traffic since the previous call. Blocks for some milliseconds.
+    pub fn read(&mut self) -> Reading {
+        let mut reading = Reading::default();
+        reading.flows = self.meter.take();
+        match self.direct_flows() {
+            Ok(flows) => reading.flows.extend(flows),
+            Err(error) => {
+                tracing::debug!("cannot list the sockets: {error}");
+                reading.unmeasured = self.nodes.clone();
+            }
+        }
+        reading
+    }
+
+    fn direct_flows(&mut self) -> io::Result<BTreeMap<Route, Volume>> {
+        let (members, listed_at) = (self.roster.members(), Instant::now());
+        let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
+        let mut owners = owners(&members);
+        for socket in &listeners {
+            if let Some(Party::Node(node)) = owners.get(&socket.inode).cloned() {
+                let new = Listener { node, socket: *socket, callers: BTreeSet::new(), catches: 0 };
+                self.listeners.entry(socket.local).or_insert(new);
+            }
+        }
+        let ports = || self.listeners.keys().map(SocketAddr::port);
+        if let Some((low, high)) = ports().min().zip(ports().max()) {
+            sockets.extend(sockets::closed_connections(low, high)?);
+        }
+        let all = self.connections(&sockets, &owners);
+        self.meter.forget(listed_at, |ends| all.contains_key(ends));
+        let all = Vec::from_iter(all.into_iter().filter(|(ends, _)| !self.meter.is_own(ends)));
+        if all.iter().any(|(_, open)| open.inode != 0 && !owners.contains_key(&open.inode)) {
+            owners.extend(own_sockets());
+        }
+        let before = self.known.take();
+        let is_new = |ends: &Ends| before.as_ref().is_some_and(|known| !known.contains_key(ends));
+        let closed = all.iter().filter(|(ends, connection)| connection.inode == 0 && is_new(ends));
+        self.catch_callers(closed.map(|([_, server], _)| *server).collect(), &members)?;
+        let (mut flows, mut known) = (BTreeMap::<_, Volume>::new(), HashMap::new());
+        for (ends, Connection { inode, counts }) in all {
+            let earlier = before.as_ref().and_then(|known| known.get(&ends)).copied();
+            // A connection that has come and gone had at least a request and its answer.
+            let counts = counts.or(earlier).unwrap_or([0, 0, 2]);
+            known.insert(ends, counts);
+            let [sent, received, messages] =
+                [0, 1, 2].map(|at| counts[at].saturating_sub(earlier.unwrap_or_default()[at]));
+            let volume = Volume::new(is_new(&ends).into(), messages, sent, received);
+            let route = self.route(ends, inode, &owners).filter(|r| r.caller != r.server);
+            if let Some(route) = route.filter(|_| before.is_some() && volume != Volume::default()) {
+                *flows.entry(route).or_default() += volume;
+            }
+        }
+        self.known = Some(known);
+        Ok(flows)
+    }
+
+    /// The listener of a node at the second address. `is_local`: that is certainly an address of this machine.
+    fn listener(&self, [caller, server]: Ends, is_local: bool) -> Option<SocketAddr> {
+        let is_local = is_local || server.ip().is_loopback() || server.ip() == caller.ip();
+        let mut all = self.listeners.values().map(|listener| &listener.socket);
+        all.find(|socket| is_local && socket.accepts(server)).map(|socket| socket.local)
+    }
+
+    /// The connections to the nodes' listeners, and those from nodes to other addresses than the proxies'.
+    fn connections(
+        &self,
+        sockets: &[Socket],
+        owners: &HashMap<u64, Party>,
+    ) -> HashMap<Ends, Connection> {
+        let mut all = HashMap::<_, Connection>::new();
+        for &Socket { local, remote, inode, counts } in sockets {
+            if self.fronts.contains(&local) || self.fronts.contains(&remote) {
+                continue;
+            }
+            if self.listener([remote, local], true).is_some() {
+                let connection = all.entry([remote, local]).or_default();
+                let counts = counts.map(|[sent, received, messages]| [received, sent, messages]);
+                connection.counts = counts.or(connection.counts);
+            } else if owners.contains_key(&inode) || self.listener([local, remote], false).is_some()
+            {
+                let connection = all.entry([local, remote]).or_default();
+                (connection.inode, connection.counts) = (inode, connection.counts.or(counts));
+            }
+        }
+        all
+    }
+
+    fn route(&mut self, ends: Ends, inode: u64, owners: &HashMap<u64, Party>) -> Option<Route> {
+        let ([from, to], owner) = (ends, owners.get(&inode).cloned());
+        let address = self.listener(ends, owner.is_none());
+        let Some(listener) = address.and_then(|address| self.listeners.get_mut(&address)) else {
+            return Some(Route::new(owner?, Party::Outside(to.ip().to_string()), to.port()));
+        };
+        let other = match from.ip().is_loopback() {
+            true => Party::Outside(OTHER_PROCESS.into()),
+            false => Party::Outside(from.ip().to_string()),
+        };
+        let caller = match (inode, listener.callers.len()) {
+            (0, 1) if from.ip().is_loopback() => listener.callers.first()?.clone(),
+            (0, _) => other,
+            _ => owner.unwrap_or(other),
+        };
+        listener.callers.extend((inode != 0).then(|| caller.clone()));
+        Some(Route::new(caller, Party::Node(listener.node.clone()), to.port()).bypassing())
+    }
+
+    /// Lists the sockets again and again, to see which nodes have open connections to these servers.
+    fn catch_callers(
+        &mut self,
+        servers: HashSet<SocketAddr>,
+        members: &[Member],
+    ) -> io::Result<()> {
+        let is_wanted = |listener: &&mut Listener| {
+            listener.catches < CATCHES_MAX && servers.iter().any(|to| listener.socket.accepts(*to))
+        };
+        let mut wanted: Vec<_> = self.listeners.values_mut().filter(is_wanted).collect();
+        wanted.iter_mut().for_each(|listener| listener.catches += 1);
+        let started_at = Instant::now();
+        while !wanted.is_empty() && started_at.elapsed() < CATCH_TIME {
+            for socket in sockets::open_connections()? {
+                let listener = wanted.iter_mut().find(|l| l.socket.accepts(socket.remote));
+                let is_other = !self.meter.is_own(&[socket.local, socket.remote]);
+                if let Some(listener) =
+                    listener.filter(|_| is_other && socket.remote.ip().is_loopback())
+                {
+                    let owner = owners(members).remove(&socket.inode);
+                    let is_own = || own_sockets().find(|(inode, _)| *inode == socket.inode);
+                    listener.callers.extend(owner.or_else(|| Some(is_own()?.1)));
+                }
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(())
+    }
+}
+
+/// A connection, from its caller's point of view.
+#[derive(Debug, Default)]
+struct Connection {
+    /// The caller's socket. 0: it is closed, or on another machine.
+    inode: u64,
+    counts: Option<[u64; 3]>,
+}
+
+/// The node of each socket that one holds.
+fn owners(members: &[Member]) -> HashMap<u64, Party> {
+    let all = members.iter().flat_map(|member| {
+        let held = sockets::held_by(member.pid.as_raw_nonzero().get());
+        held.map(|inode| (inode, Party::Node(member.node.clone())))
+    });
+    all.collect()
+}
+
+/// The sockets of this process, which runs the clients.
+fn own_sockets() -> impl Iterator<Item = (u64, Party)> {
+    sockets::held_by(std::process::id().cast_signed()).map(|inode| (inode, Party::Clients))
+}

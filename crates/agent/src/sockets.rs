@@ -1,0 +1,181 @@
+//! Lists the TCP sockets of this network namespace (sock_diag(7)), and finds the processes that hold them.
+
+use std::fs;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
+use rustix::net::{
+    AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with,
+};
+
+/// `SOCK_DIAG_BY_FAMILY`, and the types of the messages that end a listing.
+const BY_FAMILY: u16 = 20;
+const ERROR: u16 = 2;
+const DONE: u16 = 3;
+const DUMP_REQUEST: u16 = 0x301;
+const TCP: u8 = 6;
+/// The lengths of `nlmsghdr` and `inet_diag_msg`.
+const HEADER: usize = 16;
+const FIXED: usize = 72;
+/// The attribute with `tcp_info`.
+const INFO: u16 = 2;
+
+/// Sets of TCP states.
+const LISTEN: u32 = 1 << 10;
+/// Those that a process can still hold: established, and closed by the peer.
+const OPEN: u32 = 1 << 1 | 1 << 8;
+/// Those after the end of a connection.
+const CLOSED: u32 = 1 << 4 | 1 << 5 | 1 << 6 | 1 << 9 | 1 << 11;
+
+/// A TCP socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Socket {
+    /// Its own address.
+    pub local: SocketAddr,
+    /// The address of its peer.
+    pub remote: SocketAddr,
+    /// 0 if no process holds it.
+    pub inode: u64,
+    /// The bytes sent, the bytes received, and the segments with data. `None`: the kernel has forgotten them.
+    pub counts: Option<[u64; 3]>,
+}
+
+impl Socket {
+    /// Whether this listener accepts connections to the address, if that is one of this machine.
+    pub fn accepts(&self, address: SocketAddr) -> bool {
+        self.local.port() == address.port()
+            && (self.local.ip().is_unspecified() || self.local.ip() == address.ip())
+    }
+}
+
+/// The sockets that listen.
+pub fn listeners() -> io::Result<Vec<Socket>> {
+    list(LISTEN, &[])
+}
+
+/// The ends of the open connections.
+pub fn open_connections() -> io::Result<Vec<Socket>> {
+    list(OPEN, &[])
+}
+
+/// The ends of the connections that were closed in the last minute, if one end has a port in this range. A machine can
+/// have tens of thousands of others.
+pub fn closed_connections(low: u16, high: u16) -> io::Result<Vec<Socket>> {
+    // Each step has a test, and the distance to the next step if it holds and if it does not. A jump to the end
+    // accepts the socket, and one beyond it rejects it.
+    let step = |test: u8, holds: u8, fails: u16| [[test, holds], fails.to_ne_bytes()].concat();
+    let compare = |test, port, fails| [step(test, 8, fails), step(0, 0, port)].concat();
+    let (source, jump) = ([compare(2, low, 20), compare(3, high, 12)].concat(), step(1, 4, 20));
+    let destination = [compare(4, low, 20), compare(5, high, 12)].concat();
+    let attribute = [40_u16, 1].map(u16::to_ne_bytes).concat();
+    list(CLOSED, &[attribute, source, jump, destination].concat())
+}
+
+/// The inodes of the sockets that a process holds.
+pub fn held_by(pid: i32) -> impl Iterator<Item = u64> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    descriptors.filter_map(|descriptor| {
+        let link = fs::read_link(descriptor.path()).ok()?;
+        link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    })
+}
+
+/// Describes the process that listens at an address of this machine, if this user may see it.
+pub fn describe_listener(address: SocketAddr) -> Option<String> {
+    // Binding shows whether the address is one of this machine.
+    std::net::UdpSocket::bind((address.ip(), 0)).ok()?;
+    let inode = listeners().ok()?.into_iter().find(|socket| socket.accepts(address))?.inode;
+    let entries = fs::read_dir("/proc").ok()?.flatten();
+    let mut pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let pid: i32 = pids.find(|pid| held_by(*pid).any(|held| held == inode))?;
+    // Its arguments may contain secrets.
+    let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
+    Some(format!("process {pid} ({})", name.trim_end()))
+}
+
+fn list(states: u32, filter: &[u8]) -> io::Result<Vec<Socket>> {
+    let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+    let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
+    let (mut all, mut buffer) = (vec![], vec![0; 64 << 10]);
+    for family in [AddressFamily::INET, AddressFamily::INET6] {
+        let mut request = (72 + filter.len() as u32).to_ne_bytes().to_vec();
+        request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
+        request.extend([0; 8]);
+        request.extend([family.as_raw() as u8, TCP, 1 << (INFO - 1), 0]);
+        request.extend(states.to_ne_bytes().into_iter().chain([0; 48]));
+        request.extend(filter);
+        sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+        'listing: loop {
+            // The kernel prepares each part when the one before is read, so there is nothing to wait for.
+            let (length, _) = recv(&netlink, &mut buffer[..], RecvFlags::DONTWAIT)?;
+            let mut rest = buffer.get(..length).unwrap_or_default();
+            while let Some(message) = bytes(rest, 0).map(u32::from_ne_bytes) {
+                let message = rest.get(..(message as usize).max(HEADER)).unwrap_or_default();
+                match bytes(message, 4).map(u16::from_ne_bytes) {
+                    Some(DONE) => break 'listing,
+                    Some(ERROR) | None => return Err(io::ErrorKind::Unsupported.into()),
+                    Some(_) => all.extend(parse(&message[HEADER..])),
+                }
+                rest = rest.get(message.len().next_multiple_of(4)..).unwrap_or_default();
+            }
+        }
+    }
+    Ok(all)
+}
+
+fn bytes<const N: usize>(all: &[u8], at: usize) -> Option<[u8; N]> {
+    all.get(at..)?.first_chunk().copied()
+}
+
+fn parse(message: &[u8]) -> Option<Socket> {
+    let is_ipv4 = u16::from(*message.first()?) == AddressFamily::INET.as_raw();
+    let address = |port_at, address_at| {
+        let ip = match is_ipv4 {
+            true => IpAddr::from(bytes::<4>(message, address_at)?),
+            false => IpAddr::from(bytes::<16>(message, address_at)?),
+        };
+        Some(SocketAddr::new(ip.to_canonical(), u16::from_be_bytes(bytes(message, port_at)?)))
+    };
+    let inode = u32::from_ne_bytes(bytes(message, 68)?).into();
+    let counts = message.get(FIXED..).and_then(counts);
+    Some(Socket { local: address(4, 8)?, remote: address(6, 24)?, inode, counts })
+}
+
+fn counts(mut attributes: &[u8]) -> Option<[u64; 3]> {
+    while u16::from_ne_bytes(bytes(attributes, 2)?) != INFO {
+        let length = usize::from(u16::from_ne_bytes(bytes(attributes, 0)?)).max(4);
+        attributes = attributes.get(length.next_multiple_of(4)..)?;
+    }
+    // The offsets of `bytes_acked`, `bytes_received`, `data_segs_in` and `data_segs_out` in `tcp_info`.
+    let long = |at: usize| bytes(attributes, 4 + at).map(u64::from_ne_bytes);
+    let short = |at: usize| bytes(attributes, 4 + at).map(u32::from_ne_bytes).map(u64::from);
+    Some([long(120)?, long(128)?, short(152)? + short(156)?])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{Read, Write};
+    use std::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    #[test]
+    fn sockets_have_their_owner_and_their_bytes() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let owner = describe_listener(address).unwrap();
+        assert!(owner.starts_with(&format!("process {} (", std::process::id())), "{owner}");
+        let mut caller = TcpStream::connect(address).unwrap();
+        caller.write_all(b"seven b").unwrap();
+        let (mut served, _) = listener.accept().unwrap();
+        served.read_exact(&mut [0; 7]).unwrap();
+        let socket = open_connections().unwrap().into_iter().find(|s| s.local == address).unwrap();
+        assert_eq!((socket.remote, socket.counts), (caller.local_addr().unwrap(), Some([0, 7, 1])));
+        drop(served);
+        let is_listed = |low, high| {
+            closed_connections(low, high).unwrap().iter().any(|closed| closed.local == address)
+        };
+        assert!(is_listed(address.port(), address.port()) && !is_listed(1, 1024));
+    }
+}

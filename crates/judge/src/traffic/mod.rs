@@ -1,0 +1,161 @@
+//! Whether the system felt the load and the network faults, by its own traffic. A probe shows only that a fault is in
+//! effect, not that the system's traffic takes that path.
+//!
+//! A run without measured traffic is judged without it.
+
+mod load;
+#[cfg(test)]
+mod tests;
+pub(crate) mod text;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::claim::{Claim, Doubt};
+use super::window::Window;
+use super::{Code, Finding};
+use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
+use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::inventory::NodeId;
+pub(crate) use load::{Reach, reach, steady};
+
+/// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
+/// arrival, and a caller may wait for a lost answer.
+const LEAD: Duration = Duration::from_secs(2);
+
+/// A network fault that was injected.
+#[derive(Debug, Clone, Copy)]
+pub struct NetworkFault<'a> {
+    run: &'a Run,
+    window: Window<'a>,
+    /// The traffic on which it acts.
+    pub scope: &'a FaultScope,
+}
+
+impl<'a> NetworkFault<'a> {
+    /// All network faults of a run whose traffic was measured.
+    pub fn all(run: &'a Run) -> impl Iterator<Item = NetworkFault<'a>> + Clone {
+        let scopes = run.traffic.faults.iter().filter(|_| !run.traffic.samples.is_empty());
+        scopes.filter_map(move |scope| {
+            let fault = run.record.faults.iter().find(|fault| fault.id == scope.fault)?;
+            Some(NetworkFault { run, window: Window::of(&run.record, fault)?, scope })
+        })
+    }
+
+    /// The fault.
+    pub fn span(&self) -> &'a FaultSpan {
+        self.window.fault
+    }
+
+    /// The samples of its time. A fault that is shorter than a sample gets those around it.
+    pub fn period(&self) -> Period<'a> {
+        let (traffic, from, to) =
+            (&self.run.traffic, self.window.injected.issued, self.window.end());
+        let inside = traffic.within(from, to);
+        if inside.0.is_empty() { traffic.around(from, to) } else { inside }
+    }
+
+    /// Whether a route is on one of its links.
+    pub fn names(&self, route: &Route) -> bool {
+        self.scope.links.iter().any(|link| link.names(route))
+    }
+
+    /// The traffic that it has matched.
+    pub fn matched(&self) -> Volume {
+        let flows = self.flows(self.period()).into_iter();
+        flows.filter(|(route, _)| !route.bypasses).map(|(_, volume)| volume).sum()
+    }
+
+    /// How many DNS queries it has affected.
+    pub fn failed_queries(&self) -> u64 {
+        let samples = self.run.traffic.around(self.window.injected.issued, self.window.end()).0;
+        let counts = samples.iter().flat_map(|sample| &sample.reading.failed_queries);
+        counts.filter(|(node, _)| self.scope.dns.contains(*node)).map(|(_, count)| count).sum()
+    }
+
+    fn flows(&self, period: Period<'a>) -> BTreeMap<&'a Route, Volume> {
+        let mut flows = period.flows();
+        flows.retain(|route, _| self.names(route));
+        flows
+    }
+
+    /// Whether none of its links had traffic at its time.
+    pub(crate) fn is_idle(&self) -> bool {
+        let period = self.run.traffic.around(self.window.injected.issued - LEAD, self.window.end());
+        !self.scope.links.is_empty() && self.flows(period).is_empty()
+    }
+
+    /// The nodes at its links and with its DNS fault, if their traffic is unknown.
+    pub(crate) fn unmeasured(&self) -> BTreeSet<&'a NodeId> {
+        let period = self.run.traffic.around(self.window.injected.issued - LEAD, self.window.end());
+        let ends = self.scope.links.iter().map(|link| &link.node).chain(&self.scope.dns);
+        ends.filter(|node| !period.measures(node)).collect()
+    }
+
+    /// A route between its sides that it has missed.
+    fn bypass(&self) -> Option<&'a Route> {
+        let flows = self.flows(self.run.traffic.around(Time::ZERO, self.window.end()));
+        flows.into_keys().find(|route| route.bypasses)
+    }
+
+    /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
+    /// had traffic, only its victims count: the rest of the system may have a group that never talks to them.
+    fn silent_group(&self) -> Option<&'a GroupRecord> {
+        let (groups, flows) = (&self.run.groups, self.flows(self.run.traffic.all()));
+        let is_linked = |a: &NodeId, b: &NodeId| {
+            self.scope.links.iter().any(|link| {
+                let peer = link.peer.as_ref().and_then(Party::node);
+                link.ports.is_empty() && [(a, Some(b)), (b, Some(a))].contains(&(&link.node, peer))
+            })
+        };
+        groups.iter().filter(|group| !group.nodes.is_empty()).find(|group| {
+            let is_cut_from = |other: &GroupRecord| {
+                let is_cut = |a| other.nodes.iter().all(|b| is_linked(a, b));
+                !other.nodes.is_empty() && group.nodes.iter().all(is_cut)
+            };
+            let is_victim = group.nodes.iter().all(|node| self.span().nodes.contains(node));
+            let has_talked = |node| flows.keys().any(|route| route.peer_of(node).is_some());
+            (is_victim || flows.is_empty())
+                && groups.iter().any(is_cut_from)
+                && !group.nodes.iter().any(has_talked)
+        })
+    }
+
+    /// Why the system may not have felt it. `is_planned`: the author of a scenario expects that it does.
+    fn doubt(&self, is_planned: bool) -> Option<Doubt> {
+        if let Some(route) = self.bypass() {
+            return Some((Code::FaultBypassed, text::bypassed(self.span(), route)));
+        }
+        let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
+        Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))
+    }
+}
+
+/// Judges the traffic. `None`: it was not measured.
+pub(crate) fn judge(run: &Run, has_checks: bool) -> Option<Finding> {
+    let (all, faults) = (run.traffic.all(), NetworkFault::all(run));
+    run.record.header.inventory.ids().find(|node| all.measures(node))?;
+    let missed = (reach(run) == Reach::Missed).then(|| (Code::LoadMissedNodes, text::missed(run)));
+    let unfelt = faults.clone().find_map(|fault| {
+        let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
+        Some((fault.doubt(is_planned)?, Some(fault.span())))
+    });
+    let (doubt, fault) = missed.map(|doubt| (doubt, None)).or(unfelt).unzip();
+    let (code, summary) = doubt.unzip();
+    let mut finding = Claim::violations(0)
+        .without_witnesses(code)
+        .finding(Code::Undecided, summary.unwrap_or_else(|| text::total(all)))
+        .during(fault.flatten());
+    for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
+        let (number, matched) = (fault.span().number(), fault.matched());
+        let figures = match fault.scope.links.is_empty() {
+            true => vec![("queries", fault.failed_queries())],
+            false => vec![("bytes", matched.bytes()), ("connections", matched.connections)],
+        };
+        let name = |what| format!("fault{number}_matched_{what}");
+        finding.figures.extend(figures.into_iter().map(|(what, count)| (name(what), count as f64)));
+        finding.evidence.push(text::matched(&fault));
+    }
+    Some(finding)
+}

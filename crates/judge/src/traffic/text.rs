@@ -1,0 +1,96 @@
+//! The sentences about the traffic of the system.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+
+use super::NetworkFault;
+use crate::describe::{self, count};
+use firedrill_record::history::FaultSpan;
+use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::traffic::{Party, Period, Route, Volume};
+
+/// How many nodes or peers a sentence names.
+const NAMES_MAX: usize = 6;
+
+/// Lists the first names, and counts the others.
+pub fn names(all: impl IntoIterator<Item = impl Display>) -> String {
+    let all = Vec::from_iter(all.into_iter().map(|name| name.to_string()));
+    match all.split_at_checked(NAMES_MAX) {
+        Some((first, rest)) if !rest.is_empty() => {
+            format!("{} and {} more", first.join(", "), rest.len())
+        }
+        _ => all.join(", "),
+    }
+}
+
+pub fn bytes(bytes: u64) -> String {
+    match bytes as f64 {
+        ..1e4 => format!("{bytes} bytes"),
+        bytes @ ..1e7 => format!("{:.0} kB", bytes / 1e3),
+        bytes => format!("{:.0} MB", bytes / 1e6),
+    }
+}
+
+fn volume(volume: Volume) -> String {
+    let connections = count(volume.connections as usize, "new connection");
+    format!("{} and {connections}", bytes(volume.bytes()))
+}
+
+pub(super) fn total(all: Period) -> String {
+    format!("the nodes had {}", volume(all.flows().into_values().sum()))
+}
+
+pub(super) fn matched(fault: &NetworkFault) -> String {
+    let what = match (fault.scope.links.is_empty(), fault.failed_queries()) {
+        (true, 1) => "1 DNS query".into(),
+        (true, queries) => format!("{queries} DNS queries"),
+        (false, _) => volume(fault.matched()),
+    };
+    format!("{}: matched {what}", describe::fault(fault.span()))
+}
+
+pub(super) fn missed(run: &Run) -> String {
+    let setting = match run.record.header.workload.client.as_str() {
+        "exec" => "let the client use the addresses that it gets from firedrill",
+        _ => "correct `url`, or remove it",
+    };
+    format!("the load caused no traffic at any node, so it went to another system; {setting}")
+}
+
+pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &Route) -> String {
+    let remedy = match caller {
+        Party::Node(_) => format!(
+            "give {caller} the address `{{nodes.{server}.PORT}}`, or let {server} announce \
+             `{{address.PORT}}`"
+        ),
+        _ => "use a port of `ports`, without `url`".into(),
+    };
+    format!(
+        "{}: {caller} reached {server} directly at its port {port}, and not through the proxy that \
+         has the fault; {remedy}",
+        describe::fault(fault)
+    )
+}
+
+pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> String {
+    let flows = all.flows();
+    let peers = flows.keys().flat_map(|route| {
+        let peers = group.nodes.iter().filter_map(|node| route.peer_of(node));
+        peers.filter(|peer| peer.node().is_none_or(|node| !group.nodes.contains(node))).map(
+            |peer| match peer {
+                Party::Outside(host) if *peer == route.server => format!("{host}:{}", route.port),
+                peer => peer.to_string(),
+            },
+        )
+    });
+    let peers = match BTreeSet::from_iter(peers) {
+        peers if peers.is_empty() => "it had no other traffic either".into(),
+        peers => format!("it talked only with {}", names(peers)),
+    };
+    format!(
+        "{}: the group {} never had traffic on these links; {peers}; cut a link that it uses, or add \
+         a load that uses this one",
+        describe::fault(fault),
+        group.name
+    )
+}

@@ -1,0 +1,152 @@
+//! Records the traffic of the nodes during the load, and the links of each fault. Before the first write, it finds out
+//! whether the workload's `url` leads to another system.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::Drill;
+use crate::error::Abort;
+use firedrill_agent::sockets;
+use firedrill_core::condition::{Condition, Peer, Port};
+use firedrill_core::event::EventKind;
+use firedrill_http::DirectClient;
+use firedrill_record::history::Time;
+use firedrill_record::history::traffic::{
+    FaultScope, FaultedLink, Party, Reading, TrafficObservation, TrafficSample,
+};
+use firedrill_record::inventory::NodeId;
+
+/// The length of a sample.
+const PERIOD: Duration = Duration::from_secs(1);
+/// How often a request to the `url` may miss the nodes, and the pause before the next one.
+const URL_TRIES: u32 = 4;
+const URL_PAUSE: Duration = Duration::from_millis(300);
+
+/// What to find out about the load.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// Whether the clients may use other addresses than those of the nodes.
+    pub is_indirect: bool,
+    /// The workload's `url`, if the drill starts the system.
+    pub url: Option<Url>,
+    /// Whether a search has chosen the faults.
+    pub is_trial: bool,
+}
+
+/// A request that changes nothing, and has no credentials.
+#[derive(Debug, Clone)]
+pub struct Url {
+    /// The client that sends it.
+    pub client: DirectClient,
+    /// The host and the port.
+    pub address: String,
+    /// The path.
+    pub path: String,
+}
+
+impl Drill {
+    /// Fails if a server answers at the workload's `url`, and no node notices. Without an answer, or with that of a
+    /// gateway that has no backend yet, the record decides later.
+    pub(super) async fn test_url(&self) -> Result<(), Abort> {
+        let Some(Url { client, address, path }) = &self.options.traffic.url else { return Ok(()) };
+        self.target.traffic().await;
+        for _ in 0..URL_TRIES {
+            if !client.status(address, path).await.is_ok_and(|status| status < 500) {
+                return Ok(());
+            }
+            let is_untouched = |reading: Reading| {
+                let mut used = reading.flows.iter().filter(|(_, volume)| volume.messages > 0);
+                reading.unmeasured.is_empty()
+                    && used.all(|(route, _)| route.caller.node().and(route.server.node()).is_some())
+            };
+            if !self.target.traffic().await.is_some_and(is_untouched) {
+                return Ok(());
+            }
+            sleep(URL_PAUSE).await;
+        }
+        Err(Abort::UrlMissesNodes { address: address.clone(), owner: self.owner(address).await })
+    }
+
+    async fn owner(&self, address: &str) -> Option<String> {
+        let all = Vec::from_iter(tokio::net::lookup_host(address).await.ok()?);
+        let local = all.iter().find(|address| address.ip().is_loopback());
+        let container = match local {
+            Some(address) => self.target.owner_of_port(address.port()).await,
+            None => None,
+        };
+        container.or_else(|| all.into_iter().find_map(sockets::describe_listener))
+    }
+
+    /// Starts to count, and returns whether the target does that. If the load may miss the nodes, first records the
+    /// traffic that they have without it.
+    pub(super) async fn start_counting(&self) -> bool {
+        let is_measured = self.target.traffic().await.is_some();
+        if is_measured && self.options.traffic.is_indirect {
+            let from = self.clock.now();
+            sleep(PERIOD).await;
+            self.record_traffic(from, TrafficObservation::Idle).await;
+        }
+        is_measured
+    }
+
+    /// Records the traffic until `end`, if it is measured.
+    pub(super) async fn follow_traffic(&self, is_measured: bool, end: &CancellationToken) {
+        let mut from = self.clock.now();
+        while is_measured && !end.is_cancelled() {
+            end.run_until_cancelled(sleep((from + PERIOD).since(self.clock.now()))).await;
+            from = self.record_traffic(from, TrafficObservation::Sample).await;
+        }
+    }
+
+    /// Records the traffic since `from`, and returns the end of that sample.
+    async fn record_traffic(
+        &self,
+        from: Time,
+        observation: fn(TrafficSample) -> TrafficObservation,
+    ) -> Time {
+        let to = self.clock.now();
+        if let Some(reading) = self.target.traffic().await {
+            self.emit(EventKind::Traffic(observation(TrafficSample::new(from, to, reading))));
+        }
+        to
+    }
+
+    /// Records on which traffic a fault with these conditions acts.
+    pub(super) fn record_scope(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+        let mut scope = FaultScope::default();
+        (scope.fault, scope.is_from_search) = (fault, self.options.traffic.is_trial);
+        let locations = self.options.book.locations();
+        for (node, Condition { links, dns, .. }) in conditions {
+            let whole = links.from.keys().chain(links.to.keys());
+            let link =
+                |peer: &Peer, ports| FaultedLink::new(node.clone(), Some(party(peer)), ports);
+            scope.links.extend(whole.map(|peer| link(peer, BTreeSet::new())));
+            for (peer, ports) in links.ports_from.iter().chain(&links.ports_to) {
+                // A name may be that of a port of either end.
+                let ends = [Some(node), party(peer).node()].map(|end| locations.get(end?));
+                let numbers = ports.iter().flat_map(|port| match port {
+                    Port::Number(number) => [Some(number.get()), None],
+                    Port::Name(name) => ends.map(|end| end?.ports.get(name).copied()),
+                });
+                scope.links.insert(link(peer, numbers.flatten().collect()));
+            }
+            let others = || FaultedLink::new(node.clone(), None, BTreeSet::new());
+            scope.links.extend(links.confined.then(others));
+            scope.dns.extend((!dns.is_healthy()).then(|| node.clone()));
+        }
+        if !scope.links.is_empty() || !scope.dns.is_empty() {
+            self.emit(EventKind::Traffic(TrafficObservation::Fault(scope)));
+        }
+    }
+}
+
+fn party(peer: &Peer) -> Party {
+    match peer {
+        Peer::Node(node) => Party::Node(node.clone()),
+        Peer::Clients => Party::Clients,
+        Peer::Outside(host) => Party::Outside(host.clone()),
+    }
+}
