@@ -213,6 +213,8 @@ codes! {
         CheckProgramFailed "check-program-failed",
         /// The check was not run, because its program is not allowed.
         CheckRefused "check-refused",
+        /// An outage may be due to either of two overlapping faults, and the verdict depends on which.
+        CauseUnknown "cause-unknown",
         /// The system may keep its data outside of what a disaster destroyed.
         DataNotDestroyed "data-not-destroyed",
         /// An outage lasted until firedrill healed a fault, so the system may never recover by itself.

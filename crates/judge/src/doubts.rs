@@ -32,6 +32,9 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
             best.filter(|best| verdict_on(best) == Verdict::Pass)
                 .map(|_| (Code::RunnerBusy, text::SATURATED.into()))
         }
+        Verdict::Inconclusive if measured.code == Code::CauseUnknown => {
+            Some((Code::CauseUnknown, text::EITHER_FAULT.into()))
+        }
         Verdict::Pass => check.average().and_then(|average| {
             let added = actions::needed_time(drill, average, &measured, verdict_on)?;
             Some((Code::TooUncertain, text::diluted(added)))

@@ -147,16 +147,31 @@ impl Recovery {
     /// The results of the selected faults. `None`: the record has no load.
     fn results<'a>(&self, record: &'a Record) -> Option<Vec<FaultResult<'a>>> {
         let load = Load::from_record(record)?;
-        let is_selected = |f: &&FaultSpan| {
-            let number = f.number().to_string();
-            self.0.fault.as_ref().is_none_or(|w| w.eq_ignore_ascii_case(&f.fault) || *w == number)
-        };
         let rule = Rule::from_spec(&self.0);
         let (outages, kinds) =
             (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
         let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
-        let faults = record.faults.iter().filter(is_selected);
+        let faults = record.faults.iter().filter(|fault| self.judges(fault));
         Some(faults.map(|fault| self.check_fault(&service, record, fault)).collect())
+    }
+
+    fn judges(&self, fault: &FaultSpan) -> bool {
+        self.0.fault.as_ref().is_none_or(|name| {
+            name.eq_ignore_ascii_case(&fault.fault) || *name == fault.number().to_string()
+        })
+    }
+
+    /// Whether service was down at the heal of a fault, after another injection that this check does not judge. No
+    /// result would have that outage, although the first fault may have caused it.
+    fn has_unjudged_outage(&self, service: &Service, window: Window, next: Time) -> bool {
+        let heal = window.fault.healed.as_ref().map(|heal| heal.issued);
+        let heal = heal.filter(|heal| self.0.from == Since::Injection && next < *heal);
+        heal.is_some_and(|heal| {
+            let mut earlier = Window::all(service.load.record).filter(|w| w.injected.issued < heal);
+            let found = service.back(window.injected.effective, heal).found;
+            earlier.any(|other| other.injected.issued >= next && !self.judges(other.fault))
+                && matches!(found, ServiceReturn::NotBack { .. })
+        })
     }
 
     fn check_fault<'a>(
@@ -237,6 +252,7 @@ impl Recovery {
             .claim
             .unbounded(result.helped_by.map(|_| doubt))
             .unbounded(result.partial.map(|_| Code::TooUncertain))
+            .unbounded(self.has_unjudged_outage(service, window, next).then_some(Code::CauseUnknown))
             .without_witnesses((!has_witness).then_some(Code::NoWitness))
             .judge(if back.is_some() { Code::RecoveryTooSlow } else { Code::NotRecovered });
         if let Some((code, after)) = result.disturbed_at.and_then(|at| service.after_heal(at, next))

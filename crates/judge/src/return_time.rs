@@ -5,7 +5,8 @@
 //! - The time starts at the confirmed injection, or at the start of the heal, so that a slow restart counts. A change
 //!   that is missing or not proven gives no time.
 //! - If another fault is still active at a heal, and it is not back before the heal of that fault, the time counts from
-//!   that later heal.
+//!   that later heal. Unless the outage began with that fault, it may still be due to the first one, so the worst
+//!   value counts from the first heal.
 //! - The observation ends at the next injection. If it is not back by then, but within the limit in spite of later
 //!   faults, that time is an upper bound: the check can then pass but not fail.
 
@@ -18,15 +19,15 @@ use std::time::Duration;
 use super::Code;
 use super::claim::Claim;
 use super::spec::Since;
-use super::window::{last_heal_of_active, next_injection};
-use firedrill_record::history::{FaultSpan, Record, Time};
+use super::window::{last_active, next_injection};
+use firedrill_record::history::{Change, FaultSpan, Record, Time};
 
 /// When something has to come back.
 #[derive(Debug, Clone, Copy)]
 pub struct Period<'a> {
     origin: Time,
-    /// Whether the origin is the heal of a fault.
-    is_after_heal: bool,
+    /// If the origin is the heal of a fault: the injection of that fault.
+    injection: Option<&'a Change>,
     /// The record whose injections interrupt the observation.
     faults: Option<&'a Record>,
     /// The end of the observation.
@@ -48,6 +49,8 @@ pub struct Seen<T> {
     down_until: Time,
     /// When it was back at the latest, to stay. The error says why nothing shows that.
     back_by: Result<Time, Code>,
+    /// Whether it worked at the end of a time that was too short to be back.
+    last_state: Option<bool>,
     /// What the check needs for its sentences and figures.
     detail: T,
 }
@@ -87,7 +90,8 @@ impl<'a> Period<'a> {
         }
         let is_after_heal = since == Since::Heal;
         let origin = if is_after_heal { change.issued } else { change.effective };
-        Ok(Period { is_after_heal, ..Period::among_faults(record, origin, until) })
+        let injection = fault.injected.as_ref().filter(|_| is_after_heal);
+        Ok(Period { injection, ..Period::among_faults(record, origin, until) })
     }
 
     /// From any time of a drill.
@@ -97,7 +101,7 @@ impl<'a> Period<'a> {
 
     /// Between two times, whatever faults there are.
     pub fn between(origin: Time, until: Time) -> Period<'a> {
-        Period { origin, is_after_heal: false, faults: None, until }
+        Period { origin, injection: None, faults: None, until }
     }
 
     /// Ends it at the next injection, because that could cause what the check is waiting for.
@@ -122,24 +126,35 @@ impl<'a> Period<'a> {
         limit: Duration,
         observe: impl Fn(Time, Time) -> Seen<T>,
     ) -> ReturnTime<T> {
-        let mut period = self;
-        while let Some(heal) = period.later_heal() {
+        // The first heal from which the time may have to count, although the origin is a later one.
+        let (mut period, mut earliest) = (self, None);
+        while let Some((own, other, heal)) = period.later_heal() {
             let before = Period { until: heal.min(self.until), ..period };
             if before
                 .ends()
                 .any(|end| observe(period.origin, end).back_by.is_ok_and(|at| at < heal))
             {
-                return before.measure(limit, &observe);
+                period = before;
+                break;
             }
-            period.origin = heal;
+            let began_with_other = match own.issued < other.issued {
+                true => observe(own.effective, other.issued).is_up(other.issued) == Some(true),
+                false => observe(other.effective, own.issued).is_up(own.issued) == Some(false),
+            };
+            earliest = earliest.or(Some(period.origin)).filter(|_| !began_with_other);
+            (period.origin, period.injection) = (heal, Some(other));
         }
-        period.measure(limit, &observe)
+        let mut time = period.measure(limit, &observe);
+        let worst = earliest.zip(time.most).map(|(from, most)| time.origin.since(from) + most);
+        time.claim = time.claim.unbounded((worst > Some(limit)).then_some(Code::CauseUnknown));
+        time
     }
 
-    /// The last heal of the faults that were active at the origin, if the origin is a heal.
-    fn later_heal(&self) -> Option<Time> {
-        let heal = last_heal_of_active(self.faults.filter(|_| self.is_after_heal)?, self.origin)?;
-        heal.unproven.is_none().then_some(heal.issued)
+    /// If the origin is a heal during other faults: its injection, and the injection and the heal of the last of them.
+    fn later_heal(&self) -> Option<(&'a Change, &'a Change, Time)> {
+        let other = last_active(self.faults?, self.origin)?;
+        let heal = other.fault.healed.as_ref().filter(|heal| heal.unproven.is_none())?;
+        Some((self.injection?, other.injected, heal.issued))
     }
 
     fn measure<T>(self, limit: Duration, observe: impl Fn(Time, Time) -> Seen<T>) -> ReturnTime<T> {
@@ -166,12 +181,12 @@ impl<'a> Period<'a> {
 impl<T> Seen<T> {
     /// It came back between these times.
     pub fn back(down_until: Time, back_by: Time, detail: T) -> Seen<T> {
-        Seen { down_until, back_by: Ok(back_by), detail }
+        Seen { down_until, back_by: Ok(back_by), last_state: None, detail }
     }
 
     /// It was not seen to come back. `doubt`: the code unless it was down for longer than the limit.
     pub fn not_back(down_until: Time, doubt: Code, detail: T) -> Seen<T> {
-        Seen { down_until, back_by: Err(doubt), detail }
+        Seen { down_until, back_by: Err(doubt), last_state: None, detail }
     }
 
     /// Nothing shows whether it was down.
@@ -179,9 +194,23 @@ impl<T> Seen<T> {
         Seen::not_back(Time::ZERO, doubt, detail)
     }
 
+    /// The time was too short for it to be back. `last_state`: whether it worked at the end.
+    pub fn briefly(last_state: Option<bool>, detail: T) -> Seen<T> {
+        Seen { last_state, ..Seen::nothing(Code::TooShort, detail) }
+    }
+
+    /// Whether it worked at the `end` of the observation. `None`: nothing shows that.
+    fn is_up(&self, end: Time) -> Option<bool> {
+        match self.back_by {
+            Ok(at) => Some(at <= end),
+            Err(_) => self.last_state.or((self.down_until > Time::ZERO).then_some(false)),
+        }
+    }
+
     /// Changes the detail.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Seen<U> {
-        Seen { down_until: self.down_until, back_by: self.back_by, detail: change(self.detail) }
+        let Seen { down_until, back_by, last_state, detail } = self;
+        Seen { down_until, back_by, last_state, detail: change(detail) }
     }
 }
 

@@ -75,7 +75,7 @@ impl<'a> Window<'a> {
 
     /// The last heal of the faults that were active at the heal of this one. `None`: there was none.
     pub fn last_overlapping_heal(&self) -> Option<&'a Change> {
-        last_heal_of_active(self.record, self.fault.healed.as_ref()?.issued)
+        last_active(self.record, self.fault.healed.as_ref()?.issued)?.fault.healed.as_ref()
     }
 
     /// Whether an operation was sent while the fault was certainly in effect.
@@ -94,11 +94,11 @@ impl<'a> Window<'a> {
     }
 }
 
-/// The last heal of the faults that were active at this time.
-pub fn last_heal_of_active(record: &Record, at: Time) -> Option<&Change> {
+/// Of the faults that were active at this time, the one with the last heal.
+pub fn last_active(record: &Record, at: Time) -> Option<Window<'_>> {
+    let healed_at = |window: &Window| window.fault.healed.as_ref().map(|heal| heal.issued);
     let active = Window::all(record).filter(|window| window.injected.issued <= at);
-    let heals = active.filter_map(|window| window.fault.healed.as_ref());
-    heals.filter(|heal| heal.issued > at).max_by_key(|heal| heal.issued)
+    active.filter(|window| healed_at(window) > Some(at)).max_by_key(healed_at)
 }
 
 /// When the first injection after this time starts.

@@ -12,6 +12,9 @@ pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or del
 pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted: \
                                see firedrill's log, or lower `rate`";
 
+pub const EITHER_FAULT: &str = "; but another fault overlapped this one, and the outage may be due \
+                                to either: inject them one after the other, or heal them together";
+
 pub fn diluted(added: Duration) -> String {
     format!(
         "; but not without the {:.0} s by which actions and waits changed the plan",

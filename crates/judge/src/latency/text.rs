@@ -51,9 +51,10 @@ pub fn counted(all: &Latencies) -> String {
         0 => String::new(),
         number => format!(" and {number} that timed out or found no worker"),
     };
-    let (successful, others) = (all.best.len() - all.unanswered, all.left_out);
-    format!(
-        "of {successful} successful operations{unanswered}, from their intended start, without \
-         {others} others"
-    )
+    let others = match all.left_out {
+        0 => String::new(),
+        others => format!(", without {others} others"),
+    };
+    let successful = all.best.len() - all.unanswered;
+    format!("of {successful} successful operations{unanswered}, from their intended start{others}")
 }

@@ -4,9 +4,10 @@
 //! a pass.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use super::facts::{self, Loss};
+use super::facts::{self, Cause, Loss, UnluckyLoss};
 use super::restores;
 use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
@@ -122,9 +123,9 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
             }
             age => {
                 let unlucky = unlucky_loss(run, &loss, spec);
-                let (best, most) = unlucky.unwrap_or((loss.time, Some(worst.time)));
+                let (best, most) = unlucky.map_or((loss.time, Some(worst.time)), |u| (u.best, u.worst));
                 let code = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
-                let remark = unlucky.map(|(best, most)| text::unlucky(best, most));
+                let remark = unlucky.map(text::unlucky);
                 let finding = Finding::new(code, summary + &remark.unwrap_or_default());
                 finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
             }
@@ -142,47 +143,52 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
         .with_figure("lost_writes", loss.missing.len() as f64)
 }
 
-/// The range of the loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the
-/// restore had data from after the latest backup.
-fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<(Duration, Option<Duration>)> {
+/// The loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the restore had
+/// data that no backup can have.
+fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
     let interval =
-        spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?;
+        spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?.0;
     let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
-    let latest = backups().last()?;
-    if loss.newest_kept.is_some_and(|kept| kept.operation.invoked > latest.to) {
-        return None;
-    }
+    let interrupted = run.protection.iter().filter_map(|observation| match observation {
+        Observation::BackupInterrupted { from, to } if *from < loss.fault.to => Some(*from..*to),
+        _ => None,
+    });
+    let written_at = loss.newest_kept.map(|kept| kept.operation.invoked);
     // A backup counts only when it is complete, and its data may be as old as its start.
-    let longest = backups().map(|backup| backup.to.since(backup.from)).max()?;
+    let longest = backups().map(|backup| backup.to.since(backup.from)).max().unwrap_or_default();
+    let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
+        // The data is from an archive, or from a backup that had saved it before the fault interrupted it.
+        let Range { start, end } = interrupted.filter(|b| written_at <= Some(b.end)).next_back()?;
+        let worst = loss.time.max(interval + longest.max(end.since(start)));
+        return Some(UnluckyLoss { best: loss.time, worst: Some(worst), cause: Cause::Interrupted });
+    };
     // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
     let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
     let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
     let previous = backups().filter(|backup| backup.to <= start).last();
-    let is_latest_fresh = previous
-        .zip(loss.newest_kept)
-        .is_some_and(|(previous, kept)| kept.operation.invoked > previous.to);
-    let intervals =
-        interval.0.max(longest) * (1 + stale_backups_in_a_row(backups(), is_latest_fresh));
+    let is_latest_fresh = previous.is_some_and(|previous| written_at > Some(previous.to));
+    let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
     // A backup that took far longer than all others before it was interrupted may never have ended.
-    let has_hung = run.protection.iter().any(|observation| {
-        matches!(observation, Observation::BackupInterrupted { from, to }
-            if *from < loss.fault.to && to.since(*from) > 2 * longest + HANG_MARGIN)
-    });
-    let best = (interval.0 + least).max(loss.time);
-    Some((best, (!has_hung).then_some(best.max(intervals + longest + most))))
+    let has_hung = interrupted.into_iter().any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
+    let best = (interval + least).max(loss.time);
+    let worst = best.max(interval.max(longest) * (1 + stale) + longest + most);
+    let cause = if stale > 0 { Cause::Stale(stale) } else { Cause::Schedule };
+    Some(UnluckyLoss { best, worst: Some(worst).filter(|_| !has_hung), cause })
 }
 
-/// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or
-/// exactly as much as the one before. Only the latest backup was restored. So an unchanged size is known to be normal
-/// only if that backup has one, and has data that the one before cannot have (`is_latest_fresh`).
+/// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or about as
+/// much as the one before. Only the latest backup was restored. So an unchanged size is known to be normal only if that
+/// backup has one, and has data that the one before cannot have (`is_latest_fresh`).
 fn stale_backups_in_a_row<'a>(
     backups: impl Iterator<Item = facts::Backup<'a>>,
     is_latest_fresh: bool,
 ) -> u32 {
     let size = |backup: facts::Backup| backup.files.iter().map(|file| file.1 as f64).sum();
     let sizes: Vec<f64> = backups.map(size).collect();
-    let repeats = |at: usize| at > 0 && sizes[at] == sizes[at - 1];
+    // A header changes the size a little, even if the data is the same.
+    let growth = sizes.windows(2).map(|pair| pair[1] - pair[0]).fold(0.0, f64::max);
+    let repeats = |at: usize| at > 0 && (sizes[at] - sizes[at - 1]).abs() <= growth / 10.0;
     let Some(latest) = sizes.len().checked_sub(1) else { return 0 };
     // If the data grows evenly from nothing, the first of n backups has 1/n of the size of the latest.
     let smallest = sizes[latest] / sizes.len() as f64 / 10.0;

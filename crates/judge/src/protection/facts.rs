@@ -22,6 +22,25 @@ pub(super) struct Loss<'a> {
     pub hole: Option<[Write<'a>; 2]>,
 }
 
+/// What a fault at the worst moment between two backups would lose.
+#[derive(Clone, Copy)]
+pub(super) struct UnluckyLoss {
+    pub best: Duration,
+    /// `None`: a backup hung.
+    pub worst: Option<Duration>,
+    pub cause: Cause,
+}
+
+/// What decides the worst loss.
+#[derive(Clone, Copy)]
+pub(super) enum Cause {
+    Schedule,
+    /// This many backups in a row may have saved no new data.
+    Stale(u32),
+    /// The restore may have used a backup that the fault interrupted.
+    Interrupted,
+}
+
 /// An element that a read saw too late.
 pub(super) struct Sighting<'a> {
     pub key: Key,

@@ -151,6 +151,11 @@ fn worst_moment_of_the_backup_interval_counts() {
     let run = with(set(&DISASTER, |e| e <= 60 || e > 70), [backup(60.5, None), hung]);
     let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(2)) };
     assert_eq!(ProtectionCheck::DataLoss(spec).check(&run).code, Code::TooUncertain, "one hung");
+    let saved = Observation::BackupInterrupted { from: at(69.5), to: at(70.5) };
+    let run = with(set(&DISASTER, |e| e != 70), [backup(9.5, None), saved]);
+    let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(60)) };
+    let finding = ProtectionCheck::DataLoss(spec).check(&run);
+    assert_eq!(finding.code, Code::TooUncertain, "an interrupted backup may have the data");
     assert_eq!(code(69, 60), Code::Ok, "an archive has newer data than the backup");
 }
 
@@ -166,7 +171,8 @@ fn backups_that_may_have_saved_nothing_lengthen_the_interval() {
         ProtectionCheck::DataLoss(spec).check(&run).code
     };
     assert_eq!([[1000, 2000, 3000], [4096; 3], [9000, 100, 110]].map(code), [Code::Ok; 3]);
-    assert_eq!([[1000, 2, 3000], [1000, 1000, 3000]].map(code), [Code::TooUncertain; 2]);
+    let doubtful = [[1000, 2, 3000], [1000, 1000, 3000], [1000, 1030, 3000]];
+    assert_eq!(doubtful.map(code), [Code::TooUncertain; 3]);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::facts::{self, Loss, Sighting, Step, Use};
+use super::facts::{Cause, UnluckyLoss, self, Loss, Sighting, Step, Use};
 use super::writes::Write;
 use super::{Injected, ProtectionCheck, injected};
 use crate::describe::{self, count};
@@ -461,12 +461,22 @@ pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
 }
 
 /// Follows the measured loss, if backups run at intervals.
-pub fn unlucky(best: Duration, worst: Option<Duration>) -> String {
+pub(super) fn unlucky(UnluckyLoss { best, worst, cause }: UnluckyLoss) -> String {
     let Some(worst) = worst else {
         return "; but a backup hung, so a later fault could have lost more".into();
     };
     let [best, worst] = [best, worst].map(|time| time.as_secs_f64());
+    let cause = match cause {
+        Cause::Schedule => String::new(),
+        Cause::Stale(count) => {
+            format!(", because by their sizes, {count} in a row may have saved no new data")
+        }
+        Cause::Interrupted => ", if the data came from the backup that this fault interrupted; \
+                               let the fault come between two backups"
+            .into(),
+    };
     format!(
-        "; with `backup.every`, a fault just before the next backup loses {best:.1} to {worst:.1} s"
+        "; with `backup.every`, a fault just before the next backup loses {best:.1} to {worst:.1} \
+         s{cause}"
     )
 }

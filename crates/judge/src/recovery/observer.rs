@@ -64,6 +64,14 @@ impl Service<'_> {
         points.filter(|point| !self.load.has_met_stall(point)).rfind(is_sign).map(Point::at)
     }
 
+    /// Whether the operations of a short time succeeded. The fault at its end may have met the last ones.
+    fn last_state(&self, from: Time, to: Time) -> Option<bool> {
+        let settled = self.load.between(from, to).iter();
+        let mut settled = settled.filter(|p| p.returned() <= to || p.at() + WAIT < to).peekable();
+        settled.peek()?;
+        Some(settled.all(|point| point.is_ok() && point.returned() <= to))
+    }
+
     /// Says when service was down and back between two times. `injection_time` adds to the resolution.
     pub fn observe(
         &self,
@@ -77,10 +85,8 @@ impl Service<'_> {
                 return Seen::nothing(Code::NoOperations, RecoveryOutcome::Idle);
             }
             ServiceReturn::TooShort => {
-                return Seen::nothing(
-                    Code::TooShort,
-                    RecoveryOutcome::TooShort(next.since(origin)),
-                );
+                let outcome = RecoveryOutcome::TooShort(next.since(origin));
+                return Seen::briefly(self.last_state(origin, next), outcome);
             }
             ServiceReturn::NotBack { last_bad } => {
                 let (waited, before_fault) = (next.since(origin), next < self.load.ended_at);

@@ -1,23 +1,28 @@
-//! Keeps one object unchanged across each injection, so that a read shows whether its data has survived.
+//! Keeps the latest writes unchanged across each injection, so that reads show whether they have survived.
 //!
-//! A write replaces the value of a register, and an addition or a dequeue of unknown outcome can hide a loss. So from
-//! the start of an injection, these calls avoid one object. They return to it when a call that was sent after the
-//! injection has succeeded there. Other calls still use the object, so its outage remains visible.
+//! A write replaces the value of a register, and an addition or a dequeue of unknown outcome can hide a loss. So these
+//! calls avoid the object with the latest write before an injection. An injection takes time, and a fault loses the
+//! newest writes first, so they also avoid the object with the latest write during it. They return to an object when a
+//! call that was sent after the injection has succeeded there. Other calls still use it, so its outage remains visible.
 
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
+use crate::generate::Spared;
 use firedrill_record::history::{Call, Key, Outcome, Reply};
 
-/// Chooses and releases the reserved object.
+/// Chooses and releases the reserved objects.
 #[derive(Debug, Default)]
 pub struct Reserve(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     objects: BTreeMap<Key, Object>,
-    reserved: Option<Key>,
+    /// The objects with the latest write before and during an injection.
+    reserved: [Option<Key>; 2],
+    /// Whether a call has not succeeded since the injection began. Later writes are newer than the fault.
+    is_disturbed: bool,
     /// The number of injections in progress.
     injections: u32,
     /// The number of calls so far.
@@ -53,8 +58,8 @@ impl Reserve {
             let mut state = self.0.lock();
             let written = state.objects.iter().filter(|(_, object)| object.written_at > 0);
             let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
-            state.reserved = state.reserved.or(best.map(|(key, _)| *key));
-            state.injections += 1;
+            state.reserved[0] = state.reserved[0].or(best.map(|(key, _)| *key));
+            (state.injections, state.is_disturbed) = (state.injections + 1, false);
         }
         let output = injection.await;
         let mut state = self.0.lock();
@@ -63,10 +68,15 @@ impl Reserve {
         output
     }
 
-    /// Returns the call that `generate` chooses for the reserved object, with its number.
-    pub(super) fn start(&self, generate: impl FnOnce(Option<Key>) -> Call) -> (Call, u64) {
+    /// Returns the call that `generate` chooses, with its number.
+    pub(super) fn start(&self, generate: impl FnOnce(Spared) -> Call) -> (Call, u64) {
         let mut state = self.0.lock();
-        let call = generate(state.reserved);
+        let mut spared = Spared { reserved: state.reserved, busy: vec![] };
+        if state.injections > 0 {
+            let busy = state.objects.iter().filter(|(_, object)| object.in_flight > 0);
+            spared.busy = busy.map(|(key, _)| *key).collect();
+        }
+        let call = generate(spared);
         if let Some((key, true)) = classify(&call) {
             state.objects.entry(key).or_default().in_flight += 1;
         }
@@ -79,8 +89,9 @@ impl Reserve {
         let Some((key, can_hide_loss)) = classify(call) else { return };
         let mut state = self.0.lock();
         if outcome.is_ok() && state.injections == 0 && number > state.injected_at {
-            state.reserved.take_if(|reserved| *reserved == key);
+            state.reserved = state.reserved.map(|reserved| reserved.filter(|other| *other != key));
         }
+        state.is_disturbed |= !outcome.is_ok();
         if call.is_read() {
             return;
         }
@@ -91,6 +102,10 @@ impl Reserve {
             Outcome::Unknown(_) if can_hide_loss => object.written_at = 0,
             _ => {}
         }
+        let is_witness = object.written_at == number && object.in_flight == 0;
+        if is_witness && state.injections > 0 && !state.is_disturbed {
+            state.reserved[1] = Some(key);
+        }
     }
 }
 
@@ -99,19 +114,23 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn idle_object_is_reserved_until_a_read_after_the_injection() {
+    async fn latest_writes_are_reserved_until_a_read_after_the_injection() {
         let (reserve, ok) = (Reserve::default(), Outcome::Ok(Reply::Done));
         let start = |call: Call| reserve.start(|_| call);
         let finish = |(call, number), outcome| reserve.finish(&call, number, outcome);
         (0..3).for_each(|key| finish(start(Call::Write { key, value: 1 }), &ok));
         start(Call::Write { key: 2, value: 2 });
-        let early = reserve.during(async { start(Call::Read { key: 1 }) }).await;
+        let injection = async {
+            finish(start(Call::Write { key: 3, value: 1 }), &ok);
+            start(Call::Read { key: 1 })
+        };
+        let early = reserve.during(injection).await;
         let refused = Outcome::Fail("refused".into());
         finish(early, &ok);
         finish(start(Call::Read { key: 1 }), &refused);
         finish(start(Call::Read { key: 0 }), &ok);
-        assert_eq!(reserve.0.lock().reserved, Some(1));
+        assert_eq!(reserve.0.lock().reserved, [Some(1), Some(3)]);
         finish(start(Call::Read { key: 1 }), &ok);
-        assert_eq!(reserve.0.lock().reserved, None);
+        assert_eq!(reserve.0.lock().reserved, [None, Some(3)]);
     }
 }

@@ -75,13 +75,28 @@ trait ModelGenerator: Send {
 struct Random {
     rng: ChaCha8Rng,
     mix: Mix,
-    reserved: Option<Key>,
+    spared: Spared,
+}
+
+/// The objects that a call avoids if it can hide a loss.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Spared {
+    /// Those that are kept unchanged, the more important one first.
+    pub reserved: [Option<Key>; 2],
+    /// Those that have such a call in flight, in order.
+    pub busy: Vec<Key>,
 }
 
 impl Random {
-    /// Replaces the reserved key with the next of all `keys`.
+    /// Replaces a spared key with the next free one of all `keys`. If none is free, it spares fewer.
     fn unreserved(&self, key: Key, keys: u32) -> Key {
-        if self.reserved == Some(key) { (key + 1) % keys } else { key }
+        let Spared { reserved, busy } = &self.spared;
+        let first_free = |reserved: &[Option<Key>], busy: &[Key]| {
+            let mut all = (key..keys).chain(0..key);
+            all.find(|key| !reserved.contains(&Some(*key)) && busy.binary_search(key).is_err())
+        };
+        let free = first_free(reserved, busy).or_else(|| first_free(reserved, &[]));
+        free.or_else(|| first_free(&reserved[..1], &[])).unwrap_or(key)
     }
     /// Returns a random number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: u32) -> u32 {
@@ -135,19 +150,19 @@ impl Generator {
             Model::Requests => Box::new(requests::Requests { keys }),
         };
         Generator {
-            random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix, reserved: None },
+            random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix, spared: Spared::default() },
             calls,
         }
     }
 
     /// Returns the next call for this process.
     pub fn next(&mut self, process: Process) -> Call {
-        self.next_sparing(process, None)
+        self.next_sparing(process, Spared::default())
     }
 
-    /// Returns a next call that cannot hide a loss of the `reserved` object, unless that is the only one.
-    pub fn next_sparing(&mut self, process: Process, reserved: Option<Key>) -> Call {
-        self.random.reserved = reserved;
+    /// Returns a next call that cannot hide a loss of the spared objects, unless there are no others.
+    pub(crate) fn next_sparing(&mut self, process: Process, spared: Spared) -> Call {
+        self.random.spared = spared;
         self.calls.next(&mut self.random, process)
     }
 

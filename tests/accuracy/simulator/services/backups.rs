@@ -51,6 +51,8 @@ pub struct Setup {
     /// How many backups in a row have the same data.
     copies: usize,
     backup_time: Millis,
+    /// Whether a restore can use a backup as soon as it has started, because the rest of its time is a verification.
+    saves_at_once: bool,
     /// Operations per second.
     rate: f64,
     every: Millis,
@@ -105,6 +107,12 @@ impl Behavior for Database {
         self.0.backup_time
     }
 
+    fn start_command(&self, name: &str, at: Millis) {
+        if name == "backup" && self.0.saves_at_once {
+            self.1.lock().unwrap().backup = Some(at - self.0.lag);
+        }
+    }
+
     fn finish_command(&self, name: &str, started_at: Millis) {
         let (setup, data) = (&self.0, &mut *self.1.lock().unwrap());
         if name == "backup" {
@@ -114,7 +122,7 @@ impl Behavior for Database {
             data.backups += 1;
             let saved = data.journal.iter().filter(|(at, ..)| Some(*at) <= data.backup).count();
             let file = self.2.get().unwrap().join(data.backups.to_string());
-            return fs::write(file, "item".repeat(saved)).unwrap();
+            return fs::write(file, "item".repeat(saved) + &"#".repeat(data.backups)).unwrap();
         }
         let before = std::mem::take(&mut data.items);
         for (at, item, is_added) in &data.journal {
@@ -162,7 +170,8 @@ impl Setup {
                     intervals * self.every.max(self.backup_time) + self.backup_time + self.lag;
                 let best = intervals * self.every + self.lag;
                 let (worst, limit) = (loss + 10.0, self.at_most);
-                let is_clear = worst + gap <= limit;
+                let is_interrupted = data.backup > Some(self.disaster_at - 2.0 * self.backup_time);
+                let is_clear = worst + gap <= limit && !(self.saves_at_once && is_interrupted);
                 ("data-loss", Truth { best, worst, limit, is_clear, figures: vec![] })
             }
             Check::Erasure => ("erasure", of_removals),
@@ -194,6 +203,7 @@ impl Simulation for Setup {
         Setup {
             seed,
             copies,
+            saves_at_once: check == Check::DataLoss && copies == 1 && seed.is_multiple_of(2),
             check,
             defect,
             lag,

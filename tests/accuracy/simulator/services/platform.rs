@@ -53,7 +53,10 @@ pub trait Behavior: Send + Sync {
         0.0
     }
 
-    /// Completes a command in a node. `name` is its first argument.
+    /// Starts a command in a node. `name` is its first argument.
+    fn start_command(&self, _name: &str, _at: Millis) {}
+
+    /// Completes it.
     fn finish_command(&self, _name: &str, _started_at: Millis) {}
 
     /// Whether the files of a node show the values of the clients.
@@ -152,6 +155,7 @@ impl Target for Platform {
     ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
         Some(Box::pin(async {
             let started_at = self.now();
+            self.behavior.start_command(&argv[1], started_at);
             sleep(duration(self.behavior.command_time())).await;
             self.behavior.finish_command(&argv[1], started_at);
             Ok(())
