@@ -252,7 +252,9 @@ impl Recovery {
             .claim
             .unbounded(result.helped_by.map(|_| doubt))
             .unbounded(result.partial.map(|_| Code::TooUncertain))
-            .unbounded(self.has_unjudged_outage(service, window, next).then_some(Code::CauseUnknown))
+            .unbounded(
+                self.has_unjudged_outage(service, window, next).then_some(Code::CauseUnknown),
+            )
             .without_witnesses((!has_witness).then_some(Code::NoWitness))
             .judge(if back.is_some() { Code::RecoveryTooSlow } else { Code::NotRecovered });
         if let Some((code, after)) = result.disturbed_at.and_then(|at| service.after_heal(at, next))

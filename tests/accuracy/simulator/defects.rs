@@ -3,12 +3,13 @@
 use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
-use super::services::{autoscaler, backups, broker, monitoring};
+use super::services::{application, autoscaler, backups, broker, monitoring};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Defect {
     Store(store::Defect),
+    Application(application::Defect),
     Broker(broker::Defect),
     Monitoring(monitoring::Defect),
     Autoscaler(autoscaler::Defect),

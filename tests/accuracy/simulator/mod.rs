@@ -72,7 +72,7 @@ fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
 mod sample {
     use std::ops::Range;
 
-    use super::services::{autoscaler, backups, broker, monitoring, releases};
+    use super::services::{application, autoscaler, backups, broker, monitoring, releases};
     use super::{Simulation, store};
 
     fn laws_hold<S: Simulation>(seeds: Range<u64>) {
@@ -101,6 +101,11 @@ mod sample {
             super::simulate::<store::Setup>(seed..seed + 1).assert_laws_hold();
         }
         super::simulate::<monitoring::Setup>(1_125..1_126).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_applications() {
+        laws_hold::<application::Setup>(0..400);
     }
 
     #[test]
@@ -133,7 +138,7 @@ mod long {
     use std::env;
     use std::ops::Range;
 
-    use super::services::{autoscaler, backups, broker, monitoring, releases};
+    use super::services::{application, autoscaler, backups, broker, monitoring, releases};
     use super::store;
 
     const SEEDS: u64 = 5_000;
@@ -154,6 +159,11 @@ mod long {
     #[test]
     fn laws_hold_for_new_seeds() {
         super::simulate::<store::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_applications() {
+        super::simulate::<application::Setup>(seeds()).assert_laws_hold();
     }
 
     #[test]

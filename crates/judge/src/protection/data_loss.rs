@@ -123,7 +123,8 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
             }
             age => {
                 let unlucky = unlucky_loss(run, &loss, spec);
-                let (best, most) = unlucky.map_or((loss.time, Some(worst.time)), |u| (u.best, u.worst));
+                let (best, most) =
+                    unlucky.map_or((loss.time, Some(worst.time)), |u| (u.best, u.worst));
                 let code = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
                 let remark = unlucky.map(text::unlucky);
                 let finding = Finding::new(code, summary + &remark.unwrap_or_default());
@@ -160,7 +161,11 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
         // The data is from an archive, or from a backup that had saved it before the fault interrupted it.
         let Range { start, end } = interrupted.filter(|b| written_at <= Some(b.end)).next_back()?;
         let worst = loss.time.max(interval + longest.max(end.since(start)));
-        return Some(UnluckyLoss { best: loss.time, worst: Some(worst), cause: Cause::Interrupted });
+        return Some(UnluckyLoss {
+            best: loss.time,
+            worst: Some(worst),
+            cause: Cause::Interrupted,
+        });
     };
     // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
@@ -170,7 +175,8 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let is_latest_fresh = previous.is_some_and(|previous| written_at > Some(previous.to));
     let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
     // A backup that took far longer than all others before it was interrupted may never have ended.
-    let has_hung = interrupted.into_iter().any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
+    let has_hung =
+        interrupted.into_iter().any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
     let best = (interval + least).max(loss.time);
     let worst = best.max(interval.max(longest) * (1 + stale) + longest + most);
     let cause = if stale > 0 { Cause::Stale(stale) } else { Cause::Schedule };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::facts::{Cause, UnluckyLoss, self, Loss, Sighting, Step, Use};
+use super::facts::{self, Cause, Loss, Sighting, Step, UnluckyLoss, Use};
 use super::writes::Write;
 use super::{Injected, ProtectionCheck, injected};
 use crate::describe::{self, count};

@@ -13,7 +13,12 @@ fn judge(faults: &[(f64, f64)], since: Since, back: f64) -> (Code, Option<Durati
     judge_outage(faults, since, if since == Since::Heal { faults[1].0 } else { 0.0 }, back)
 }
 
-fn judge_outage(faults: &[(f64, f64)], since: Since, down: f64, back: f64) -> (Code, Option<Duration>) {
+fn judge_outage(
+    faults: &[(f64, f64)],
+    since: Since,
+    down: f64,
+    back: f64,
+) -> (Code, Option<Duration>) {
     let mut record = record("register");
     record.faults =
         (0..).zip(faults).map(|(id, (from, to))| kill(id, ms(*from), ms(*to))).collect();

@@ -376,9 +376,9 @@ impl Shared {
     ) -> Option<Call> {
         self.counts.started.fetch_add(1, Ordering::Relaxed);
         let process = session.process();
-        let (call, number) = self.reserve.start(|spared| {
-            call.unwrap_or_else(|| self.generator().next_sparing(process, spared))
-        });
+        let (call, number) = self
+            .reserve
+            .start(|spared| call.unwrap_or_else(|| self.generator().next_sparing(process, spared)));
         let id = self.sink.invoked(Invocation {
             process,
             node: session.node(&call),

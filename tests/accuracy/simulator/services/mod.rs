@@ -1,6 +1,7 @@
-//! Systems around a simple service: a message broker, monitoring, an autoscaler, backups, and
-//! releases. They share their platform and their faults, which never overlap.
+//! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, and releases.
+//! They share their platform. Most also share their faults, which never overlap.
 
+pub mod application;
 pub mod autoscaler;
 pub mod backups;
 pub mod broker;

@@ -10,6 +10,7 @@ use firedrill::agent::plaintext::{Marks, Scan};
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
 use firedrill::history::scaling::GroupSize;
+use firedrill::history::traffic::Reading;
 use firedrill::history::{Call, Key, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
@@ -46,6 +47,19 @@ pub trait Behavior: Send + Sync {
 
     fn is_served_during_faults(&self) -> bool {
         true
+    }
+
+    /// Learns the new condition of a node.
+    fn change(&self, _node: &NodeId, _: &Condition, _now: Millis) {}
+
+    /// Whether it answers a request that arrives now.
+    fn serves(&self, _now: Millis) -> bool {
+        true
+    }
+
+    /// Its traffic since the previous call.
+    fn traffic(&self, _now: Millis) -> Option<Reading> {
+        None
     }
 
     /// The duration of a command in a node.
@@ -117,11 +131,12 @@ impl Target for Platform {
 
     fn apply<'a>(
         &'a self,
-        _: &'a NodeId,
+        node: &'a NodeId,
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         Box::pin(async move {
             sleep(duration(ORDER_DELAY)).await;
+            self.behavior.change(node, condition, self.now());
             let mut faults = self.faults.lock().unwrap();
             let current = faults.last_mut().filter(|fault| fault.end == NEVER);
             match (current, condition.life == Life::Running) {
@@ -160,6 +175,10 @@ impl Target for Platform {
             self.behavior.finish_command(&argv[1], started_at);
             Ok(())
         }))
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        Box::pin(async { self.behavior.traffic(self.now()) })
     }
 
     fn storage(&self) -> Option<&dyn Storage> {
@@ -212,7 +231,9 @@ impl Client for Platform {
             let sent_at = self.now();
             sleep(duration(self.behavior.latency())).await;
             let is_down = self.faults().last().is_some_and(|fault| fault.end == NEVER);
-            if is_down && !self.behavior.is_served_during_faults() {
+            if is_down && !self.behavior.is_served_during_faults()
+                || !self.behavior.serves(self.now())
+            {
                 return Outcome::Fail("connection refused".into());
             }
             let reply = self.behavior.execute(self, call, sent_at);

@@ -70,7 +70,24 @@ pub fn setup(seed: u64) -> Setup {
             .extend([Check::FaultedAvailability { percent }, Check::FaultedLatency { limit }]);
     }
     let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
-    Setup { system, scenario, interference }
+    let setup = Setup { system, scenario, interference };
+    match model == Model::Register && setup.system.has(Defect::LosesWrites) && variants.chance(0.4)
+    {
+        true => with_small_loss(&mut variants, setup),
+        false => setup,
+    }
+}
+
+/// Loses only writes that were acknowledged during a slow kill. Later writes wait, and overwrite the registers.
+fn with_small_loss(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
+    let (kill_time, defect_size) = (Some(250.0), dice.between(30.0, 100.0));
+    let (nodes, gateway, latency) = (3, Gateway::Queues, dice.between(1.0, 5.0));
+    let system = System { nodes, kill_time, defect_size, gateway, latency, cache: None, ..system };
+    let faults = vec![Fault { kind: "kill", nodes: "leader", at: FIRST_FAULT, length: 3_000.0 }];
+    let (rate, checks) = (dice.between(30.0, 60.0), vec![Check::LostWrites { max: 0 }]);
+    let scenario =
+        Scenario { nodes, rate, timeout: 3_000.0, workers: None, faults, checks, ..scenario };
+    Setup { system, scenario, interference: None }
 }
 
 fn data_checks(dice: &mut Dice, model: Model) -> Vec<Check> {
@@ -98,6 +115,7 @@ fn system(dice: &mut Dice, model: Model) -> System {
             Some(Defect::SlowFailover) => dice.between(4_000.0, 20_000.0),
             _ => dice.between(100.0, 2_000.0),
         },
+        kill_time: None,
         startup: dice.between(50.0, 2_000.0),
         catch_up: dice.between(50.0, 2_000.0),
         apply_time: 0.0,

@@ -220,7 +220,11 @@ impl Target for Platform {
                 self.cluster().note_heal();
             }
             let must_start = life.has_process() && !before.life.has_process();
-            let delay = if must_start { self.cluster().system.startup } else { ORDER_DELAY };
+            let kill_time = self.cluster().system.kill_time.filter(|_| life == Life::Killed);
+            let delay = match must_start {
+                true => self.cluster().system.startup,
+                false => kill_time.unwrap_or(ORDER_DELAY),
+            };
             sleep(duration(delay)).await;
             let cut_from = links.keys().filter_map(|peer| match peer {
                 Peer::Node(peer) => Some(node_index(peer)),

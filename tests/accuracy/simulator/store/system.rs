@@ -13,6 +13,8 @@ pub struct System {
     pub latency: Millis,
     /// The time from the loss of the leader until a majority has a new one.
     pub failover: Millis,
+    /// The time from the order to kill a node until it is dead, if that is noticeable.
+    pub kill_time: Option<Millis>,
     /// The time that a process needs to start.
     pub startup: Millis,
     /// The time that a returning member needs to catch up.

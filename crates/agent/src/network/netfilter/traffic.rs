@@ -122,7 +122,7 @@ fn write_counters(batch: &mut Batch, parent: &str, is_server: bool, is_incoming:
             });
         }
     }
-    batch.rule(Table::Internet, &chain, "", Expressions::accept);
+    batch.rule(Table::Internet, &chain, "", |e| e.accept());
     chain
 }
 

@@ -17,7 +17,9 @@ impl Facts<'_> {
         let write = |change: &Change| (change.access.process, change.access.at.to_bits());
         let lost = self.lost().map(write).collect::<BTreeSet<_>>().len();
         // A register has lost nothing that a later write would have replaced anyway, and lost additions can cancel out.
+        // But the drill must not let that happen to the last write before a single fault.
         let certain = match self.setup.scenario.model {
+            Model::Register if self.setup.system.kill_time.is_some() => lost.min(1),
             Model::Register => self.count_keys(|all| all.last().is_some_and(Change::is_lost)),
             Model::Counter => self.count_keys(|all| sum(all.iter().filter(|c| c.is_lost())) != 0),
             _ => lost,

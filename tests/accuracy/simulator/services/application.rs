@@ -1,0 +1,212 @@
+//! An API with its database, and a node that nothing uses. The API may reach the database past firedrill's proxies, and
+//! the load may go to another copy of the application.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+
+use firedrill::condition::{Condition, Life};
+use firedrill::drill::Options;
+use firedrill::history::run::Run;
+use firedrill::history::traffic::{Party, Reading, Route, Volume};
+use firedrill::inventory::NodeId;
+
+use super::platform::{Behavior, Platform};
+use super::{stricter, truth_of_time};
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::{self, Drill};
+use crate::simulator::truth::Reality;
+use crate::simulator::{self, Millis, NEVER, Simulation, store};
+
+const FAULT_AT: Millis = 4_000.0;
+
+/// Why the system or its clients do not feel a fault.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Defect {
+    /// The API has found the database's own address, for all requests or for some.
+    BypassesProxy,
+    /// The API reaches the database in a way that is not measured, such as a Unix socket.
+    HiddenPath,
+    /// The load goes to another copy.
+    LoadMissesNodes,
+}
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    seed: u64,
+    defect: Option<Defect>,
+    /// Operations per second.
+    rate: f64,
+    /// The time that the API needs to do without its database.
+    failover: Millis,
+    /// How long a cache hides the loss of the database.
+    grace: Millis,
+    /// How long the database needs after a kill, although its port is open. `None`: the fault is a partition.
+    startup: Option<Millis>,
+    length: Millis,
+    /// When the unused node is paused, after the first injection, and for how long.
+    pause: Option<(Millis, Millis)>,
+    /// Whether the clients use a `url`.
+    is_indirect: bool,
+    within: Millis,
+    from_heal: bool,
+    judges_only_first: bool,
+}
+
+#[derive(Default)]
+struct State {
+    /// When the database was killed or cut off.
+    fault: Option<Range<Millis>>,
+    flows: BTreeMap<Route, Volume>,
+    read_at: Millis,
+}
+
+struct Application(Setup, Mutex<State>);
+
+fn node(name: &str) -> Party {
+    Party::Node(NodeId::new(name))
+}
+
+impl Behavior for Application {
+    fn change(&self, node: &NodeId, condition: &Condition, now: Millis) {
+        let fault = &mut self.1.lock().unwrap().fault;
+        match (node.as_str(), condition.life != Life::Running || !condition.links.is_healthy()) {
+            ("db", true) => drop(fault.get_or_insert(now..NEVER)),
+            ("db", false) => fault.iter_mut().for_each(|fault| fault.end = fault.end.min(now)),
+            _ => {}
+        }
+    }
+
+    fn serves(&self, now: Millis) -> bool {
+        let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
+        let to_database = Route::new(node("api"), node("db"), 5432);
+        let routes = match setup.defect {
+            Some(Defect::LoadMissesNodes) => return true,
+            Some(Defect::HiddenPath) => vec![],
+            Some(Defect::BypassesProxy) if setup.seed.is_multiple_of(2) => {
+                vec![to_database.clone(), to_database.bypassing()]
+            }
+            Some(Defect::BypassesProxy) => vec![to_database.bypassing()],
+            None => vec![to_database],
+        };
+        for route in routes.into_iter().chain([Route::new(Party::Clients, node("api"), 80)]) {
+            *state.flows.entry(route).or_default() += Volume::new(1, 2, 100, 100);
+        }
+        let fault = state.fault.clone().filter(|_| setup.defect.is_none());
+        fault.is_none_or(|Range { start, end }| {
+            let back_at = (start + setup.failover).min(end + setup.startup.unwrap_or_default());
+            !(start + setup.grace..back_at).contains(&now)
+        })
+    }
+
+    /// Adds what the nodes get without any load: queries for the leader, and scrapes.
+    fn traffic(&self, now: Millis) -> Option<Reading> {
+        let state = &mut *self.1.lock().unwrap();
+        let scraper = Party::Outside("10.0.0.9".into());
+        for (route, period) in [
+            (Route::new(Party::Clients, node("spare"), 5432), 450.0),
+            (Route::new(scraper, node("api"), 80), 3_000.0),
+        ] {
+            let count = ((now / period).floor() - (state.read_at / period).floor()) as u64;
+            *state.flows.entry(route).or_default() += Volume::new(0, 2 * count, count, count);
+        }
+        state.read_at = now;
+        let mut reading = Reading::default();
+        reading.flows.extend(std::mem::take(&mut state.flows));
+        Some(reading)
+    }
+}
+
+impl Simulation for Setup {
+    fn draw(seed: u64) -> Setup {
+        let dice = &mut Dice::new(seed);
+        let defects = [Defect::BypassesProxy, Defect::HiddenPath, Defect::LoadMissesNodes];
+        let defect = dice.chance(0.4).then(|| dice.pick(&defects));
+        let can_kill = defect.is_none_or(|defect| defect == Defect::LoadMissesNodes);
+        let (within, fails_over) = (dice.between(1_500.0, 4_000.0), dice.chance(0.4));
+        let length = within + dice.between(2_500.0, 5_000.0);
+        let has_cache = !fails_over && dice.chance(0.5);
+        Setup {
+            seed,
+            defect,
+            rate: dice.between(20.0, 50.0),
+            failover: if fails_over { dice.between(100.0, 900.0) } else { NEVER },
+            grace: if has_cache { dice.between(1_500.0, length - 1_500.0) } else { 0.0 },
+            startup: (can_kill && dice.chance(0.7)).then(|| dice.between(500.0, 6_000.0)),
+            length,
+            pause: dice
+                .chance(0.5)
+                .then(|| (dice.between(300.0, length), dice.between(1_500.0, 12_000.0))),
+            is_indirect: defect == Some(Defect::LoadMissesNodes) || dice.chance(0.5),
+            within,
+            from_heal: dice.chance(0.5),
+            judges_only_first: dice.chance(0.5),
+        }
+    }
+
+    fn yaml(&self) -> String {
+        let Setup { seed, rate, length, within, .. } = self;
+        let fault = match self.startup {
+            Some(_) => "kill: {nodes: db}",
+            None => "partition: {halves: [api, db]}",
+        };
+        let pause = self.pause.map(|(after, length)| {
+            let at = FAULT_AT + after;
+            format!("  - {{at: {at}ms, for: {length}ms, inject: {{pause: {{nodes: spare}}}}}}\n")
+        });
+        let from = if self.from_heal { "heal" } else { "injection" };
+        let only = if self.judges_only_first { ", fault: 1" } else { "" };
+        format!(
+            "name: simulated\nseed: {seed}\n\
+             target: {{local: {{groups: {{api: {{command: [a]}}, db: {{command: [b]}}, spare: {{command: [c]}}}}}}}}\n\
+             workload: {{client: store, group: api, model: set, rate: {rate}/s}}\nrecover: 9s\n\
+             faults:\n  - {{at: {FAULT_AT}ms, for: {length}ms, inject: {{{fault}}}}}\n{}\
+             checks:\n  - recovery: {{within: {within}ms, from: {from}{only}}}\n",
+            pause.unwrap_or_default()
+        )
+    }
+
+    fn defect(&self) -> Option<simulator::Defect> {
+        let stays_down = simulator::Defect::Store(store::Defect::NeverFailsOver);
+        let defect = self.defect.map(simulator::Defect::Application);
+        defect.or((self.failover == NEVER).then_some(stays_down))
+    }
+
+    fn run(&self) -> (Drill, Reality) {
+        let start = |options: &mut Options| {
+            options.traffic.is_indirect = self.is_indirect;
+            Platform::new(options, Arc::new(Application(self.clone(), Mutex::default())))
+        };
+        let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
+        // The time that the fault takes where it is felt.
+        let time = match self.from_heal {
+            true => self.startup.filter(|_| self.failover == NEVER).unwrap_or_default(),
+            false => self.failover,
+        };
+        let mut truth = truth_of_time(time, self.within, 600.0);
+        if let Some((after, _)) = self.pause {
+            // The time of the pause can include the rest of an outage.
+            truth.is_clear &= after > self.failover + 1_500.0;
+            if !self.judges_only_first && self.failover == NEVER {
+                truth.worst = NEVER;
+            }
+            // An outage that begins after the pause looks exactly like one that it has caused.
+            if self.from_heal && self.grace > after - 100.0 {
+                truth.best = 0.0;
+            }
+        }
+        let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);
+        (drill, Reality { truths: vec![("recovery", truth)], is_well_designed, description })
+    }
+
+    fn stricter(&self) -> Setup {
+        Setup { within: stricter(self.within), ..self.clone() }
+    }
+
+    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
+        for sample in &mut run.traffic.samples {
+            sample.reading.flows.retain(|(route, _)| route.caller != Party::Clients);
+        }
+        "no traffic of the clients"
+    }
+}
