@@ -30,4 +30,5 @@ mod scaling;
 mod services;
 mod shaping;
 mod steering;
+mod traffic;
 mod witnesses;

@@ -22,3 +22,4 @@ mod store;
 mod surges;
 mod target;
 mod teardown;
+mod traffic;

@@ -334,3 +334,22 @@ fn hanging_check_program_is_killed_with_its_children() {
         (0..1000).any(|_| ended() || (std::thread::sleep(Duration::from_millis(10)), false).1);
     assert!(dead, "the grandchild lives");
 }
+
+/// Service is down from 4.6 s until the heal of the first fault. Another fault begins at 4.5 s, and is not judged.
+pub(super) fn outage_after_an_unjudged_fault() -> Finding {
+    let mut record = passing_record();
+    record.faults = vec![kill(0, ms(3000.0), ms(7000.0)), kill(1, ms(4500.0), ms(4600.0))];
+    for o in record.operations.iter_mut().filter(|o| (ms(4600.0)..ms(7000.0)).contains(&o.invoked))
+    {
+        o.outcome = Outcome::Fail("refused".into());
+    }
+    let check = Recovery { fault: Some("1".into()), ..Recovery::within(Span::secs(1)) };
+    judge(&record, &[(Spec::Recovery(check), None)]).cases.pop().unwrap().finding
+}
+
+#[test]
+fn fault_that_is_not_judged_hides_no_outage() {
+    let finding = outage_after_an_unjudged_fault();
+    assert_eq!(finding.code, Code::CauseUnknown);
+    assert!(finding.summary.ends_with("or heal them together"), "{}", finding.summary);
+}

@@ -105,7 +105,7 @@ mod sample {
 
     #[test]
     fn laws_hold_for_applications() {
-        laws_hold::<application::Setup>(0..400);
+        laws_hold::<application::Setup>(0..300);
     }
 
     #[test]

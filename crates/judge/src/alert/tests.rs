@@ -160,11 +160,11 @@ fn alert_that_never_fired_is_not_resolved() {
 }
 
 #[test]
-fn alert_is_resolved_after_the_last_of_overlapping_faults() {
+fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
     let code = |resolved| {
         let mut record = drill(3500, resolved);
         record.faults.push(kill(1, ms(4000.0), ms(7000.0)));
         Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() }).check(&record).code
     };
-    assert_eq!([7500, 8500].map(code), [Code::Ok, Code::AlertTooSlow]);
+    assert_eq!([5500, 7500, 8500].map(code), [Code::Ok, Code::CauseUnknown, Code::AlertTooSlow]);
 }

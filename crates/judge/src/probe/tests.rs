@@ -267,7 +267,9 @@ fn return_is_not_charged_with_another_fault() {
         record
     };
     let overlapped = |back| with_fault(raised(3000, back), 4000.0, 7000.0);
-    assert_eq!(code(within(1, Since::Heal), &overlapped(7500)), Code::Ok);
+    assert_eq!(code(within(1, Since::Heal), &overlapped(7500)), Code::CauseUnknown);
+    let later = with_fault(raised(4500, 7500), 4400.0, 7000.0);
+    assert_eq!(code(within(1, Since::Heal), &later), Code::Ok, "it began with the second fault");
     assert_eq!(code(within(1, Since::Heal), &overlapped(8500)), Code::ProbeTooSlow);
     let followed = with_fault(raised(3000, 3700), 3300.0, 7000.0);
     assert_eq!(code(within(1, Since::Injection), &followed), Code::Ok);

@@ -5,7 +5,7 @@
 
 mod load;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 pub(crate) mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +23,9 @@ pub(crate) use load::{Reach, reach, steady};
 /// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
 /// arrival, and a caller may wait for a lost answer.
 const LEAD: Duration = Duration::from_secs(2);
+
+/// With fewer messages than this, or than there were operations, a caller may be a health check or a scraper.
+const SPARED_MESSAGES_MIN: u64 = 10;
 
 /// A network fault that was injected.
 #[derive(Debug, Clone, Copy)]
@@ -99,6 +102,23 @@ impl<'a> NetworkFault<'a> {
         flows.into_keys().find(|route| route.bypasses)
     }
 
+    /// A route on which a host that is no node carried the load to a node. A fault of the clients' link to that node is
+    /// meant for such traffic, but does not reach it.
+    fn spared_caller(&self) -> Option<&'a Route> {
+        let (period, operations) = (self.period(), &self.run.record.operations);
+        let time = period.0.first()?.from..period.0.last()?.to;
+        let operations = operations.iter().filter(|o| time.contains(&o.invoked)).count() as u64;
+        let is_spared = |route: &Route| {
+            let of_clients = Route::new(Party::Clients, route.server.clone(), route.port);
+            matches!(route.caller, Party::Outside(_))
+                && self.names(&of_clients)
+                && !self.names(route)
+        };
+        let spared = period.flows().into_iter().filter(|(route, _)| is_spared(route));
+        let (route, volume) = spared.max_by_key(|(_, volume)| volume.messages)?;
+        (operations > 0 && volume.messages >= operations.max(SPARED_MESSAGES_MIN)).then_some(route)
+    }
+
     /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
     /// had traffic, only its victims count: the rest of the system may have a group that never talks to them.
     fn silent_group(&self) -> Option<&'a GroupRecord> {
@@ -109,7 +129,7 @@ impl<'a> NetworkFault<'a> {
                 link.ports.is_empty() && [(a, Some(b)), (b, Some(a))].contains(&(&link.node, peer))
             })
         };
-        groups.iter().filter(|group| !group.nodes.is_empty()).find(|group| {
+        let silent = groups.iter().filter(|group| !group.nodes.is_empty()).filter(|group| {
             let is_cut_from = |other: &GroupRecord| {
                 let is_cut = |a| other.nodes.iter().all(|b| is_linked(a, b));
                 !other.nodes.is_empty() && group.nodes.iter().all(is_cut)
@@ -119,6 +139,13 @@ impl<'a> NetworkFault<'a> {
             (is_victim || flows.is_empty())
                 && groups.iter().any(is_cut_from)
                 && !group.nodes.iter().any(has_talked)
+        });
+        // Of two sides that never talked, the quieter one is more likely to be unused.
+        let all = self.run.traffic.all().flows();
+        silent.min_by_key(|group| {
+            all.keys()
+                .filter(|route| group.nodes.iter().any(|n| route.peer_of(n).is_some()))
+                .count()
         })
     }
 
@@ -126,6 +153,9 @@ impl<'a> NetworkFault<'a> {
     fn doubt(&self, is_planned: bool) -> Option<Doubt> {
         if let Some(route) = self.bypass() {
             return Some((Code::FaultBypassed, text::bypassed(self.span(), route)));
+        }
+        if let Some(route) = self.spared_caller() {
+            return Some((Code::FaultBypassed, text::spared(self.span(), route)));
         }
         let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
         Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))

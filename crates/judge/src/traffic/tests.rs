@@ -1,1 +1,160 @@
-//! Tests.
+//! Tests which traffic shows that the system felt a fault, and what a pass lists as not tested.
+
+use super::*;
+use crate::fixtures::ms;
+use crate::judge_tests::passing_record;
+use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, not_tested, spec};
+use firedrill_record::history::run::{NodeChange, NodeState};
+use firedrill_record::history::traffic::{FaultedLink, Reading, TrafficSample};
+use firedrill_record::quantity::Ratio;
+
+fn party(name: &str) -> Party {
+    match name {
+        "clients" => Party::Clients,
+        _ if name.starts_with('n') => Party::Node(name.into()),
+        _ => Party::Outside(name.into()),
+    }
+}
+
+fn route(caller: &str, server: &str) -> Route {
+    Route::new(party(caller), party(server), 80)
+}
+
+/// A sample in which each route has this many messages.
+fn sample(second: u32, flows: &[(Route, u64)]) -> TrafficSample {
+    let mut reading = Reading::default();
+    reading.flows.extend(flows.iter().map(|(r, count)| (r.clone(), Volume::new(1, *count, 9, 9))));
+    let at = f64::from(second) * 1e3;
+    TrafficSample::new(ms(at), ms(at + 1e3), reading)
+}
+
+/// A drill at 100 operations/s, whose fault cuts n1 off from this peer. The groups are `a` with n1, and `b` with the others.
+fn run(peers: &[&str], flows: &[(Route, u64)]) -> Run {
+    let mut run = Run::from(passing_record());
+    run.traffic.samples = (0..10).map(|second| sample(second, flows)).collect();
+    let mut scope = FaultScope::default();
+    let link = |peer: &&str| FaultedLink::new("n1".into(), Some(party(peer)), BTreeSet::new());
+    scope.links = peers.iter().map(link).collect();
+    run.traffic.faults.push(scope);
+    run.changes.push(NodeChange::new(0, "n1".into(), Some(NodeState::CutOff), String::new()));
+    for (name, nodes) in [("a", &["n1"][..]), ("b", &["n2", "n3"])] {
+        let nodes = nodes.iter().map(|node| (*node).into()).collect();
+        run.groups.push(GroupRecord::new(name.into(), nodes, None));
+    }
+    run
+}
+
+/// The code of the case `traffic` with its summary if that is no pass, and otherwise the entries of `not_tested`.
+fn outcome(run: &Run) -> String {
+    let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
+    let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
+    let judgement = judge_all(run, &checks, Budget::default(), &|_| None);
+    let finding = &judgement.cases.iter().find(|case| case.name == "traffic").unwrap().finding;
+    if finding.code != Code::Ok {
+        return format!("{}: {}", finding.code, finding.summary);
+    }
+    let entries = not_tested::list(run, &checks, &judgement).into_iter();
+    entries.map(|entry| format!("{}: {}", entry.code.name(), entry.summary)).collect()
+}
+
+#[track_caller]
+fn assert_outcome(run: &Run, code: &str, part: &str) {
+    let outcome = outcome(run);
+    assert!(outcome.starts_with(code) && outcome.contains(part), "{outcome}");
+}
+
+#[test]
+fn fault_needs_traffic_on_its_links() {
+    let (both, load) = (["n2", "n3"], (route("clients", "n1"), 200));
+    assert_eq!(outcome(&run(&both, &[load.clone(), (route("n1", "n2"), 5)])), "");
+    let direct = [(route("n1", "n2"), 5), (route("n3", "n1").bypassing(), 1)];
+    assert_outcome(&run(&both, &direct), "fault-bypassed", "n3 reached n1 directly");
+    let elsewhere = [load, (route("n1", "10.0.0.9"), 5), (route("n2", "n3"), 5)];
+    let mut silent = run(&both, &elsewhere);
+    assert_outcome(&silent, "no-traffic", "the group b had no traffic with others");
+    silent.groups.pop();
+    assert_outcome(&silent, "idle-link", "no traffic of the system met fault 1");
+    assert_outcome(&run(&["n3"], &elsewhere), "idle-link", "");
+}
+
+#[test]
+fn silent_group_is_only_untested_in_a_search_or_without_counters() {
+    let mut searched = run(&["n2", "n3"], &[(route("clients", "n1"), 200)]);
+    let mut unmeasured = searched.clone();
+    searched.traffic.faults[0].is_from_search = true;
+    assert_outcome(&searched, "idle-link", "");
+    for sample in &mut unmeasured.traffic.samples {
+        sample.reading.unmeasured.insert("n1".into());
+    }
+    assert_outcome(&unmeasured, "unmeasured-traffic", "the traffic of n1 was not measured");
+}
+
+#[test]
+fn caller_that_is_no_node_must_not_carry_the_load_past_a_fault() {
+    let with = |messages| {
+        run(&["clients", "n2"], &[(route("10.0.0.9", "n1"), messages), (route("n1", "n2"), 5)])
+    };
+    assert_outcome(&with(200), "fault-bypassed", "n1 was busy with calls of 10.0.0.9");
+    assert_eq!(outcome(&with(4)), "");
+}
+
+#[test]
+fn load_must_add_traffic_to_that_of_an_idle_system() {
+    let with = |idle: u64, polls: u64, others: u64| {
+        let flows = [(route("clients", "n2"), polls), (route("10.0.0.9", "n3"), others)];
+        let mut run = run(&["n2"], &[&flows[..], &[(route("n1", "n2"), 900)]].concat());
+        run.traffic.idle = Some(sample(0, &[(route("clients", "n2"), idle)]));
+        outcome(&run)
+    };
+    assert!(with(60, 80, 2).starts_with("load-missed-nodes"));
+    assert_eq!([with(60, 260, 0), with(60, 60, 20)], ["", ""]);
+}
+
+#[test]
+fn dns_fault_without_queries_is_not_tested() {
+    let mut run = run(&[], &[(route("clients", "n1"), 200)]);
+    run.traffic.faults[0].dns.insert("n1".into());
+    assert_outcome(&run, "no-dns-queries", "");
+    run.traffic
+        .samples
+        .iter_mut()
+        .for_each(|s| s.reading.failed_queries = [("n1".into(), 1)].into());
+    assert_eq!(outcome(&run), "");
+}
+
+#[test]
+fn node_that_gets_no_request_after_its_return_is_not_tested() {
+    let mut run = run(&[], &[(route("n2", "n1"), 200)]);
+    run.changes[0].state = Some(NodeState::Down);
+    assert_eq!(outcome(&run), "");
+    let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
+    let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
+    later.for_each(|sample| sample.reading.flows.clear());
+    assert_outcome(&run, "unused-node", "n1 got no request after the heal");
+}
+
+/// One finding of each kind.
+pub(crate) fn all() -> Vec<Finding> {
+    let mut missed = run(&["n2"], &[(route("n1", "n2"), 5)]);
+    missed.traffic.idle = Some(sample(0, &[]));
+    let elsewhere =
+        [(route("n1", "10.0.0.9"), 5), (route("clients", "n2"), 5), (route("n2", "n3"), 5)];
+    let runs = [
+        run(&["n2"], &[(route("n1", "n2"), 5)]),
+        run(&["n2"], &[(route("n1", "n2").bypassing(), 5)]),
+        run(&["n2", "n3"], &elsewhere),
+        missed,
+    ];
+    runs.iter().map(|run| judge(run, true).unwrap()).collect()
+}
+
+#[test]
+fn findings_are_described() {
+    let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
+    insta::assert_snapshot!(lines.collect::<String>(), @r"
+    ok: the nodes had 180 bytes and 10 new connections
+    fault-bypassed: fault 1: kill n1: n1 reached n2 directly at its port 80, and not through the proxy that has the fault; give n1 the address `{nodes.n2.PORT}`, or let n2 announce `{address.PORT}`
+    no-traffic: fault 1: kill n1: the group a never used these links, and talked only with 10.0.0.9:80; cut a link that is in use, or add a load that uses this one
+    load-missed-nodes: the load caused no traffic at any node, so it went to another system; correct `url`, or remove it
+    ");
+}

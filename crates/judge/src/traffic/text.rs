@@ -72,6 +72,14 @@ pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &R
     )
 }
 
+pub(super) fn spared(fault: &FaultSpan, Route { caller, server, port, .. }: &Route) -> String {
+    format!(
+        "{}: {server} was busy with calls of {caller} at its port {port}, which this fault does not \
+         affect; make that caller a node",
+        describe::fault(fault)
+    )
+}
+
 pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> String {
     let flows = all.flows();
     let peers = flows.keys().flat_map(|route| {
@@ -83,13 +91,12 @@ pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> Str
             },
         )
     });
-    let peers = match BTreeSet::from_iter(peers) {
-        peers if peers.is_empty() => "it had no other traffic either".into(),
-        peers => format!("it talked only with {}", names(peers)),
+    let traffic = match BTreeSet::from_iter(peers) {
+        peers if peers.is_empty() => "had no traffic with others in the whole drill".into(),
+        peers => format!("never used these links, and talked only with {}", names(peers)),
     };
     format!(
-        "{}: the group {} never had traffic on these links; {peers}; cut a link that it uses, or add \
-         a load that uses this one",
+        "{}: the group {} {traffic}; cut a link that is in use, or add a load that uses this one",
         describe::fault(fault),
         group.name
     )

@@ -68,6 +68,8 @@ fn every_code_has_a_snapshot() {
     all.extend(super::protection::tests::all());
     all.extend(super::regression::tests::all());
     all.extend(super::scaling::tests::all());
+    all.extend(super::traffic::tests::all());
+    all.push(super::judge_tests::outage_after_an_unjudged_fault());
     let mut covered: BTreeSet<Code> = all.iter().map(|finding| finding.code).collect();
     // The crate `consistency` has the snapshots of transactions and message logs.
     covered.extend([

@@ -123,13 +123,13 @@ impl Simulation for Setup {
         let defects = [Defect::BypassesProxy, Defect::HiddenPath, Defect::LoadMissesNodes];
         let defect = dice.chance(0.4).then(|| dice.pick(&defects));
         let can_kill = defect.is_none_or(|defect| defect == Defect::LoadMissesNodes);
-        let (within, fails_over) = (dice.between(1_500.0, 4_000.0), dice.chance(0.4));
+        let (within, fails_over) = (dice.between(2_000.0, 5_000.0), dice.chance(0.4));
         let length = within + dice.between(2_500.0, 5_000.0);
         let has_cache = !fails_over && dice.chance(0.5);
         Setup {
             seed,
             defect,
-            rate: dice.between(20.0, 50.0),
+            rate: dice.between(30.0, 60.0),
             failover: if fails_over { dice.between(100.0, 900.0) } else { NEVER },
             grace: if has_cache { dice.between(1_500.0, length - 1_500.0) } else { 0.0 },
             startup: (can_kill && dice.chance(0.7)).then(|| dice.between(500.0, 6_000.0)),
@@ -183,7 +183,8 @@ impl Simulation for Setup {
             true => self.startup.filter(|_| self.failover == NEVER).unwrap_or_default(),
             false => self.failover,
         };
-        let mut truth = truth_of_time(time, self.within, 600.0);
+        // One operation in ten is a read, and reads have to show that they are back, too.
+        let mut truth = truth_of_time(time, self.within, 300.0 + 100_000.0 / self.rate);
         if let Some((after, _)) = self.pause {
             // The time of the pause can include the rest of an outage.
             truth.is_clear &= after > self.failover + 1_500.0;

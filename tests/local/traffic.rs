@@ -1,0 +1,72 @@
+//! Tests that a drill of local processes measures their traffic, and gives no pass if the system avoids its faults.
+
+use std::net::TcpStream;
+use std::process::Command;
+
+use firedrill_testkit::{Home, eventually};
+
+const SERVER: &str = include_str!("../fixtures/tiers.py");
+
+/// Writes a drill of an API that finds its database at `upstream`, next to a node that nothing uses.
+fn home(upstream: &str, client: &str, faults: &str) -> Home {
+    let home = Home::new();
+    home.write("tiers.py", SERVER);
+    let scenario = format!(
+        "name: tiers
+target:
+  local:
+    groups:
+      api: {{command: [python3, tiers.py, '{{listen.client}}', '{upstream}']}}
+      db: {{ports: [sql], command: [python3, tiers.py, '{{listen.sql}}']}}
+      spare: {{ports: [sql], command: [python3, tiers.py, '{{listen.sql}}', none]}}
+workload: {{client: {client}, rate: 10/s, timeout: 2s}}
+steady_state: {{window: 900ms, success: 20%, rate: 10%}}
+recover: 2s
+faults: [{faults}]
+checks: [{{availability: {{at_least: 1%}}}}]
+"
+    );
+    home.write("s.yaml", &scenario);
+    home
+}
+
+const REQUESTS: &str = "http, model: requests";
+const PARTITION: &str = "{at: 3s, for: 3s, inject: {partition: {halves: [api, db]}}}";
+
+#[test]
+fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
+    let faults = format!("{PARTITION}, {{at: 8s, for: 1s, inject: {{kill: {{nodes: spare}}}}}}");
+    let home = home("{nodes.db.sql}", REQUESTS, &faults);
+    let output = home.run_with_retries("run s.yaml --json j.json");
+    output.expect(0, &["spare had no traffic before the fault (unused-node)"]);
+    let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
+    let cases = report["runs"][0]["cases"].as_array().unwrap();
+    let traffic = cases.iter().find(|case| case["name"] == "traffic").unwrap();
+    assert!(traffic["figures"]["fault1_matched_connections"].as_f64() > Some(0.0), "{traffic}");
+}
+
+#[test]
+fn connection_past_the_proxy_makes_a_partition_inconclusive() {
+    let home = home("found", REQUESTS, PARTITION);
+    home.run_with_retries("run s.yaml").expect(3, &["api reached db directly at its port"]);
+}
+
+#[test]
+fn url_of_another_system_ends_the_drill_before_any_write() {
+    let port = firedrill_testkit::ports::one();
+    let address = format!("127.0.0.1:{port}");
+    let client = format!(
+        "{{http: {{url: 'http://{address}', operations: {{insert: {{post: '/rooms/{{key}}', body: '{{value}}'}}, \
+         elements: {{get: '/rooms/{{key}}', values: '$[*]'}}}}}}}}, model: set"
+    );
+    let home = home("{nodes.db.sql}", &client, PARTITION);
+    let mut command = Command::new("python3");
+    command.args(["tiers.py", &address]).env("LOG", "other.log").current_dir(home.path(""));
+    let mut other = command.spawn().unwrap();
+    eventually("its port", || TcpStream::connect(&address).map(drop).map_err(|e| e.to_string()));
+    let output = home.run_with_retries("run s.yaml");
+    other.kill().unwrap();
+    other.wait().unwrap();
+    output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
+    assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/"));
+}
