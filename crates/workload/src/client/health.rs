@@ -6,6 +6,9 @@
 //!
 //! Clients avoid a node after an error, and after it has answered no client for [`SILENCE_LIMIT`] although one was
 //! waiting. The node is then probed until it answers again. If no node answers, each client stays with its own node.
+//!
+//! A node that sheds load refuses some requests and serves others. It is not avoided, because each probe would take
+//! the place of a client's request.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -23,6 +26,24 @@ const SILENCE_LIMIT: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of a probe. The next probe uses a new connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node sheds load if it has both served and refused a client within this time before a refusal.
+const SHEDDING_WINDOW: Duration = Duration::from_secs(2);
+
+/// What the result of a request shows about its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Response {
+    Served,
+    /// The node has answered that it cannot take the request now.
+    #[cfg_attr(not(feature = "http"), allow(dead_code))]
+    Refused,
+    Failed,
+}
+
+impl From<bool> for Response {
+    fn from(is_ok: bool) -> Response {
+        if is_ok { Response::Served } else { Response::Failed }
+    }
+}
 
 /// Sends a request that changes nothing to the node at this index, over a new connection. Returns whether the node
 /// answered.
@@ -48,6 +69,9 @@ struct Node {
     is_avoided: AtomicBool,
     /// When it last answered, in microseconds after `started_at`.
     last_response_at: AtomicU64,
+    /// Until when a client's last success and last refusal count as recent, in the same unit.
+    served_until: AtomicU64,
+    refused_until: AtomicU64,
 }
 
 impl Health {
@@ -70,12 +94,12 @@ impl Health {
         good.or_else(|| open().next()).unwrap_or(home)
     }
 
-    /// Awaits a request to a node, and updates the node's state. `is_ok` distinguishes a useful answer from an error.
-    pub(super) async fn observe<T>(
+    /// Awaits a request to a node, and updates the node's state.
+    pub(super) async fn observe<T, R: Into<Response>>(
         self: &Arc<Self>,
         index: usize,
         request: impl Future<Output = T>,
-        is_ok: impl Fn(&T) -> bool,
+        classify: impl Fn(&T) -> R,
     ) -> T {
         let started_at = self.now();
         let mut request = std::pin::pin!(request);
@@ -89,14 +113,23 @@ impl Health {
                 request.await
             }
         };
-        if is_ok(&response) {
-            let now = self.now();
-            self.nodes[index].last_response_at.store(now, Ordering::Relaxed);
-            let usual_latency = self.usual_latency.load(Ordering::Relaxed);
-            self.usual_latency
-                .store((usual_latency * 7 + (now - started_at)) / 8, Ordering::Relaxed);
-        } else {
-            self.avoid(index);
+        let (node, now) = (&self.nodes[index], self.now());
+        let until = now + SHEDDING_WINDOW.as_micros() as u64;
+        match classify(&response).into() {
+            Response::Served => {
+                node.last_response_at.store(now, Ordering::Relaxed);
+                node.served_until.store(until, Ordering::Relaxed);
+                let usual_latency = self.usual_latency.load(Ordering::Relaxed);
+                self.usual_latency
+                    .store((usual_latency * 7 + (now - started_at)) / 8, Ordering::Relaxed);
+            }
+            Response::Refused => {
+                let refused_until = node.refused_until.swap(until, Ordering::Relaxed);
+                if refused_until.min(node.served_until.load(Ordering::Relaxed)) <= now {
+                    self.avoid(index);
+                }
+            }
+            Response::Failed => self.avoid(index),
         }
         response
     }
@@ -152,6 +185,25 @@ mod tests {
         up.store(true, Ordering::Relaxed);
         sleep(PROBE_INTERVAL * 2).await;
         assert_eq!(health.choose(0, |_| true), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_that_sheds_load_is_probed_only_once() {
+        let health = nodes(&Arc::new(true.into()));
+        let respond = async |response: Response| {
+            sleep(PROBE_INTERVAL * 2).await;
+            health.observe(0, async {}, |()| response).await;
+            health.choose(0, |_| true)
+        };
+        assert_eq!([respond(Response::Served).await, respond(Response::Refused).await], [0, 1]);
+        for response in [Response::Refused, Response::Served].repeat(50) {
+            assert_eq!(respond(response).await, 0);
+        }
+        // It serves no client any more.
+        for _ in 0..20 {
+            respond(Response::Refused).await;
+        }
+        assert_eq!(respond(Response::Refused).await, 1);
     }
 
     #[tokio::test(start_paused = true)]

@@ -17,6 +17,7 @@ use super::template::Placeholders;
 use super::{Http, Service};
 use crate::client::Client;
 use crate::client::access::Credential;
+use crate::client::health::Response;
 use crate::error::{Error, HttpError};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
@@ -73,12 +74,16 @@ impl User {
         let exchange = timeout(limit, exchange);
         let exchange =
             async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
-        let is_healthy = |result: &Result<Answer, RequestError>| match result {
-            Ok(_) => true,
-            Err(failure) => !is_strict && failure.status().is_some_and(|code| code < 500),
+        let classify = |result: &Result<Answer, RequestError>| match result {
+            Ok(_) => Response::Served,
+            Err(failure) => match failure.status() {
+                Some(..500) if !is_strict => Response::Served,
+                Some(429 | 503) => Response::Refused,
+                _ => Response::Failed,
+            },
         };
         let result = match server.index {
-            Some(index) => self.balancer.health.observe(index, exchange, is_healthy).await,
+            Some(index) => self.balancer.health.observe(index, exchange, classify).await,
             None => exchange.await,
         };
         let has_response = !matches!(result, Err(RequestError { answer: None, .. }));
