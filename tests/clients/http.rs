@@ -80,7 +80,12 @@ async fn only_a_success_status_is_a_success() {
     let redirect = MockServer::always(Response::redirect(308, "https://127.0.0.1:1/"));
     let servers = [
         (MockServer::always(Response::ok("ok")).address(), Ok(200)),
-        (redirect.address(), Err("n1: Connection refused")),
+        (
+            redirect.address(),
+            Err(
+                "n1: Connection refused (os error 111); after a redirect (308) to https://127.0.0.1:1/",
+            ),
+        ),
         (with_status(304), Err("n1: status 304")),
         (with_status(404), Err("n1: status 404")),
         (with_status(503), Err("n1: status 503")),
@@ -144,6 +149,53 @@ async fn rejected_login_is_reported_with_the_remedy() {
     let reason = driver(&[address], nodes("/")).prepare().await.unwrap_err().to_string();
     let expected = "client `http`: n1: status 401; `headers` or `login` identifies the client";
     assert_eq!(reason, expected);
+}
+
+#[tokio::test]
+async fn redirects_and_refused_logins_count_only_if_they_are_named_or_not_alone() {
+    let server = MockServer::start(|request| match request.line().as_str() {
+        "GET /moved" => Response::redirect(301, "https://shop/?token=1"),
+        "GET /private" => Response::status(401),
+        _ => Response::status(404),
+    });
+    let rows: [(&[&str], _, _); 6] = [
+        (&["/moved"], 200..=499, Some("only redirects, such as status 301 to https://shop/,")),
+        (&["/private", "/moved"], 200..=499, Some("only refused logins (status 401)")),
+        (&["/moved", "/other"], 200..=499, None),
+        (&["/moved"], 301..=301, None),
+        (&["/moved"], 300..=399, None),
+        (&["/private"], 401..=401, None),
+    ];
+    for (paths, status, expected) in rows {
+        let request = |path: &&str| Request { status: vec![status.clone()], ..Request::get(path) };
+        let (requests, timeout) = (paths.iter().map(request).collect(), Duration::from_secs(30));
+        let runner = driver(&[server.address()], Options { requests, timeout, ..nodes("/") });
+        let generator = runner.resume(runner.state()).unwrap().unwrap();
+        for _ in paths {
+            assert!(read(&mut generator.client(0).unwrap()).await.is_ok());
+        }
+        runner.merge(generator.state());
+        let objection = runner.prepare_final_reads().await.err().map(|error| error.to_string());
+        assert_eq!(objection.is_some(), expected.is_some(), "{paths:?}: {objection:?}");
+        assert!(objection.unwrap_or_default().contains(expected.unwrap_or_default()));
+    }
+}
+
+#[test]
+fn load_of_refused_logins_is_no_steady_state() {
+    let (home, server) =
+        (Home::new(), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.py"));
+    let scenario = format!(
+        "name: web\ntarget: {{local: {{zones: {{a: 1}}, command: [python3, '{server}', \
+         '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}', correct]}}}}\n\
+         workload: {{client: {{http: {{status: 200-499}}}}, model: requests, rate: 20/s, timeout: 5s}}\n\
+         steady_state: {{window: 900ms, success: 10%, rate: 10%, wait: 2s}}\n\
+         faults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: one}}}}}}]\n\
+         checks: [{{availability: {{at_least: 1%}}}}]\n"
+    );
+    home.write("s.yaml", &scenario);
+    let output = home.run("run s.yaml").expect(3, &["only refused logins (status 401)"]);
+    assert!(!output.err.contains("injecting"), "{}", output.err);
 }
 
 #[tokio::test]

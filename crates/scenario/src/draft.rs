@@ -86,7 +86,7 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
   client:
     http:
       requests: [{get: /}]      # replace it with a request that uses the whole system
-      status: 200-499           # until then, an answer such as 404 counts as a success
+      status: 200-499           # until then, 404 counts, but redirects or 401 alone do not
   # To ask whether acknowledged writes are lost, use these lines and the check `lost-writes`:
   # model: set
   # client:

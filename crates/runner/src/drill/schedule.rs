@@ -242,7 +242,7 @@ impl Drill {
                 timeline.needs_preflight = true;
                 break;
             }
-            if first && !self.check_steady_state(timeline, id)? {
+            if first && !self.check_steady_state(systems, timeline, id)? {
                 self.check_delay(timeline.origin)?;
                 if self.has_rate_risen(now) {
                     timeline.unsteady = false;
@@ -287,11 +287,18 @@ impl Drill {
     /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
     /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
     /// time has passed.
-    fn check_steady_state(&self, timeline: &mut Timeline, id: u32) -> Result<bool, Abort> {
+    fn check_steady_state(
+        &self,
+        systems: &Systems,
+        timeline: &mut Timeline,
+        id: u32,
+    ) -> Result<bool, Abort> {
         let (now, wait) = (self.clock.now(), self.options.steady.wait);
         let mut steady = self.steady_load(now);
         let silent = self.subscribers_without_messages();
         let waiting = silent.as_ref().map(|_| "some subscribers are not ready".into());
+        let unusable = silent.or_else(|| systems.workload.driver.objection());
+        let waiting = waiting.or_else(|| unusable.as_ref().map(ToString::to_string));
         let missed = self.unsteady_probe(None, now).or(waiting);
         let load_held = steady.held;
         steady.held &= missed.is_none();
@@ -315,8 +322,8 @@ impl Drill {
             timeline.restart(now, self.options.steady.window);
             return Ok(false);
         }
-        if let Some(silent) = silent.filter(|_| load_held && dead.is_empty()) {
-            return Err(Abort::failed(silent));
+        if let Some(unusable) = unusable.filter(|_| load_held && dead.is_empty()) {
+            return Err(Abort::failed(unusable));
         }
         if self.options.workload.is_some() || !self.options.steady_probes.is_empty() {
             self.emit(EventKind::Steady(steady));

@@ -22,6 +22,8 @@ mod messages;
 mod operations;
 mod pages;
 mod prepare;
+mod reach;
+mod readiness;
 mod request;
 mod session;
 mod state;
@@ -33,7 +35,7 @@ mod values;
 mod websocket;
 
 use std::num::NonZeroU64;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -42,18 +44,18 @@ use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use rustls::ClientConfig;
 
-use super::failure::{Failure, retry};
 use super::subscriber::{Subscriber, Texts};
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, root_cause};
-use crate::error::{Error, HttpError, MessagingError, Unready};
-use balancer::{Balancer, Server};
+use crate::error::{Error, HttpError, MessagingError};
+use balancer::Balancer;
 use connection::Connection;
 use firedrill_core::secret::Secret;
 use firedrill_record::history::{Call, Key, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use operations::Data;
 use prepare::Steps;
+use reach::Reach;
 use request::Requests;
 use session::Session;
 use template::{Placeholders, Variables};
@@ -69,11 +71,6 @@ pub use request::{Purpose, Request};
 pub use template::{Encode, Template};
 
 const NAME: &str = "http";
-/// How long the service may take to start.
-const READY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Environment variables that set a proxy for other programs.
-const PROXIES: &[&str] =
-    &["http_proxy", "HTTP_PROXY", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 
 /// Where to send requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,6 +143,8 @@ struct Service {
     nodes: Vec<NodeId>,
     routing: Routing,
     requests: Requests,
+    /// How far the requests of the load have got.
+    reach: Mutex<Reach>,
     data: Option<Data>,
     messaging: Option<Arc<Messaging>>,
     /// The name of the run, and the texts of its messages.
@@ -235,6 +234,7 @@ impl Http {
             nodes,
             routing,
             requests: Requests::new(requests),
+            reach: Mutex::default(),
             data: operations.map(|operations| Data::new(operations, texts.run())),
             messaging: messaging.map(Arc::new),
             texts,
@@ -278,27 +278,6 @@ impl Http {
             balancer: Arc::clone(balancer),
             idle: is_reused.then(|| Arc::clone(&self.idle)),
         })
-    }
-
-    /// Waits until one of the requests that change nothing succeeds.
-    async fn wait_until_ready(&self) -> Result<(), Error> {
-        let service = &self.service;
-        let all = service.requests.all();
-        let mut safe: Vec<&Request> = all.iter().filter(|request| request.is_safe()).collect();
-        if safe.is_empty() {
-            safe.push(&service.probe);
-        }
-        let next = AtomicUsize::new(0);
-        let attempt = || async {
-            let request = safe[next.fetch_add(1, Ordering::Relaxed) % safe.len()];
-            let mut user = self.new_user(0)?;
-            let server = user.server();
-            match user.send(request, service.placeholders(0), None, service.timeout).await {
-                Ok(_) => Ok(()),
-                Err(failure) => Err(service.explain(&server, failure.error).await),
-            }
-        };
-        retry(READY_TIMEOUT, Unready::Http, attempt).await
     }
 }
 
@@ -352,35 +331,6 @@ impl Service {
         }
     }
 
-    /// Finds out why no request has succeeded, and whether another attempt is worthwhile.
-    async fn explain(&self, server: &Server, error: Error) -> Failure {
-        let is_guest = server.guest.is_some();
-        let may_be_wrong_scheme = match error.without_context() {
-            Error::CertificateRejected(_) => return Failure::tls(error),
-            Error::Http(HttpError::Status(401)) if !is_guest => {
-                return Failure::settings(HttpError::Unauthorized(error.into()));
-            }
-            // Servers with TLS answer other requests with status 400, or not at all.
-            Error::Http(HttpError::Status(status)) => *status == 400 && !is_guest,
-            Error::Timeout => is_guest,
-            _ => true,
-        };
-        if may_be_wrong_scheme {
-            let url = self.url(server.address.as_deref(), &self.probe, self.placeholders(0)).ok();
-            if let Some(mismatch) = tls::wrong_scheme(url.as_deref()).await {
-                let failure = Failure::tls(Error::TlsMismatch(mismatch.into()));
-                return match &server.node {
-                    None => failure,
-                    Some(node) => failure.at_server(node),
-                };
-            }
-        }
-        match ignored_proxy(&self.routing) {
-            Some(variable) => HttpError::ProxyIgnored { variable, error: error.into() }.into(),
-            None => error.into(),
-        }
-    }
-
     /// Whether this URL is that of the login. Many services redirect to it when a session has ended.
     fn is_login_page(&self, url: &Url, server: Option<&str>, placeholders: Placeholders) -> bool {
         let login =
@@ -393,12 +343,6 @@ impl Service {
 
 fn client_error(error: impl Into<Error>) -> ClientError {
     ClientError { client: NAME, error: error.into() }
-}
-
-/// Returns the environment variable that sets a proxy, which other programs use and this client does not.
-fn ignored_proxy(routing: &Routing) -> Option<&'static str> {
-    let is_set = |name: &&str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
-    PROXIES.iter().copied().find(is_set).filter(|_| matches!(routing, Routing::Url(_)))
 }
 
 impl Driver for Http {
@@ -444,8 +388,14 @@ impl Driver for Http {
         self.steps.has_begun.load(Ordering::Relaxed)
     }
 
+    fn objection(&self) -> Option<Error> {
+        self.service.reach.lock().objection()
+    }
+
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
+            // A drill without faults has no steady state, and generators report only after the load.
+            self.objection().map_or(Ok(()), |error| Err(client_error(error)))?;
             let Some(data) = &self.service.data else { return Ok(()) };
             data.is_measuring.store(false, Ordering::Relaxed);
             match data.flaw.get().cloned().or(self.find_limit(data).await) {

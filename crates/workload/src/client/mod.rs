@@ -136,6 +136,10 @@ pub trait Driver: Send + Sync {
     fn is_partly_prepared(&self) -> bool {
         false
     }
+    /// Returns why the successful operations so far do not show that the system works. There is then no steady state.
+    fn objection(&self) -> Option<Error> {
+        None
+    }
     /// Runs once before the final reads. An error says why no read shows all data. The reads then fail, too.
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })

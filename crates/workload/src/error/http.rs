@@ -34,6 +34,20 @@ pub enum HttpError {
          sends nothing to it"
     )]
     RedirectLeavesNodes(SocketAddr),
+    #[error("{error}; after a redirect ({status}) to {location}")]
+    AfterRedirect { status: u16, location: String, error: Box<Error> },
+    #[error(
+        "the load gets only redirects, such as status {status} to {location}, which do not show \
+         that the service works; send the requests to the port and the path that serve them, or \
+         expect the redirect with `status: {status}`"
+    )]
+    OnlyRedirects { status: u16, location: String },
+    #[error(
+        "the load gets only refused logins (status {0}), which do not show that the service \
+         works; identify the client with `headers` or `login`, or expect the refusal with \
+         `status: {0}`"
+    )]
+    OnlyRefusals(u16),
     #[error("{request}: {error}")]
     InRequest { request: String, error: Box<Error> },
     /// At a backend that is not a node.

@@ -217,6 +217,7 @@ impl Error {
             | Error::NoConnection(error)
             | Error::Etcd(EtcdError::ConnectionLost(error))
             | Error::Http(HttpError::InRequest { error, .. })
+            | Error::Http(HttpError::AfterRedirect { error, .. })
             | Error::Http(HttpError::AtGuest { error, .. }) => error.without_context(),
             other => other,
         }

@@ -14,6 +14,7 @@ use reqwest::{Response, Url};
 use super::alias::Alias;
 use super::answer::Answer;
 use super::pages::Page;
+use super::reach::without_query;
 use super::request::{Purpose, Request};
 use super::session::Session;
 use super::template::Placeholders;
@@ -34,14 +35,20 @@ pub(super) struct Connection {
     alias: Option<Alias>,
     pub(super) session: Arc<Session>,
     service: Arc<Service>,
-    /// Which redirects of the current request to follow.
-    redirects: Arc<Mutex<Redirects>>,
+    redirects: Arc<Mutex<Redirection>>,
     /// Whether the last request was the login, so that the operation itself was not sent.
     pub(super) is_logging_in: bool,
     /// Whether the server closed the connection with its last answer.
     pub(super) is_closed: bool,
     /// The interval at which TCP tests an idle connection. `None`: the library's default.
     keepalive: Option<Duration>,
+}
+
+/// The redirects of the current request.
+struct Redirection {
+    allowed: Redirects,
+    /// The status and the location of the last one that it has followed.
+    last: Option<(u16, String)>,
 }
 
 /// Which redirects a request follows.
@@ -86,7 +93,7 @@ impl RequestError {
 
 impl Connection {
     pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Result<Connection, Error> {
-        let redirects = Arc::new(Mutex::new(Redirects::All));
+        let redirects = Arc::new(Mutex::new(Redirection { allowed: Redirects::All, last: None }));
         let http = client(service, &session, &redirects, None, None)?;
         let (service, alias) = (Arc::clone(service), None);
         let (is_logging_in, is_closed, keepalive) = (false, false, None);
@@ -213,12 +220,13 @@ impl Connection {
     ) -> Result<(Response, Url), RequestError> {
         self.is_logging_in =
             self.service.login.as_ref().is_some_and(|login| std::ptr::eq(login, request));
-        *self.redirects.lock() = match request.purpose {
+        let allowed = match request.purpose {
             _ if request.accepts_redirects() => Redirects::None,
             Purpose::Write => Redirects::None,
             Purpose::Read => Redirects::SameOrigin,
             Purpose::Page => Redirects::All,
         };
+        *self.redirects.lock() = Redirection { allowed, last: None };
         let url = self.service.url(server, request, placeholders).map_err(RequestError::unsent)?;
         let mut url = Url::parse(&url)
             .map_err(|e| RequestError::unsent(HttpError::InvalidUrl(e.to_string())))?;
@@ -243,7 +251,12 @@ impl Connection {
         }
         let response = builder.send().await.map_err(|e| {
             let is_lost = !(e.is_connect() || e.is_builder() || e.is_redirect());
-            RequestError { is_lost, ..RequestError::unsent(Error::from_request(&e)) }
+            let mut error = Error::from_request(&e);
+            let followed = self.redirects.lock().last.take().filter(|_| !e.is_redirect());
+            if let Some((status, location)) = followed {
+                error = HttpError::AfterRedirect { status, location, error: error.into() }.into();
+            }
+            RequestError { is_lost, ..RequestError::unsent(error) }
         })?;
         Ok((response, url))
     }
@@ -304,7 +317,7 @@ fn closes_connection(version: reqwest::Version, headers: &reqwest::header::Heade
 fn client(
     service: &Service,
     session: &Arc<Session>,
-    redirects: &Arc<Mutex<Redirects>>,
+    redirects: &Arc<Mutex<Redirection>>,
     alias: Option<Alias>,
     keepalive: Option<Duration>,
 ) -> Result<reqwest::Client, Error> {
@@ -339,11 +352,11 @@ fn socket_address(url: &Url) -> Option<SocketAddr> {
     Some(SocketAddr::new(host, url.port_or_known_default()?))
 }
 
-fn policy(redirects: Arc<Mutex<Redirects>>, book: AddressBook) -> Policy {
+fn policy(redirects: Arc<Mutex<Redirection>>, book: AddressBook) -> Policy {
     Policy::custom(move |attempt| {
         let is_same_origin =
             attempt.previous().first().is_some_and(|url| url.origin() == attempt.url().origin());
-        let allowed = *redirects.lock();
+        let allowed = redirects.lock().allowed;
         if allowed == Redirects::None || allowed == Redirects::SameOrigin && !is_same_origin {
             return attempt.stop();
         }
@@ -357,6 +370,8 @@ fn policy(redirects: Arc<Mutex<Redirects>>, book: AddressBook) -> Policy {
         {
             return attempt.error(HttpError::RedirectLeavesNodes(to));
         }
+        redirects.lock().last =
+            Some((attempt.status().as_u16(), without_query(attempt.url().as_str())));
         attempt.follow()
     })
 }

@@ -7,6 +7,9 @@ use reqwest::Method;
 
 use super::template::{Placeholders, Template};
 
+/// The statuses that send a client to another URL.
+pub(super) const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
+
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
@@ -86,7 +89,7 @@ impl Request {
 
     /// Whether a redirect is a successful answer, and therefore not followed.
     pub(super) fn accepts_redirects(&self) -> bool {
-        [301, 302, 303, 307, 308].into_iter().any(|status| self.accepts(status))
+        REDIRECTS.into_iter().any(|status| self.accepts(status))
     }
 
     /// Whether the request changes nothing (RFC 9110, section 9.2.1).

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Http;
+use super::reach::Reach;
 use super::values::Item;
 use crate::client::ClientError;
 use crate::client::subscriber::Texts;
@@ -21,6 +22,8 @@ pub(super) struct State {
     frames: HashSet<String>,
     /// Present during the load of a data model.
     load: Option<Load>,
+    #[serde(default)]
+    reach: Reach,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -41,6 +44,7 @@ impl Http {
             variables: service.variables.all(),
             frames: frames.unwrap_or_default(),
             load: None,
+            reach: service.reach.lock().clone(),
         }
     }
 
@@ -75,6 +79,7 @@ impl Http {
 
     /// Adds what another driver has found during the load, which the final reads depend on.
     pub(super) fn add_findings(&self, state: State) {
+        self.service.reach.lock().extend(state.reach);
         let Some((data, load)) = self.service.data.as_ref().zip(state.load) else { return };
         for (key, items) in load.acknowledged {
             data.acknowledged.lock().entry(key).or_default().extend(items);

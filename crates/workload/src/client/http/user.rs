@@ -11,6 +11,7 @@ use super::answer::Answer;
 use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
 use super::pages::Page;
+use super::reach::Reach;
 use super::request::Request;
 use super::session::Session;
 use super::template::Placeholders;
@@ -144,7 +145,10 @@ impl Client for User {
                 return Outcome::Fail(format!("not supported for a web page: {call:?}").into());
             };
             match self.send(request, service.placeholders(*key), None, service.timeout).await {
-                Ok(answer) => Outcome::Ok(Reply::Value(Some(answer.status.into()))),
+                Ok(answer) => {
+                    service.reach.lock().extend(Reach::of(request, &answer));
+                    Outcome::Ok(Reply::Value(Some(answer.status.into())))
+                }
                 Err(failure) => self.outcome(request, failure),
             }
         })
