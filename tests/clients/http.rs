@@ -295,6 +295,26 @@ async fn clients_use_all_backends_even_if_one_fails() {
 }
 
 #[tokio::test]
+async fn added_backends_get_their_share_of_the_kept_connections() {
+    let servers = [200, 201, 202].map(with_status);
+    let book = AddressBook::from_iter([("n1".into(), servers[0].to_string())]);
+    let options = Options { timeout: Duration::from_secs(30), ..nodes("/") };
+    let driver = Http::new(&book, options).unwrap();
+    let mut clients: Vec<_> = (0..6).map(|process| driver.client(process).unwrap()).collect();
+    for count in 1..=3 {
+        if count > 1 {
+            book.route(servers[..count].iter().map(|at| backend("web", None, *at)).collect());
+        }
+        let mut shares = vec![0; count];
+        for client in &mut clients {
+            let Outcome::Ok(Reply::Value(Some(status))) = read(client).await else { panic!() };
+            shares[status as usize - 200] += 1;
+        }
+        assert_eq!(shares, vec![6 / count; count]);
+    }
+}
+
+#[tokio::test]
 async fn every_nth_operation_closes_its_connection() {
     for (every, expected) in [(0, 1), (1, 6), (3, 3)] {
         let server = MockServer::always(Response::status(200));

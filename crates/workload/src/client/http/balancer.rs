@@ -3,6 +3,7 @@
 //! Invariant: if the platform routes clients (`AddressBook::backends`),
 //! they use exactly its backends, and a failure does not make them avoid one. A Service has no health check of its
 //! own, so a client that had one would hide the errors that users get. Clients take turns among the backends.
+//! A backend that is added or restored takes over its share of the clients that keep their connections.
 //!
 //! Only every n-th operation closes its connection. This limits the new connections per second, because local ports
 //! would run out.
@@ -30,6 +31,8 @@ pub(super) struct Server {
     pub(super) guest: Option<String>,
     /// The index of the node, if its health is tracked.
     pub(super) index: Option<usize>,
+    /// The backends among which it was chosen.
+    pub(super) backends: Option<Arc<[Backend]>>,
 }
 
 /// The part of a client's state that decides on its server.
@@ -39,6 +42,8 @@ pub(super) struct Position {
     turn: usize,
     /// The address of its open connection.
     connected: Option<String>,
+    /// The backends at its last request.
+    backends: Option<Arc<[Backend]>>,
 }
 
 /// Distributes the clients over the servers. All clients share it.
@@ -60,7 +65,11 @@ impl Balancer {
 
     /// The position of a client without a connection.
     pub(super) fn next_position(&self) -> Position {
-        Position { turn: self.turns.fetch_add(1, Ordering::Relaxed), connected: None }
+        Position {
+            turn: self.turns.fetch_add(1, Ordering::Relaxed),
+            connected: None,
+            backends: None,
+        }
     }
 
     /// The server for a client's next request. `home` is the node that it prefers if the platform does not route it.
@@ -72,18 +81,21 @@ impl Balancer {
         let Some(backends) = service.book.backends() else {
             let index = self.health.choose(home, |node| service.node_address(node).is_some());
             let (address, node) = (service.node_address(index), service.nodes.get(index).cloned());
-            return Server { address, node, guest: None, index: Some(index) };
+            return Server { address, node, index: Some(index), ..Server::default() };
         };
         let address = |backend: &Backend| service.address(&backend.endpoints);
         let connected = position.connected.as_ref().and_then(|connected| {
             backends.iter().find(|backend| address(backend).as_ref() == Some(connected))
         });
-        let next = || backends.get(position.turn.checked_rem(backends.len())?);
-        connected.or_else(next).map_or_else(Server::default, |backend| Server {
+        let next = position.turn.checked_rem(backends.len()).map(|index| &backends[index]);
+        let known = position.backends.as_deref().unwrap_or_default();
+        let added = next.filter(|next| known.iter().all(|old| old.endpoints != next.endpoints));
+        added.or(connected).or(next).map_or_else(Server::default, |backend| Server {
             address: address(backend),
             node: backend.node.clone(),
             guest: backend.node.is_none().then(|| backend.name.clone()),
             index: None,
+            backends: Some(Arc::clone(&backends)),
         })
     }
 
@@ -93,7 +105,10 @@ impl Balancer {
         let closes = self.renewal.is_some_and(|every| count % every == 0);
         match closes || !is_open {
             true => *position = self.next_position(),
-            false => position.connected.clone_from(&server.address),
+            false => {
+                position.connected.clone_from(&server.address);
+                position.backends.clone_from(&server.backends);
+            }
         }
         closes
     }
