@@ -59,6 +59,25 @@ fn subscribers_resume_after_a_restart() {
 }
 
 #[test]
+fn restarted_gateway_gets_subscribers_and_publishers() {
+    let rows = [
+        ("shared", POLL, "ok"),
+        ("deaf", EVENTS, "not-reconnected"),
+        ("drop", WEBSOCKET, "lost-message"),
+    ];
+    map_parallel(3, &rows, |(behaviour, client, code)| {
+        // All subscribers have moved to the other gateway when this one restarts.
+        let text = scenario(behaviour, client, "{delivery: {within: 2s}}")
+            .replace("{a: dc1}", "{a: dc1, b: dc1}")
+            .replace("for: 100ms", "for: 1s")
+            .replace("backoff: 2s,", "backoff: 100ms, max_backoff: 1s, heartbeat: 2s,");
+        let (output, delivery) = drill(&Home::new(), &text);
+        assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
+        assert!(!output.out.contains("untested by new subscribers"), "{}", output.out);
+    });
+}
+
+#[test]
 fn gap_is_silent_unless_the_client_names_its_signal() {
     let unnamed = POLL.replace("gap: $.limited,", "");
     let rows = [

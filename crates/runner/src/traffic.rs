@@ -26,7 +26,7 @@ const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use an
      port only to it";
 
 const SPREADS_SUBSCRIBERS: &str = "subscribers are spread over the nodes, and try another one \
-     after each disconnection, as behind a load balancer";
+     after each disconnection, as behind a load balancer; new ones join restored and added nodes";
 
 const RETRIES_ANY_STATUS: &str = "subscribers try again after any error; a browser's EventSource \
      gives up after a status other than 200, unless the page opens it again";

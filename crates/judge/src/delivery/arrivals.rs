@@ -75,14 +75,14 @@ pub struct Arrivals {
 }
 
 impl Inspection<'_> {
-    fn problem(&self, kind: Kind, message: Option<(Key, Message)>, at: Time) -> Problem {
+    pub fn problem(&self, kind: Kind, message: Option<(Key, Message)>, at: Time) -> Problem {
         // A client that has failed does not know what it had received. It cannot invent messages, though.
         let has_failed = self.connections.local_failure.is_some();
         let is_local = has_failed && (Kind::Disconnected..=Kind::Late).contains(&kind);
         Problem { kind, subscriber: self.number, message, at, other: None, is_local }
     }
 
-    fn channel(&self) -> &[Publication<'_>] {
+    pub fn channel(&self) -> &[Publication<'_>] {
         self.facts.publications.channel(self.subscriber.key)
     }
 
@@ -92,6 +92,7 @@ impl Inspection<'_> {
         let mut arrivals = Arrivals { times: vec![None; channel.len()], order: vec![] };
         // For each publisher: of its messages that have arrived, the one that it sent last.
         let mut newest: HashMap<_, &Publication> = HashMap::default();
+        let judged_from = self.judged_from();
         for &Delivery { at, key, message, .. } in &self.subscriber.deliveries {
             let problem = |kind| self.problem(kind, Some((key, message)), at);
             let position = match self.facts.publications.position(key, message) {
@@ -101,6 +102,9 @@ impl Inspection<'_> {
                     continue;
                 }
             };
+            if channel[position].sent < judged_from {
+                continue;
+            }
             if arrivals.times[position].is_some() {
                 report(problem(Kind::Duplicate));
                 continue;
@@ -136,7 +140,7 @@ impl Inspection<'_> {
     ///
     /// It pauses without a subscription, so further reconnections do not reset it. If the connection at the time of the
     /// acknowledgement ends without the message, it counts only until a fault can have broken it.
-    fn waited(&self, acknowledged: Time, at: Time) -> Duration {
+    pub fn waited(&self, acknowledged: Time, at: Time) -> Duration {
         let subscribed = |from, to| self.connections.subscribed_time(from, to);
         match self.connections.latest(acknowledged).map(|connection| connection.end) {
             Some(None) => at.since(acknowledged),
@@ -145,6 +149,8 @@ impl Inspection<'_> {
                 let mut injections = self.facts.record.faults.iter().flat_map(|f| &f.injected);
                 let cause =
                     injections.find(|c| (c.issued..=c.effective + UNINTERRUPTED).contains(&end));
+                // A newcomer also leaves at a heal, which may coincide with the next injection.
+                let cause = cause.filter(|_| !self.connections.is_newcomer);
                 let broken =
                     cause.map_or_else(|| self.first_disturbance(acknowledged), |c| c.issued);
                 broken.min(end).since(acknowledged) + subscribed(end, at)
@@ -157,7 +163,7 @@ impl Inspection<'_> {
     fn first_disturbance(&self, at: Time) -> Time {
         let deliveries = &self.subscriber.deliveries;
         let last = deliveries[..deliveries.partition_point(|delivery| delivery.at <= at)].last();
-        let last = last.map_or(Time::ZERO, |delivery| delivery.at);
+        let last = last.map_or(self.judged_from(), |delivery| delivery.at);
         let faults = self.facts.record.faults.iter();
         let faults =
             faults.filter(|f| f.healed.as_ref().is_none_or(|healed| healed.effective >= last));
@@ -174,17 +180,23 @@ impl Inspection<'_> {
         let Some(first) = self.connections.all.first() else { return };
         let (channel, gaps) = (self.channel(), &self.connections.gaps);
         let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
+        let is_newcomer = self.connections.is_newcomer;
+        // A message that was already on its way may have been distributed before the subscription.
+        let due_from = if is_newcomer { self.newcomer_due_from(arrivals) } else { first.from };
         for (position, publication) in channel.iter().enumerate() {
-            // A message that was already on its way may have been distributed before the subscription.
-            let is_due = publication.sent >= first.from && arrivals.times[position].is_none();
+            let is_due = publication.sent >= due_from && arrivals.times[position].is_none();
             let Some(acknowledged) = publication.acknowledged.filter(|_| is_due) else { continue };
             let is_over = |end: Time| {
                 let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
-                let waited =
-                    if is_gone { end.since(acknowledged) } else { self.waited(acknowledged, end) };
+                let waited = if is_gone && !is_newcomer {
+                    end.since(acknowledged)
+                } else {
+                    self.waited(acknowledged, end)
+                };
                 waited >= self.spec.within.0
             };
             let kind = match self.facts.subscriptions.drained {
+                end if is_newcomer && !end.is_some_and(is_over) => continue,
                 _ if explained.as_ref().is_some_and(|all| all[position]) => Kind::InGap,
                 Some(end) if is_over(end) && is_received[position] => Kind::Missed,
                 Some(end) if is_over(end) => Kind::Lost,
@@ -197,6 +209,9 @@ impl Inspection<'_> {
 
     /// Reports a subscriber without evidence that it received messages both before and after the faults.
     pub fn check_presence(&self, arrivals: &Arrivals) -> Option<Problem> {
+        if self.connections.is_newcomer {
+            return self.check_newcomer(arrivals);
+        }
         let problem = |kind, at| Some(self.problem(kind, None, at));
         let faults = &self.facts.record.faults;
         let first_fault = faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();

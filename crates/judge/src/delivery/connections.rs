@@ -18,6 +18,7 @@ pub struct Connection<'a> {
 #[derive(Debug, Default)]
 pub struct Connections<'a> {
     pub all: Vec<Connection<'a>>,
+    pub is_newcomer: bool,
     /// The announced gaps, each with its signal.
     pub gaps: Vec<(Time, &'a str)>,
     /// Why the last connection or attempt has ended.
@@ -28,7 +29,8 @@ pub struct Connections<'a> {
 
 impl<'a> Connections<'a> {
     pub fn of(subscriber: &'a Subscriber) -> Connections<'a> {
-        let mut found = Connections::default();
+        let mut found =
+            Connections { is_newcomer: subscriber.server.is_some(), ..Connections::default() };
         for (at, event) in &subscriber.events {
             match event {
                 SubscriberEvent::Subscribed { node } => {

@@ -9,6 +9,7 @@
 //! | `publications` | the messages of the history, by channel |
 //! | `connections` | when a subscriber was subscribed, and where |
 //! | `arrivals` | the problems of one subscriber |
+//! | `newcomers` | what the subscribers at restored and added nodes must receive |
 //! | `gaps` | the losses that an announced gap explains |
 //! | `total_order` | whether the subscribers of a channel agree |
 //! | `totals` | the problems of all subscribers, and the lag |
@@ -21,6 +22,7 @@ mod arrivals;
 mod connections;
 mod gaps;
 mod interruptions;
+mod newcomers;
 mod publications;
 mod reconnect;
 #[cfg(test)]
@@ -38,7 +40,7 @@ use serde::{Deserialize, Serialize};
 use super::requirement::{Drill, Requirement};
 use super::spec::Since;
 use super::{Code, Finding};
-use firedrill_record::history::deliveries::Subscriptions;
+use firedrill_record::history::deliveries::{Subscriber, Subscriptions};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Record, Time};
 use firedrill_record::quantity::{Rate, Span};
@@ -162,7 +164,9 @@ impl MessageCheck {
         let facts = Facts::new(record, subscriptions);
         let finding = match self {
             MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
-            MessageCheck::Reconnect(spec) => reconnect::judge(&facts, spec),
+            MessageCheck::Reconnect(spec) => {
+                newcomers::fail_if_silent(&facts, spec, reconnect::judge(&facts, spec))
+            }
         };
         reconnect::with_interruption(&facts, finding, Span(self.within()))
     }
@@ -209,6 +213,22 @@ impl<'a> Facts<'a> {
             }
         }
         Facts { record, subscriptions, publications: Publications::new(record), stalls }
+    }
+
+    /// All subscribers with their numbers, including the newcomers.
+    fn subscribers(&self) -> impl Iterator<Item = (usize, &'a Subscriber)> + use<'a> {
+        self.subscriptions.subscribers.iter().chain(&self.subscriptions.newcomers).enumerate()
+    }
+
+    fn subscriber(&self, number: usize) -> &'a Subscriber {
+        let Subscriptions { subscribers, newcomers, .. } = self.subscriptions;
+        subscribers.get(number).unwrap_or_else(|| &newcomers[number - subscribers.len()])
+    }
+
+    /// Whether the runner or the client program was slow for more than a fifth of the load.
+    fn is_overloaded(&self) -> bool {
+        let load = self.record.load.and_then(|load| Some((load.began, load.ended?)));
+        load.is_some_and(|(from, to)| self.stalled(from, to) * 5 > to.since(from))
     }
 
     /// How long the runner or the client program was slow between two times.

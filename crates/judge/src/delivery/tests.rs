@@ -216,3 +216,52 @@ fn three_subscribers_can_disagree_although_no_two_do() {
     let subscribers: BTreeSet<_> = graph.cycle(4).unwrap().iter().map(|e| e.subscriber).collect();
     assert_eq!(subscribers, BTreeSet::from([0, 1, 2]));
 }
+
+/// Judges a correct run with a newcomer at `n1`, which subscribes at 3 s and gets the messages sent in `receives`.
+fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: MessageCheck) -> Finding {
+    let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
+    let all = run.subscriptions.as_mut().unwrap();
+    all.add(Entry::Newcomer { key: 0, server: "n1".into() });
+    let newcomer = &mut all.newcomers[0];
+    let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
+    newcomer.events.push((ms(3000.0), SubscriberEvent::Subscribed { node: Some("n1".into()) }));
+    newcomer.events.extend(end.map(|at| (ms(at), closed)));
+    for operation in run.record.operations.iter().filter(|operation| operation.outcome.is_ok()) {
+        let (key, message) = published(operation);
+        if key == 0 && (ms(receives.start)..ms(receives.end)).contains(&operation.invoked) {
+            let at = (operation.invoked + Duration::from_millis(20)).max(ms(3000.0));
+            newcomer.deliveries.push(Delivery::new(at, key, message));
+        }
+    }
+    spec.check(&run)
+}
+
+#[test]
+fn newcomer_must_receive_only_while_it_is_subscribed() {
+    let within = Span::secs(3);
+    let delivery = |guarantee| {
+        MessageCheck::Delivery(DeliveryCheck { guarantee, within, ..DeliveryCheck::default() })
+    };
+    let reconnect = ReconnectCheck { within, from: Since::Heal, max_rate: None };
+    let checks = [
+        delivery(DeliveryGuarantee::ExactlyOnce),
+        delivery(DeliveryGuarantee::AtMostOnce),
+        MessageCheck::Reconnect(reconnect),
+    ];
+    let [pass, fail, open] = [Verdict::Pass, Verdict::Fail, Verdict::Inconclusive];
+    for (name, receives, end, expected) in [
+        ("replays the history", 0.0..LOAD_MS, None, [pass; 3]),
+        ("begins late", 5000.0..LOAD_MS, None, [pass; 3]),
+        ("begins too late", 7500.0..LOAD_MS, None, [fail, pass, pass]),
+        ("closes", 3000.0..4500.0, Some(4600.0), [pass; 3]),
+        ("deaf", 0.0..0.0, None, [fail; 3]),
+        ("only replays", 0.0..3000.0, None, [fail; 3]),
+        ("stops near the end", 3000.0..6500.0, None, [fail, open, pass]),
+    ] {
+        let findings = checks.clone().map(|spec| with_newcomer(receives.clone(), end, spec));
+        assert_eq!(findings.each_ref().map(|f| f.verdict), expected, "{name}: {findings:?}");
+    }
+    let refused = with_newcomer(0.0..0.0, Some(3100.0), checks[0].clone());
+    assert_eq!(refused.verdict, pass);
+    assert!(refused.summary.ends_with("new subscribers: n1 (last error: closed)"), "{refused:?}");
+}

@@ -1,5 +1,6 @@
 //! The sentences of `delivery` and `reconnect`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::arrivals::{Kind, Problem};
@@ -85,16 +86,17 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
 
 /// Describes a subscriber at a time: `subscriber 3 (at n1)`.
 fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
-    let Some(connection) = connections.latest(at) else { return format!("subscriber {number}") };
+    let name = format!("{}subscriber {number}", if connections.is_newcomer { "new " } else { "" });
+    let Some(connection) = connections.latest(at) else { return name };
     let next = connections.all.iter().find(|next| next.from > at);
     let node = |word, node: Option<&str>| node.map(|n| format!(" {word} {n}")).unwrap_or_default();
     match connection.end.filter(|(end, _)| *end <= at + IN_FLIGHT) {
-        None if connection.node.is_none() => format!("subscriber {number}"),
-        None => format!("subscriber {number} (connected{})", node("to", connection.node)),
+        None if connection.node.is_none() => name,
+        None => format!("{name} (connected{})", node("to", connection.node)),
         Some((end, _)) => {
             let back = next.map(|next| format!(", back{} at {}", node("on", next.node), next.from));
             let (lost, back) = (node("from", connection.node), back.unwrap_or_default());
-            format!("subscriber {number} (disconnected{lost} at {end}{back})")
+            format!("{name} (disconnected{lost} at {end}{back})")
         }
     }
 }
@@ -102,7 +104,7 @@ fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
 /// Describes a problem with its message, its subscriber and its fault.
 pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String {
     let Problem { kind, at, .. } = *problem;
-    let receiver = &facts.subscriptions.subscribers[problem.subscriber];
+    let receiver = facts.subscriber(problem.subscriber);
     let connections = Connections::of(receiver);
     let subscriber = subscriber(problem.subscriber, &connections, at);
     let last_error =
@@ -230,11 +232,10 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
     let kinds = totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
     let examples = kinds.flat_map(|(_, tally)| &tally.examples);
     let mut lines: Vec<_> = examples.map(|example| problem(facts, spec, example)).collect();
-    let subscribers = &facts.subscriptions.subscribers;
     for (key, cycle) in totals.cycles.iter().take(1) {
         let sent = facts.publications.channel(*key);
         lines.extend(cycle.iter().map(|&Edge { subscriber: number, first, second }| {
-            let (at, connections) = (sent[second].sent, Connections::of(&subscribers[number]));
+            let (at, connections) = (sent[second].sent, Connections::of(facts.subscriber(number)));
             let [first, second] = [first, second].map(|i| message(*key, sent[i].message));
             let subscriber = subscriber(number, &connections, at);
             format!(
@@ -244,12 +245,12 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
         }));
     }
     lines.extend(totals.gaps.iter().take(EXAMPLES).map(|(number, at, signal)| {
-        let subscriber = subscriber(*number, &Connections::of(&subscribers[*number]), *at);
+        let subscriber = subscriber(*number, &Connections::of(facts.subscriber(*number)), *at);
         let fault = relative_to(latest_fault(facts.record, *at), *at);
         format!("{subscriber} was notified of a gap at {at}: {signal} ({fault})")
     }));
     let failure =
-        subscribers.iter().find_map(|subscriber| Connections::of(subscriber).local_failure);
+        facts.subscribers().find_map(|(_, subscriber)| Connections::of(subscriber).local_failure);
     lines.extend(failure.map(|(at, reason)| format!("the client itself failed at {at}: {reason}")));
     lines
 }
@@ -283,6 +284,17 @@ pub fn undisturbed(facts: &Facts) -> &'static str {
         Some(false) => NO_REPLAY,
         Some(true) => "",
     }
+}
+
+/// Names the restored and added nodes that the drill has not tested.
+pub fn untested_nodes(untested: BTreeMap<&str, Option<&str>>) -> String {
+    let reason = match untested.values().flatten().next() {
+        _ if untested.is_empty() => return String::new(),
+        Some(error) => format!("last error: {error}"),
+        None => "the load ended too soon".into(),
+    };
+    let nodes = Vec::from_iter(untested.into_keys()).join(", ");
+    format!("; restored or added, but untested by new subscribers: {nodes} ({reason})")
 }
 
 pub fn lag(phase: When, percentiles: &[String]) -> String {

@@ -64,7 +64,8 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
     let mut totals = Totals { lags, ..Totals::default() };
     let timeline = Timeline::from_record(facts.record);
-    let all: Vec<_> = facts.subscriptions.subscribers.iter().enumerate().collect();
+    let mut all: Vec<_> = facts.subscribers().collect();
+    all.sort_by_key(|(_, subscriber)| subscriber.key);
     for subscribers in all.chunk_by(|(_, a), (_, b)| a.key == b.key) {
         let key = subscribers[0].1.key;
         let channel = facts.publications.channel(key);
@@ -85,14 +86,18 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
             if spec.order == Order::Total {
                 graph.add(number, &arrivals.order);
             }
+            let gaps = inspection.connections.gaps.iter();
+            totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())));
+            // The figures stay comparable between drills whose faults restore different nodes.
+            if inspection.connections.is_newcomer {
+                continue;
+            }
             for ((at, publication), phase) in arrivals.times.iter().zip(channel).zip(&phases) {
                 if let Some((at, lags)) = at.zip(totals.lags.get_mut(*phase)) {
                     let _ = lags.record(at.since(publication.sent).as_micros() as u64); // it grows
                 }
             }
             totals.deliveries += subscriber.deliveries.len();
-            let gaps = inspection.connections.gaps.iter();
-            totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())));
         }
         totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
     }

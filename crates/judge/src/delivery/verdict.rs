@@ -2,7 +2,7 @@
 
 use super::arrivals::{Kind, Problem};
 use super::totals::{PHASES, Tally, Totals, count};
-use super::{DeliveryCheck, DeliveryGuarantee, Facts, text};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, text};
 use crate::claim::Claim;
 use crate::timeline::phase_name;
 use crate::{Code, Finding, describe};
@@ -11,7 +11,7 @@ use crate::{Code, Finding, describe};
 pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
     let totals = count(facts, spec);
     let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
-    let is_overloaded = is_overloaded(facts);
+    let is_overloaded = facts.is_overloaded();
     let is_certain = |(kind, tally): &(&Kind, &Tally)| {
         // Servers disconnect slow subscribers, and discard their messages.
         tally.certain > 0 && !(is_overloaded && (Kind::Disconnected..=Kind::Missed).contains(kind))
@@ -40,15 +40,10 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
         Finding::new(Code::TooShort, text::problem(facts, spec, problem))
     } else {
         let summary = summary() + &text::highest_lags(&totals) + text::undisturbed(facts);
+        let summary = summary + &text::untested_nodes(newcomers::untested(facts));
         Claim::violations(violations().count()).finding(Code::LostMessage, summary)
     };
     with_figures(finding.with_evidence(text::evidence(facts, spec, &totals)), facts, &totals)
-}
-
-/// Whether the runner or the client program was slow for more than a fifth of the load.
-fn is_overloaded(facts: &Facts) -> bool {
-    let load = facts.record.load.and_then(|load| Some((load.began, load.ended?)));
-    load.is_some_and(|(from, to)| facts.stalled(from, to) * 5 > to.since(from))
 }
 
 fn code(kind: Kind) -> Code {
@@ -73,7 +68,7 @@ fn code(kind: Kind) -> Code {
 /// Adds the channel, the operation and the fault of a problem.
 fn about(facts: &Facts, finding: Finding, problem: Option<&Problem>) -> Finding {
     let Some(problem) = problem else { return finding };
-    let key = facts.subscriptions.subscribers[problem.subscriber].key;
+    let key = facts.subscriber(problem.subscriber).key;
     let mut finding = finding.about(text::channel(key)).during(text::fault_of(facts, problem));
     let publication =
         problem.message.and_then(|(key, message)| facts.publications.get(key, message));

@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +22,9 @@ pub const DELIVERIES_FILE: &str = "deliveries.jsonl";
 /// The maximum number of subscribers of a drill.
 pub const MAX_SUBSCRIBERS: u32 = 100_000;
 
+/// How long a newcomer's subscription may take to reach the other nodes. Only later messages count for it.
+pub const NEWCOMER_GRACE: Duration = Duration::from_millis(500);
+
 /// The channel and the message of a text that is like those of the run, but that no publisher has sent.
 pub const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, sequence: u32::MAX });
 
@@ -30,6 +34,9 @@ pub const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, seque
 pub struct Subscriptions {
     /// The subscribers, by number.
     pub subscribers: Vec<Subscriber>,
+    /// The subscribers that joined a server after it was restored or added. Each has at most one subscription. Their
+    /// numbers follow those of the others.
+    pub newcomers: Vec<Subscriber>,
     /// The intervals in which the runner was too busy to receive at once, in order.
     pub stalls: Vec<(Time, Time)>,
     /// The end of the drain. `None`: the drill ended early, so missing messages might still have arrived.
@@ -44,6 +51,8 @@ pub struct Subscriptions {
 pub struct Subscriber {
     /// Its channel.
     pub key: Key,
+    /// The only server that it uses, if it is a newcomer.
+    pub server: Option<String>,
     /// The changes of its subscription, in order.
     pub events: Vec<(Time, SubscriberEvent)>,
     /// The messages that it has received, in order.
@@ -108,6 +117,13 @@ pub enum Entry {
         /// The number of subscribers of each.
         each: u32,
     },
+    /// The next of the [`Subscriptions::newcomers`].
+    Newcomer {
+        /// Its channel.
+        key: Key,
+        /// Its server.
+        server: String,
+    },
     /// Changes of subscriptions, each with its subscriber.
     Events(Vec<(u32, Time, SubscriberEvent)>),
     /// Deliveries.
@@ -142,6 +158,13 @@ impl Subscriptions {
         read().map(Some).map_err(|source| HistoryError::Io { path: path.clone(), source })
     }
 
+    fn subscriber_mut(&mut self, number: u32) -> Option<&mut Subscriber> {
+        match (number as usize).checked_sub(self.subscribers.len()) {
+            None => self.subscribers.get_mut(number as usize),
+            Some(index) => self.newcomers.get_mut(index),
+        }
+    }
+
     /// Adds the next line.
     pub fn add(&mut self, entry: Entry) {
         match entry {
@@ -150,16 +173,23 @@ impl Subscriptions {
                 let create = |n| Subscriber { key: n / each, ..Subscriber::default() };
                 self.subscribers = numbers.map(create).collect();
             }
+            Entry::Newcomer { key, server } => {
+                self.newcomers.push(Subscriber {
+                    key,
+                    server: Some(server),
+                    ..Subscriber::default()
+                });
+            }
             Entry::Events(events) => {
                 for (number, at, event) in events {
-                    if let Some(subscriber) = self.subscribers.get_mut(number as usize) {
+                    if let Some(subscriber) = self.subscriber_mut(number) {
                         subscriber.events.push((at, event));
                     }
                 }
             }
             Entry::Deliveries(rows) => {
                 for (number, at, key, sender, sequence) in rows {
-                    if let Some(subscriber) = self.subscribers.get_mut(number as usize) {
+                    if let Some(subscriber) = self.subscriber_mut(number) {
                         let message = Message { sender, sequence };
                         subscriber.deliveries.push(Delivery { at, key, message });
                     }

@@ -401,6 +401,7 @@ impl Drill {
             Kind::Heal => {
                 let healed_at = change.effective;
                 span.healed = Some(change);
+                self.test_restored(&span.nodes);
                 self.emit(EventKind::Healed(Box::new(span.clone())));
                 let mut healed = self.healed.lock();
                 *healed = (*healed).max(Some(healed_at));

@@ -10,8 +10,9 @@ use super::Drill;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::run::Stage;
+use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
-use firedrill_workload::messages::{self, Subscribers};
+use firedrill_workload::messages::{self, NEWCOMERS_PER_SERVER, Subscribers};
 
 /// The files that a drill needs in addition to those of its clients.
 const OTHER_FILES: u64 = 256;
@@ -38,7 +39,8 @@ impl Drill {
             return Ok(());
         };
         let publishers = self.options.header.workload.workers.max(subscribers.keys * 3);
-        let connections = u64::from(subscribers.subscribers() + publishers);
+        let newcomers = self.options.plan.inventory.nodes().len() as u32 * NEWCOMERS_PER_SERVER;
+        let connections = u64::from(subscribers.subscribers() + publishers + newcomers);
         let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let limit = maximum.unwrap_or(MAX_FILES).min(MAX_FILES);
@@ -76,12 +78,21 @@ impl Drill {
         self.subscribers.lock().as_ref()?.without_messages()
     }
 
-    /// Returns how much longer the load may have to continue, because a subscriber is not back after the last heal.
+    /// Sends new subscribers and publishers to the nodes of a fault that was healed.
+    pub(super) fn test_restored(&self, nodes: &[NodeId]) {
+        self.subscribers.lock().iter().for_each(|subscribers| subscribers.test_restored(nodes));
+    }
+
+    /// Returns how much longer the load may have to continue, because a subscriber is not back after the last heal, or
+    /// because a restored node is not tested yet.
     pub(super) fn time_to_reconnect(&self) -> Option<Duration> {
         let (messaging, healed) = (self.options.messaging.as_ref()?, (*self.healed.lock())?);
         let limit = healed + messaging.extension? + messaging.subscribers.longest_reconnection();
         let left = limit.since(self.clock.now());
-        (!left.is_zero() && !self.subscribers.lock().as_ref()?.are_back(healed)).then_some(left)
+        let subscribers = self.subscribers.lock();
+        let (subscribers, within) = (subscribers.as_ref()?, messaging.extension?);
+        let is_done = subscribers.are_back(healed) && subscribers.have_tested_nodes(within);
+        (!left.is_zero() && !is_done).then_some(left)
     }
 
     /// Disconnects the subscribers. After a complete load, they first receive the last messages.

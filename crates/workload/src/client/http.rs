@@ -44,7 +44,7 @@ use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use rustls::ClientConfig;
 
-use super::subscriber::{Subscriber, Texts};
+use super::subscriber::{Server, Subscriber, Texts};
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, root_cause};
 use crate::error::{Error, HttpError, MessagingError};
@@ -356,6 +356,10 @@ impl Driver for Http {
 
     fn client_at(&self, node: &NodeId) -> Option<Box<dyn Client>> {
         Some(Box::new(self.user_at(node)?))
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        self.service.route(0).map(|route| route.servers()).unwrap_or_default()
     }
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {

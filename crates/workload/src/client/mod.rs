@@ -95,6 +95,8 @@ pub trait Client: Send {
 
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
+    /// Makes a new publisher connect to this one of the [servers](Driver::servers) first, if it keeps a connection.
+    fn prefer(&mut self, _server: &str) {}
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
     fn choose_request(&mut self) -> u32 {
         0
@@ -128,6 +130,14 @@ pub trait Driver: Send + Sync {
         _key: Key,
     ) -> Result<Box<dyn subscriber::Subscriber>, Error> {
         Err(MessagingError::Unsupported.into())
+    }
+    /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
+    fn servers(&self) -> Vec<subscriber::Server> {
+        vec![]
+    }
+    /// Retires the publisher of this acknowledged message, if a new one is needed. Returns whether it did.
+    fn retire_publisher(&self, _call: &Call) -> bool {
+        false
     }
     /// Creates the initial state for the workload (such as a bank's accounts), and returns when the system answers.
     /// The error names the missing condition.

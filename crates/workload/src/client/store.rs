@@ -25,7 +25,7 @@ use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status, Subscription};
 
 use super::membership::{self, Identity};
-use super::subscriber::{Route, Subscriber};
+use super::subscriber::{Route, Server, Subscriber};
 use super::{Client, ClientError, Driver};
 use crate::error::{Error, StoreError};
 
@@ -146,6 +146,10 @@ fn client_error(error: impl Into<Error>) -> ClientError {
 impl Driver for StoreDriver {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.connect(process)?))
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.cluster.book, None)
     }
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {

@@ -389,7 +389,11 @@ impl Shared {
         });
         let outcome = session.invoke(&call).await;
         self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
-        self.generator().observe(&call, &outcome);
+        match outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
+            // The generator replaces a publisher after an unknown outcome.
+            true => self.generator().observe(&call, &Outcome::Unknown("retired".into())),
+            false => self.generator().observe(&call, &outcome),
+        }
         self.reserve.finish(&call, number, &outcome);
         let count = match outcome {
             Outcome::Ok(_) => &self.counts.ok,

@@ -15,6 +15,8 @@ pub enum MessagingError {
     Closed,
     #[error("the server closed the connection: {0}")]
     ClosedWith(String),
+    #[error("firedrill ended the subscription, because the server was restored or removed")]
+    Superseded,
     #[error("no answer to a ping within {}", Span(*.0))]
     NoPong(Duration),
     #[error("the subscription was not confirmed within {}", Span(*.0))]

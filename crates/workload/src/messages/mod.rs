@@ -3,6 +3,8 @@
 //! The engine starts the publications like any other calls. Subscribers are no workers: each is a task that lives for
 //! the whole load, and for the drain after it.
 
+mod attempt;
+mod newcomers;
 mod publishers;
 mod recording;
 mod subscribers;
@@ -12,6 +14,7 @@ mod tests;
 use std::time::Duration;
 
 use firedrill_record::quantity::Ratio;
+pub use newcomers::NEWCOMERS_PER_SERVER;
 pub use subscribers::Subscribers;
 
 /// How subscribers behave.

@@ -1,7 +1,7 @@
 //! Gives each publisher its own client, whichever worker sends its message. A system may keep the order of messages
-//! only within one connection.
+//! only within one connection. So a publisher is never moved to a restored server: a new one replaces it there.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,9 +9,15 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::Clock;
+use crate::client::subscriber::Status;
 use crate::client::{Client, ClientError, Driver};
 use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply, Time};
 use firedrill_record::inventory::NodeId;
+
+/// The most publishers that a restored or added server gets.
+const MAX_REPLACEMENTS: usize = 8;
+/// A publisher is not replaced before this message, so that replacements do not replace each other at once.
+const MIN_SEQUENCE: u32 = 2;
 
 /// The publishers of a drill. As a driver, it creates the workers' clients, which are only handles to it.
 #[derive(Clone)]
@@ -27,6 +33,10 @@ struct State {
     sent: HashMap<Message, Time>,
     /// For each channel: when the last of its acknowledged messages was sent.
     last_acknowledged: HashMap<Key, Time>,
+    /// For each publisher that has to retire: the server of its replacement.
+    retirements: VecDeque<String>,
+    /// The servers of the next new publishers.
+    vacancies: VecDeque<String>,
 }
 
 impl Publishers {
@@ -34,9 +44,10 @@ impl Publishers {
         Publishers { driver, clock, state: Arc::default() }
     }
 
-    /// When a message was sent.
-    pub(super) fn sent(&self, message: Message) -> Option<Time> {
-        self.state.lock().sent.get(&message).copied()
+    /// Whether a subscriber is subscribed, and its last message was sent at this time or later.
+    pub(super) fn have_reached(&self, status: &Status, since: Option<Time>) -> bool {
+        let sent = |message| self.state.lock().sent.get(&message).copied();
+        status.subscribed_at.is_some() && status.last_message.and_then(sent) >= since
     }
 
     /// When the last acknowledged message of a channel was sent.
@@ -44,9 +55,27 @@ impl Publishers {
         self.state.lock().last_acknowledged.get(&key).copied()
     }
 
+    /// Gives a server its share of the publishers, as one of `servers`.
+    pub(super) fn share_with(&self, server: &str, servers: usize) {
+        let mut state = self.state.lock();
+        let share = (state.idle.len() / servers.max(1)).clamp(1, MAX_REPLACEMENTS);
+        state.retirements.extend(std::iter::repeat_n(server.to_string(), share));
+    }
+
+    /// Whether a server still waits for publishers.
+    pub(super) fn are_moving(&self) -> bool {
+        let state = self.state.lock();
+        !state.retirements.is_empty() || !state.vacancies.is_empty()
+    }
+
     fn take(&self, publisher: Process) -> Result<Box<dyn Client>, ClientError> {
-        let idle = self.state.lock().idle.remove(&publisher);
-        idle.map_or_else(|| self.driver.client(publisher), Ok)
+        if let Some(idle) = self.state.lock().idle.remove(&publisher) {
+            return Ok(idle);
+        }
+        let mut client = self.driver.client(publisher)?;
+        let vacancy = self.state.lock().vacancies.pop_front();
+        vacancy.iter().for_each(|server| client.prefer(server));
+        Ok(client)
     }
 }
 
@@ -89,6 +118,17 @@ impl Client for Publishers {
 impl Driver for Publishers {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.clone()))
+    }
+    fn retire_publisher(&self, call: &Call) -> bool {
+        let Call::Append { message, .. } = call else { return false };
+        let mut state = self.state.lock();
+        if message.sequence < MIN_SEQUENCE {
+            return false;
+        }
+        let Some(server) = state.retirements.pop_front() else { return false };
+        state.idle.remove(&message.sender);
+        state.vacancies.push_back(server);
+        true
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         self.driver.prepare()

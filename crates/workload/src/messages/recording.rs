@@ -6,10 +6,10 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::client::subscriber::Observations;
+use crate::client::subscriber::{Observations, Status};
 use crate::{Clock, Sink};
-use firedrill_record::history::Time;
 use firedrill_record::history::deliveries::Entry;
+use firedrill_record::history::{Key, Time};
 
 /// The time between two batches.
 const PERIOD: Duration = Duration::from_millis(50);
@@ -23,6 +23,8 @@ const BUSY: f64 = 0.9;
 pub(super) struct Recording {
     pub observations: Arc<Mutex<Observations>>,
     pub clock: Clock,
+    /// The number of subscribers, without the newcomers that follow them.
+    pub subscribers: usize,
     sink: Arc<dyn Sink>,
     /// The number of entries so far. The lock keeps batches in order.
     lines: Mutex<u64>,
@@ -30,10 +32,11 @@ pub(super) struct Recording {
 
 impl Recording {
     pub fn new(keys: u32, each: u32, sink: Arc<dyn Sink>, clock: Clock) -> Recording {
-        let statuses = vec![Default::default(); (keys * each) as usize];
+        let subscribers = (keys * each) as usize;
+        let statuses = vec![Default::default(); subscribers];
         let observations = Arc::new(Mutex::new(Observations { statuses, ..Default::default() }));
         sink.observed(Entry::Subscribers { keys, each });
-        Recording { observations, clock, sink, lines: Mutex::new(1) }
+        Recording { observations, clock, subscribers, sink, lines: Mutex::new(1) }
     }
 
     /// Records the observations so far, and then `last`, which gets the number of entries before it.
@@ -50,10 +53,30 @@ impl Recording {
         entries.into_iter().for_each(|entry| self.sink.observed(entry));
     }
 
+    /// Records a newcomer, and returns its number.
+    pub fn add_newcomer(&self, key: Key, server: &str) -> u32 {
+        let mut number = 0;
+        self.flush(|_| {
+            let statuses = &mut self.observations.lock().statuses;
+            number = statuses.len() as u32;
+            statuses.push(Status::default());
+            Some(Entry::Newcomer { key, server: server.into() })
+        });
+        number
+    }
+
+    /// The state of a subscriber.
+    pub fn status(&self, number: u32) -> Status {
+        self.observations.lock().statuses[number as usize].clone()
+    }
+
     /// The number of subscribers that have a subscription now.
     pub fn subscribed(&self) -> usize {
         let all = self.observations.lock();
-        all.statuses.iter().filter(|status| status.subscribed_at.is_some()).count()
+        all.statuses[..self.subscribers]
+            .iter()
+            .filter(|status| status.subscribed_at.is_some())
+            .count()
     }
 
     /// Records batches until it is cancelled.
@@ -72,8 +95,7 @@ impl Recording {
                 }
                 let subscribed = self.subscribed();
                 if std::mem::replace(&mut reported, subscribed) != subscribed {
-                    let all = self.observations.lock().statuses.len();
-                    self.sink.subscribed(subscribed, all);
+                    self.sink.subscribed(subscribed, self.subscribers);
                 }
             }
             self.flush(|_| stalled_since.map(|from| Entry::Stall(from, now)));

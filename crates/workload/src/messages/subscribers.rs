@@ -9,14 +9,17 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Options;
+use super::attempt::listen;
+use super::newcomers::Newcomers;
 use super::publishers::Publishers;
 use super::recording::Recording;
 use crate::client::Driver;
 use crate::client::subscriber::{Inbox, Status, Subscriber};
 use crate::error::MessagingError;
 use crate::{Clock, Error, Sink};
-use firedrill_record::history::deliveries::Entry;
+use firedrill_record::history::deliveries::{Entry, NEWCOMER_GRACE};
 use firedrill_record::history::{Key, Time};
+use firedrill_record::inventory::NodeId;
 
 /// The time between the first attempts of two subscribers, so that the start is not a reconnect storm.
 const START_INTERVAL: Duration = Duration::from_micros(500);
@@ -32,6 +35,7 @@ pub struct Subscribers {
     options: Options,
     recording: Arc<Recording>,
     publishers: Publishers,
+    newcomers: Arc<Newcomers>,
     tasks: JoinSet<()>,
 }
 
@@ -63,7 +67,19 @@ impl Subscribers {
             ));
         }
         let publishers = Publishers::new(Arc::clone(driver), clock);
-        Ok(Subscribers { options: options.clone(), recording, publishers, tasks })
+        let newcomers = Arc::new(Newcomers::new(options, driver, &recording, &publishers));
+        tasks.spawn(Arc::clone(&newcomers).run());
+        Ok(Subscribers { options: options.clone(), recording, publishers, newcomers, tasks })
+    }
+
+    /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none.
+    pub fn test_restored(&self, nodes: &[NodeId]) {
+        self.newcomers.add_restored(nodes);
+    }
+
+    /// Whether the restored and added nodes have served their new clients, or have had `within` for that.
+    pub fn have_tested_nodes(&self, within: Duration) -> bool {
+        self.newcomers.are_done(within) && !self.publishers.are_moving()
     }
 
     /// The driver for the workers of the load.
@@ -87,16 +103,17 @@ impl Subscribers {
     /// Whether this holds for each subscriber, with its channel.
     fn all(&self, mut holds: impl FnMut(Key, &Status) -> bool) -> bool {
         let all = self.recording.observations.lock();
-        (0..).zip(&all.statuses).all(|(number, status)| holds(number / self.options.each, status))
+        let statuses = &all.statuses[..self.recording.subscribers];
+        (0..).zip(statuses).all(|(number, status)| holds(number / self.options.each, status))
     }
 
     /// Describes why some subscribers cannot show how the system delivers: they have no message, or cannot resume.
     pub fn without_messages(&self) -> Option<Error> {
         let all = self.recording.observations.lock();
-        let silent =
-            || (0..).zip(&all.statuses).filter(|(_, status)| status.last_message.is_none());
+        let statuses = &all.statuses[..self.recording.subscribers];
+        let silent = || (0..).zip(statuses).filter(|(_, status)| status.last_message.is_none());
         let Some((number, status)) = silent().next() else {
-            return all.statuses.iter().find_map(|status| status.mistake.clone());
+            return statuses.iter().find_map(|status| status.mistake.clone());
         };
         let key = number / self.options.each;
         let cause = match (status.subscribed_at, &status.last_error, &status.ignored) {
@@ -107,19 +124,15 @@ impl Subscribers {
             (None, None, _) => MessagingError::NotConfirmed(self.options.timeout).into(),
             (Some(_), _, ignored) => MessagingError::NothingFound(ignored.clone()).into(),
         };
-        let (count, total) = (silent().count(), all.statuses.len());
+        let (count, total) = (silent().count(), statuses.len());
         Some(MessagingError::Silent { count, total, number, key, cause: cause.into() }.into())
-    }
-
-    /// Whether a subscriber is subscribed, and its last message was sent at this time or later.
-    fn is_receiving(&self, status: &Status, since: Option<Time>) -> bool {
-        let sent = status.last_message.and_then(|message| self.publishers.sent(message));
-        status.subscribed_at.is_some() && sent >= since
     }
 
     /// Whether each subscriber has received a message that was sent after this time, and after its last reconnection.
     pub fn are_back(&self, since: Time) -> bool {
-        self.all(|_, status| self.is_receiving(status, status.subscribed_at.max(Some(since))))
+        self.all(|_, status| {
+            self.publishers.have_reached(status, status.subscribed_at.max(Some(since)))
+        })
     }
 
     /// How long [`Subscribers::drain`] takes at most.
@@ -136,10 +149,17 @@ impl Subscribers {
         let last = |key| self.publishers.last_acknowledged(key).map(|at| at - SETTLE);
         let is_done = |key, status: &Status| {
             let has_had_time = status.subscribed_at.is_some_and(|at| at + within <= clock.now());
-            has_had_time && self.is_receiving(status, last(key))
+            has_had_time && self.publishers.have_reached(status, last(key))
+        };
+        // A newcomer does not reconnect, but it may still have to notice that its connection is dead.
+        let is_waiting = |(key, status): &(Key, Status)| {
+            !self.publishers.have_reached(status, last(*key))
+                && last(*key) > status.subscribed_at.map(|at| at + NEWCOMER_GRACE)
         };
         sleep(within).await;
-        while clock.now() < limit && !self.all(is_done) {
+        while clock.now() < limit
+            && (!self.all(is_done) || self.newcomers.subscribed().iter().any(is_waiting))
+        {
             sleep(POLL).await;
         }
         let at = clock.now();
@@ -165,20 +185,7 @@ async fn stay_subscribed(
     let mut backoff = options.backoff;
     sleep(START_INTERVAL * number).await;
     for attempt in 0_u64.. {
-        inbox.begin();
-        let unconfirmed = async {
-            sleep(options.timeout).await;
-            let status = recording.observations.lock().statuses[number as usize].clone();
-            if status.subscribed_at.is_some() || status.awaits_message {
-                std::future::pending::<()>().await;
-            }
-            MessagingError::NotConfirmed(options.timeout).into()
-        };
-        let error = tokio::select! {
-            biased;
-            Err(error) = subscriber.listen(&mut inbox) => error,
-            error = unconfirmed => error,
-        };
+        let error = listen(&mut *subscriber, &mut inbox, number, &options, &recording).await;
         if inbox.end(error) {
             backoff = options.backoff;
         }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::*;
-use crate::client::subscriber::{Inbox, Subscriber};
+use crate::client::subscriber::{self, Inbox, Subscriber};
 use crate::client::{Client, ClientError, Driver};
 use crate::generate::{Generator, Mix};
 use crate::{Clock, Error, Model, Sink};
@@ -37,6 +37,7 @@ struct Server {
     script: Vec<Step>,
     record: Arc<Mutex<Subscriptions>>,
     clients: Arc<Mutex<Vec<Process>>>,
+    nodes: Arc<Mutex<Vec<&'static str>>>,
 }
 
 impl Subscriber for Server {
@@ -78,6 +79,14 @@ impl Driver for Server {
     }
     fn subscriber(&self, _: u32, _: Key) -> Result<Box<dyn Subscriber>, Error> {
         Ok(Box::new(self.clone()))
+    }
+    fn servers(&self) -> Vec<subscriber::Server> {
+        let server = |name: &&str| subscriber::Server {
+            name: name.to_string(),
+            node: Some(NodeId::new(*name)),
+            address: name.to_string(),
+        };
+        self.nodes.lock().iter().map(server).collect()
     }
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
@@ -177,6 +186,28 @@ async fn subscriber_is_back_only_with_a_new_message() {
     drop(subscribers);
     let record = server.record.lock();
     assert_eq!((record.subscribers[0].deliveries.len(), record.drained), (1, None));
+}
+
+#[tokio::test(start_paused = true)]
+async fn newcomers_join_added_and_restored_servers_until_these_are_gone() {
+    let (server, subscribers) = Server::start(&[Step::Refuse], 1, 0.0);
+    for nodes in [&["a"][..], &["a", "b"], &["a", "b", "c"]] {
+        *server.nodes.lock() = nodes.to_vec();
+        sleep(2 * SECOND).await;
+    }
+    subscribers.test_restored(&["a".into(), "database".into()]);
+    assert!(!subscribers.have_tested_nodes(SECOND));
+    server.nodes.lock().pop();
+    sleep(2 * SECOND).await;
+    let record = server.record.lock();
+    let states = record.newcomers.iter().map(|newcomer| {
+        let last = newcomer.events.last().map(|(_, event)| event);
+        (
+            newcomer.server.as_deref().unwrap(),
+            matches!(last, Some(SubscriberEvent::Subscribed { .. })),
+        )
+    });
+    assert_eq!(Vec::from_iter(states), [("b", true), ("c", false), ("a", true)]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! Gateways in front of a message broker. Each fault closes all subscriptions. Subscribers can connect again after a
-//! failover or the heal, and resume after their last message.
+//! failover or the heal, and resume after their last message. By themselves, they never return to a restarted gateway.
 
 use std::convert::Infallible;
 use std::ops::Range;
@@ -31,6 +31,8 @@ pub enum Defect {
     Duplicates,
     /// It gets the missed messages in reverse order.
     Reorders,
+    /// A restarted gateway accepts subscribers, and sends them no new message.
+    DeafAfterRestart,
     SlowReconnect,
     /// Subscribers can connect only after the heal.
     NeverReconnects,
@@ -38,7 +40,8 @@ pub enum Defect {
     StallsUntilHeal,
 }
 
-pub const DELIVERY_DEFECTS: [Defect; 3] = [Defect::Loses, Defect::Duplicates, Defect::Reorders];
+pub const DELIVERY_DEFECTS: [Defect; 4] =
+    [Defect::Loses, Defect::Duplicates, Defect::Reorders, Defect::DeafAfterRestart];
 pub const RECONNECT_DEFECTS: [Defect; 3] =
     [Defect::SlowReconnect, Defect::NeverReconnects, Defect::StallsUntilHeal];
 
@@ -139,6 +142,8 @@ impl Subscriber for Connection {
                 return Err(Error::NoNodes);
             }
             inbox.confirm();
+            let is_deaf = self.broker.setup.defect == Some(Defect::DeafAfterRestart)
+                && inbox.only_server().is_some();
             let mut entries = self.resume();
             loop {
                 for entry in entries {
@@ -152,7 +157,7 @@ impl Subscriber for Connection {
                 let is_stalled = self.platform.faults().last().is_some_and(|fault| {
                     self.broker.setup.stall(fault).contains(&self.platform.now())
                 });
-                entries = if is_stalled { vec![] } else { self.take_new_entries() };
+                entries = if is_stalled || is_deaf { vec![] } else { self.take_new_entries() };
             }
         })
     }
@@ -210,13 +215,15 @@ impl Simulation for Setup {
         let (drill, faults) =
             drill::run(&self.yaml(), self.schedule.interference, start, Platform::faults);
         let damage = *broker.damage.lock().unwrap();
+        let is_deaf = self.defect == Some(Defect::DeafAfterRestart);
         let violations = damage.reordered
+            + usize::from(is_deaf)
             + if self.guarantee == "at-most-once" { 0 } else { damage.lost }
             + if self.guarantee == "at-least-once" { 0 } else { damage.duplicated };
         // Only a new message shows that a subscriber is back, and the channels take turns at random.
         let pause = 8_000.0 * f64::from(self.channels) / self.schedule.rate;
         let mut reconnect = truth_of_time(self.failover, self.reconnect_limit, BACKOFF + pause);
-        reconnect.worst += BACKOFF;
+        reconnect.worst += if is_deaf { NEVER } else { BACKOFF };
         for stall in faults.iter().map(|fault| self.stall(fault)).filter(|stall| !stall.is_empty())
         {
             let is_visible =

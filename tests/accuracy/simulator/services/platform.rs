@@ -15,7 +15,7 @@ use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
 use firedrill::target::{Notice, Proof, Storage, Target, TargetError};
 use firedrill::workload::Error;
-use firedrill::workload::client::subscriber::Subscriber;
+use firedrill::workload::client::subscriber::{Server, Subscriber};
 use firedrill::workload::client::{Client, ClientError, Driver};
 use futures::future::BoxFuture;
 use tokio::sync::{Notify, mpsc};
@@ -225,6 +225,15 @@ impl Client for Platform {
 impl Driver for Platform {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.clone()))
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        let server = |node: &NodeId| Server {
+            name: node.to_string(),
+            node: Some(node.clone()),
+            address: node.to_string(),
+        };
+        self.inventory.ids().map(server).collect()
     }
 
     fn subscriber(&self, _: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {

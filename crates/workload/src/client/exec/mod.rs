@@ -22,7 +22,7 @@ use futures::future::BoxFuture;
 use tokio::sync::Mutex;
 
 use super::access::Credential;
-use super::subscriber::{Route, Subscriber, Texts};
+use super::subscriber::{Route, Server, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::error::{Error, ExecError};
@@ -208,6 +208,10 @@ impl Driver for Exec {
                 Box::new(Worker { child: self.start(Some(process)).map_err(client_error)?, limit })
             }
         })
+    }
+
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.options.book, None)
     }
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {

@@ -53,7 +53,7 @@ pub(super) struct Listener {
 
 impl Listener {
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let node = self.route.advance().ok().and_then(|server| server.node);
+        let node = self.route.choose(inbox).ok().and_then(|server| server.node);
         let (subscriber, key, cursor) = (self.number, self.key, &self.cursor.clone());
         let subscribe = Subscription { subscriber, key, cursor, node: node.as_ref() };
         let request = Request::Subscribe { subscribe };

@@ -153,7 +153,7 @@ impl Member {
         inbox: &mut Inbox,
     ) -> Result<Option<String>, Error> {
         self.connection.restart_with_keepalive(inbox.heartbeat());
-        let server = route.map(Route::advance).transpose()?;
+        let server = route.map(|route| route.choose(inbox)).transpose()?;
         server.iter().for_each(|server| inbox.connect_to(&server.name));
         Ok(server.map(|server| server.address))
     }

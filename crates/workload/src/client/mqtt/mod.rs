@@ -182,6 +182,10 @@ impl Driver for Mqtt {
         Ok(Box::new(Publisher::new(protocol, Some(route), self.0.timeout)))
     }
 
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.0.book, None)
+    }
+
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
         let (brokers, route) = (Arc::clone(&self.0), Route::new(&self.0.book, None, number));
@@ -292,7 +296,7 @@ struct Session {
 
 impl Session {
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let (server, brokers) = (self.route.advance()?, Arc::clone(&self.brokers));
+        let (server, brokers) = (self.route.choose(inbox)?, Arc::clone(&self.brokers));
         let Brokers { options, texts, .. } = &*brokers;
         inbox.connect_to(&server.name);
         let (name, keep_alive) =

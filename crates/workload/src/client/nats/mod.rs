@@ -210,6 +210,10 @@ impl Driver for Nats {
         Ok(Box::new(Publisher::new(Arc::clone(&self.0), Some(route), self.0.timeout)))
     }
 
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.0.book, None)
+    }
+
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
         Ok(Box::new(Subscription::new(Arc::clone(&self.0), number, key)))

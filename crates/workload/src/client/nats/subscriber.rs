@@ -113,7 +113,7 @@ impl Subscription {
     }
 
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let (server, cluster) = (self.route.advance()?, Arc::clone(&self.cluster));
+        let (server, cluster) = (self.route.choose(inbox)?, Arc::clone(&self.cluster));
         inbox.connect_to(&server.name);
         let mut connection = cluster.connect(&server).await.map_err(|failure| failure.error)?;
         let (mut answers, mut ordered) = (None, None);

@@ -20,7 +20,7 @@ pub(super) struct Listener {
 
 impl Listener {
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
-        let server = self.route.advance()?;
+        let server = self.route.choose(inbox)?;
         inbox.connect_to(&server.name);
         let mut stream = TcpStream::connect(&server.address).await.map_err(Error::external)?;
         let request = Request::Subscribe { client: self.client, subscribe: self.subscription };

@@ -51,6 +51,7 @@ pub struct Inbox {
     key: Key,
     /// The server of this connection.
     server: Option<String>,
+    pub(crate) only_server: Option<String>,
     is_subscribed: bool,
     /// Whether it can have missed a message: one has arrived, or a subscription has ended.
     can_have_gap: bool,
@@ -83,6 +84,7 @@ impl Inbox {
             number,
             key,
             server: None,
+            only_server: None,
             is_subscribed: false,
             can_have_gap: false,
             expects_plain: None,
@@ -126,6 +128,11 @@ impl Inbox {
             (status.subscribed_at, status.last_error) = (None, Some(error))
         });
         self.has_received
+    }
+
+    /// The name of the only server that the subscriber may use, if it tests one that was restored or added.
+    pub fn only_server(&self) -> Option<&str> {
+        self.only_server.as_deref()
     }
 
     /// Names the server of this connection.

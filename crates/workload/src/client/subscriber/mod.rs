@@ -17,8 +17,7 @@ use crate::Error;
 pub use inbox::Inbox;
 pub(crate) use inbox::{Observations, Status};
 pub(super) use route::Route;
-#[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
-pub(super) use route::Server;
+pub use route::Server;
 pub(super) use texts::Texts;
 
 /// A subscriber of one channel. Between its connections, it keeps what it needs to resume.

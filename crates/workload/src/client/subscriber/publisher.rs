@@ -108,6 +108,10 @@ impl<P: Protocol> Client for Publisher<P> {
         })
     }
 
+    fn prefer(&mut self, server: &str) {
+        self.route.iter_mut().for_each(|route| route.prefer(server));
+    }
+
     fn node(&self, _: &Call) -> Option<NodeId> {
         match self.connection {
             Some(_) => self.server.as_ref()?.node.clone(),

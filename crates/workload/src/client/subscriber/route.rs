@@ -4,6 +4,7 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::Inbox;
 use crate::Error;
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 
@@ -51,16 +52,34 @@ impl Route {
         Route { book: book.clone(), port, turn: client.into() }
     }
 
+    /// The servers that it can use now.
+    pub fn servers(&self) -> Vec<Server> {
+        Server::all(&self.book, self.port.as_deref())
+    }
+
+    /// Chooses this server for the next connection, if it exists.
+    #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
+    pub fn prefer(&mut self, name: &str) {
+        let index = self.servers().iter().position(|server| server.name == name);
+        self.turn = index.map_or(self.turn, |index| index as u64);
+    }
+
+    /// Returns the server for this connection of a subscriber.
+    pub fn choose(&mut self, inbox: &Inbox) -> Result<Server, Error> {
+        let Some(name) = inbox.only_server() else { return self.advance() };
+        self.servers().into_iter().find(|server| server.name == name).ok_or(Error::UnknownAddress)
+    }
+
     /// The server for the next connection.
     #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
     pub fn peek(&self) -> Option<Server> {
-        let all = Server::all(&self.book, self.port.as_deref());
+        let all = self.servers();
         all.get(self.turn.checked_rem(all.len() as u64)? as usize).cloned()
     }
 
     /// Returns the server for this connection, and chooses another one for the next.
     pub fn advance(&mut self) -> Result<Server, Error> {
-        let mut all = Server::all(&self.book, self.port.as_deref());
+        let mut all = self.servers();
         let count = all.len() as u64;
         let index = self.turn.checked_rem(count).ok_or(Error::NoNodes)?;
         self.turn += ChaCha8Rng::seed_from_u64(self.turn).random_range(1..count.max(2));
