@@ -95,6 +95,8 @@ pub trait Client: Send {
 
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
+    /// Makes a new publisher connect to this one of the [servers](Driver::servers) first, if it keeps a connection.
+    fn prefer(&mut self, _server: &str) {}
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
     fn choose_request(&mut self) -> u32 {
         0
@@ -129,12 +131,24 @@ pub trait Driver: Send + Sync {
     ) -> Result<Box<dyn subscriber::Subscriber>, Error> {
         Err(MessagingError::Unsupported.into())
     }
+    /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
+    fn servers(&self) -> Vec<subscriber::Server> {
+        vec![]
+    }
+    /// Retires the publisher of this acknowledged message, if a new one is needed. Returns whether it did.
+    fn retire_publisher(&self, _call: &Call) -> bool {
+        false
+    }
     /// Creates the initial state for the workload (such as a bank's accounts), and returns when the system answers.
     /// The error names the missing condition.
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>>;
     /// Whether a [`Driver::prepare`] that did not finish may have left data to remove.
     fn is_partly_prepared(&self) -> bool {
         false
+    }
+    /// Returns why the successful operations so far do not show that the system works. There is then no steady state.
+    fn objection(&self) -> Option<Error> {
+        None
     }
     /// Runs once before the final reads. An error says why no read shows all data. The reads then fail, too.
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {

@@ -11,12 +11,14 @@ use super::answer::Answer;
 use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
 use super::pages::Page;
+use super::reach::Reach;
 use super::request::Request;
 use super::session::Session;
 use super::template::Placeholders;
 use super::{Http, Service};
 use crate::client::Client;
 use crate::client::access::Credential;
+use crate::client::health::Response;
 use crate::error::{Error, HttpError};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
@@ -73,12 +75,16 @@ impl User {
         let exchange = timeout(limit, exchange);
         let exchange =
             async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
-        let is_healthy = |result: &Result<Answer, RequestError>| match result {
-            Ok(_) => true,
-            Err(failure) => !is_strict && failure.status().is_some_and(|code| code < 500),
+        let classify = |result: &Result<Answer, RequestError>| match result {
+            Ok(_) => Response::Served,
+            Err(failure) => match failure.status() {
+                Some(..500) if !is_strict => Response::Served,
+                Some(429 | 503) => Response::Refused,
+                _ => Response::Failed,
+            },
         };
         let result = match server.index {
-            Some(index) => self.balancer.health.observe(index, exchange, is_healthy).await,
+            Some(index) => self.balancer.health.observe(index, exchange, classify).await,
             None => exchange.await,
         };
         let has_response = !matches!(result, Err(RequestError { answer: None, .. }));
@@ -139,7 +145,10 @@ impl Client for User {
                 return Outcome::Fail(format!("not supported for a web page: {call:?}").into());
             };
             match self.send(request, service.placeholders(*key), None, service.timeout).await {
-                Ok(answer) => Outcome::Ok(Reply::Value(Some(answer.status.into()))),
+                Ok(answer) => {
+                    service.reach.lock().extend(Reach::of(request, &answer));
+                    Outcome::Ok(Reply::Value(Some(answer.status.into())))
+                }
                 Err(failure) => self.outcome(request, failure),
             }
         })
