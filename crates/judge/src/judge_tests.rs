@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use super::fixtures::{add, done, kill, ms, record, unknown, value, whole};
 use super::spec::{self, Availability, LostWrites, Recovery, When};
 use super::{
-    Budget, CaseKind, Code, Judgement, RunCheck, Scope, ScopedCheck, Spec, Verdict, judge_all,
+    Budget, CaseKind, Code, Finding, Judgement, RunCheck, Scope, ScopedCheck, Spec, Verdict,
+    judge_all,
 };
 use firedrill_record::history::{
     Call, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,

@@ -198,6 +198,12 @@ struct Facts<'a> {
 /// A client program counts as stalled if it may have added this delay.
 const CLIENT_STALL: Duration = Duration::from_millis(400);
 
+/// The restored and added nodes at which no new subscriber has received a message.
+pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
+    let all = run.subscriptions.iter().filter(|all| !all.newcomers.is_empty());
+    all.flat_map(|all| newcomers::untested(&Facts::new(&run.record, all)).into_keys()).collect()
+}
+
 impl<'a> Facts<'a> {
     fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
         let delays = record.delays(DelaySource::Client);

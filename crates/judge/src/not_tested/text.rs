@@ -71,10 +71,10 @@ pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
     )
 }
 
-pub fn unused_nodes(before: BTreeSet<&NodeId>, after: BTreeSet<&NodeId>) -> String {
+pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = [
         (before, "the loss of a node in use", "had no traffic before the fault"),
-        (after, "a node after its return", "got no request after the heal"),
+        (after, "a node after its return", "served no caller after the heal"),
     ];
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
     let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{NotTestedCode, text};
+use crate::delivery::untested_nodes;
 use crate::traffic::{NetworkFault, Reach, reach};
 use crate::window::{Window, next_injection};
 use firedrill_record::history::run::{NodeState, Run};
@@ -46,7 +47,7 @@ fn unmeasured(run: &Run) -> Option<String> {
 
 /// The nodes that had no traffic before a fault stopped them, and those that served callers only before it.
 fn unused_nodes(run: &Run) -> Option<String> {
-    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::new());
+    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::from_iter(untested_nodes(run)));
     for window in Window::all(&run.record) {
         let earlier = run.traffic.around(Time::ZERO, window.injected.issued);
         let later = run.traffic.within(window.end(), Time(u64::MAX));
@@ -59,9 +60,9 @@ fn unused_nodes(run: &Run) -> Option<String> {
             if !earlier.flows().keys().any(|route| route.peer_of(node).is_some())
                 && !operations.any(|o| o.outcome.is_ok() && o.node.as_ref() == Some(node))
             {
-                before.insert(node);
+                before.insert(node.as_str());
             } else if has_time && serves(earlier, node) && later.measures(node) {
-                after.extend((!serves(later, node)).then_some(node));
+                after.extend((!serves(later, node)).then_some(node.as_str()));
             }
         }
     }

@@ -130,7 +130,7 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
     let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
     let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
     later.for_each(|sample| sample.reading.flows.clear());
-    assert_outcome(&run, "unused-node", "n1 got no request after the heal");
+    assert_outcome(&run, "unused-node", "n1 served no caller after the heal");
 }
 
 /// One finding of each kind.
