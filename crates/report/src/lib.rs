@@ -11,6 +11,7 @@
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
+//! | [`traffic`] | the measured traffic as tables |
 //! | `layout`, `operations`, `commands`, [`changes`] | wrap text; describe figures, next steps and conditions |
 //! | `plain`, `redaction` | sanitise external text |
 //! | [`notify`] | turns notifications into requests for webhooks, Grafana and others, and delivers them |
@@ -41,6 +42,7 @@ mod run;
 pub mod runs;
 mod status;
 pub mod text;
+pub mod traffic;
 
 #[cfg(test)]
 mod fixtures;

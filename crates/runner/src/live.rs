@@ -24,7 +24,7 @@ pub struct LiveCheck {
 /// What the record shows so far.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
-    /// The timeline, as HTML.
+    /// The map and the timeline, as HTML.
     pub timeline: String,
     /// The same without anything that tells the faults, if the scenario is `blind`.
     pub blind_timeline: String,

@@ -6,6 +6,7 @@
 //! | `audit` | who changed what, and the proofs |
 //! | `axis`, `chart`, `lane` | the geometry of the timeline |
 //! | `timeline`, `load`, `nodes`, `probes`, `people` | its rows |
+//! | `map` | the traffic between the nodes |
 //!
 //! Invariant: every text passes through [`render`], which redacts and escapes it. No template marks a text of a user
 //! or a server as safe, except for the rows that Confluence returns for its own page.
@@ -19,6 +20,7 @@ mod axis;
 mod chart;
 mod lane;
 mod load;
+mod map;
 mod nodes;
 mod people;
 mod probes;
@@ -51,10 +53,11 @@ const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
 /// Longer texts are cut, in bytes.
 const TEXT_MAX: usize = 4_000;
 
-const TEMPLATES: [(&str, &str); 12] = [
+const TEMPLATES: [(&str, &str); 13] = [
     ("base.html", include_str!("templates/base.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
+    ("map.html", include_str!("templates/map.html")),
     ("history.html", include_str!("templates/history.html")),
     ("exploration.html", include_str!("templates/exploration.html")),
     ("live.html", include_str!("templates/live.html")),
@@ -91,6 +94,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "limit": limit,
             "summary": summary::summary(page, limit),
             "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
+            "map": page.run.and_then(|run| map::map(run, limit, false)),
             "responses": page.run.map(people::responses),
             "restores": page.run.map(restores::restores),
             "audit": audit::audit(page, limit),
@@ -118,12 +122,13 @@ pub fn live_state(context: &serde_json::Value) -> Result<String, ReportError> {
     render("live_state.html", context)
 }
 
-/// Renders only the timeline of a page. Empty, if nothing was observed.
+/// Renders only the map of the latest fault and the timeline of a page. Empty, if nothing was observed.
 pub fn live_timeline(page: Page) -> Result<String, ReportError> {
-    match page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2])) {
-        Some(timeline) => render("timeline.html", &json!({"timeline": timeline})),
-        None => Ok(String::new()),
-    }
+    let map = page.run.and_then(|run| map::map(run, LIST_LIMITS[2], true));
+    let timeline = page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2]));
+    let map = map.map(|map| render("map.html", &json!({"map": map})));
+    let timeline = timeline.map(|all| render("timeline.html", &json!({"timeline": all})));
+    map.into_iter().chain(timeline).collect()
 }
 
 /// The name of a run's page as an attachment.

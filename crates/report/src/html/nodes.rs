@@ -12,7 +12,7 @@ use firedrill_record::inventory::{Node, NodeId};
 /// The maximum number of lanes. Nodes that a fault affects come first.
 const LANES_MAX: usize = 120;
 
-type Span = (f64, f64);
+pub(super) type Span = (f64, f64);
 
 pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
     let mut nodes: Vec<&Node> = run.record.header.inventory.nodes().iter().collect();
@@ -40,7 +40,8 @@ fn group_of<'a>(run: &'a Run, node: &NodeId) -> Option<&'a str> {
     groups.min_by_key(|group| group.nodes.len()).map(|group| group.name.as_str())
 }
 
-fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
+/// The states of a node, with their times in seconds. They may overlap.
+pub(super) fn states(run: &Run, node: &NodeId) -> Vec<(NodeState, Span)> {
     let events: Vec<&NodeEvent> = run.record.nodes.iter().filter(|e| e.node == *node).collect();
     let next = |after: f64, kinds: &[NodeEventKind]| {
         let times = events.iter().filter(|e| kinds.contains(&e.kind)).map(|e| e.at.as_secs_f64());
@@ -64,7 +65,11 @@ fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
             states.push((NodeState::Down, (from, to)));
         }
     }
-    let states = most_severe(axis, &states);
+    states
+}
+
+fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
+    let states = most_severe(axis, &states(run, node));
     let down = states.iter().filter(|(state, _)| *state == NodeState::Down);
     let terms = terms(run, node).into_iter().map(|(from, to)| {
         let ends = down.clone().map(|(_, span)| span.0).filter(|at| *at > from);

@@ -1,0 +1,124 @@
+//! Decides which parties share a box: none in a small system, and those of a group or a zone in a large one.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use firedrill_record::history::run::Run;
+use firedrill_record::history::traffic::{Party, Route, Volume};
+use firedrill_record::inventory::NodeId;
+
+/// The maximum number of boxes with nodes.
+const UNITS_MAX: usize = 20;
+/// Groups are divided by zone only up to this many boxes, because each has arrows to all zones of the next group.
+const DIVIDED_MAX: usize = 12;
+/// The maximum number of boxes with outside callers, and of those with outside servers.
+const HOSTS_MAX: usize = 4;
+
+/// The parties of one box.
+#[derive(Debug, Default)]
+pub(super) struct Unit<'a> {
+    pub name: String,
+    /// The group or zone around it.
+    pub frame: Option<&'a str>,
+    /// Empty: clients or outside hosts.
+    pub nodes: Vec<&'a NodeId>,
+    /// The ports at which outside hosts were called.
+    pub ports: BTreeSet<u16>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Units<'a> {
+    pub all: Vec<Unit<'a>>,
+    nodes: BTreeMap<&'a NodeId, usize>,
+    /// The other parties, each with whether it is the server.
+    others: BTreeMap<(&'a Party, bool), usize>,
+}
+
+/// The frame and the name of a box.
+type Key<'a> = (Option<&'a str>, &'a str);
+
+impl<'a> Units<'a> {
+    pub fn new(run: &'a Run, flows: &BTreeMap<&'a Route, Volume>) -> Units<'a> {
+        let mut units = Units::default();
+        units.add_others(flows, false);
+        let talkers = flows.keys().flat_map(|&r| [r.caller.node(), r.server.node()]).flatten();
+        let nodes = run.record.header.inventory.ids().chain(talkers).collect();
+        for ((frame, name), nodes) in combine(run, &nodes) {
+            units.nodes.extend(nodes.iter().map(|node| (*node, units.all.len())));
+            units.all.push(Unit { name: name.into(), frame, nodes, ..Unit::default() });
+        }
+        units.add_others(flows, true);
+        units
+    }
+
+    /// Adds the callers or the servers that are no nodes. The hosts with the least traffic share a box.
+    fn add_others(&mut self, flows: &BTreeMap<&'a Route, Volume>, is_server: bool) {
+        let mut parties = BTreeMap::<&Party, (u64, BTreeSet<u16>)>::new();
+        for (&route, volume) in flows {
+            let party = if is_server { &route.server } else { &route.caller };
+            if party.node().is_none() {
+                let (bytes, ports) = parties.entry(party).or_default();
+                *bytes = bytes.saturating_add(volume.bytes());
+                ports.extend(is_server.then_some(route.port));
+            }
+        }
+        let mut parties = Vec::from_iter(parties);
+        parties.sort_by_key(|(party, (bytes, _))| (**party != Party::Clients, Reverse(*bytes)));
+        let (first, count) = (self.all.len(), parties.len());
+        for (at, (party, (_, ports))) in parties.into_iter().enumerate() {
+            let name = match party {
+                Party::Clients => "clients".into(),
+                _ if at + 1 >= HOSTS_MAX && count > HOSTS_MAX => format!("{} hosts", count - at),
+                party => party.to_string(),
+            };
+            self.all.extend((at < HOSTS_MAX).then(|| Unit { name, ..Unit::default() }));
+            let unit = first + at.min(HOSTS_MAX - 1);
+            self.all[unit].ports.extend(ports);
+            self.others.insert((party, is_server), unit);
+        }
+    }
+
+    /// The box of a node.
+    pub fn of(&self, node: &NodeId) -> Option<usize> {
+        self.nodes.get(node).copied()
+    }
+
+    /// The boxes of a route's caller and server.
+    pub fn ends(&self, route: &Route) -> Option<(usize, usize)> {
+        let find = |party: &Party, is_server| match party.node() {
+            Some(node) => self.of(node),
+            None => self.others.get(&(party, is_server)).copied(),
+        };
+        find(&route.caller, false).zip(find(&route.server, true))
+    }
+}
+
+/// Combines the nodes as little as the limits allow.
+fn combine<'a>(run: &'a Run, nodes: &BTreeSet<&'a NodeId>) -> BTreeMap<Key<'a>, Vec<&'a NodeId>> {
+    let inventory = &run.record.header.inventory;
+    let has_zones = inventory.zones().len() > 1;
+    let keys = |node: &'a NodeId| -> [Key<'a>; 6] {
+        // Each service of a Compose project is a group, also if it has one container.
+        let groups = run.groups.iter().filter(|g| g.nodes.len() > 1 && g.nodes.contains(node));
+        let group = groups.min_by_key(|group| group.nodes.len()).map(|group| group.name.as_str());
+        let zone = inventory.get(node.as_str()).filter(|_| has_zones).map(|n| n.zone.as_str());
+        let by_group = (None, group.unwrap_or(node.as_str()));
+        [
+            (group.or(zone), node.as_str()),
+            group.and(zone).map_or(by_group, |zone| (group, zone)),
+            by_group,
+            (None, group.or(zone).unwrap_or("nodes")),
+            (None, zone.unwrap_or("nodes")),
+            (None, "nodes"),
+        ]
+    };
+    let mut levels: [BTreeMap<Key, Vec<&NodeId>>; 6] = Default::default();
+    for &node in nodes {
+        for (level, key) in levels.iter_mut().zip(keys(node)) {
+            level.entry(key).or_default().push(node);
+        }
+    }
+    let limits = [UNITS_MAX, DIVIDED_MAX].into_iter().chain(std::iter::repeat(UNITS_MAX));
+    let fitting = levels.into_iter().zip(limits).find(|(level, limit)| level.len() <= *limit);
+    fitting.map(|(level, _)| level).unwrap_or_default()
+}

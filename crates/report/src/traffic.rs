@@ -1,0 +1,106 @@
+//! The measured traffic as tables, for the page of a run and for `firedrill nodes --traffic`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::layout::{number, table};
+use crate::plain::one_line;
+use firedrill_core::secret::scrub;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::traffic::{Party, Period, Volume};
+use firedrill_record::inventory::NodeId;
+
+/// The cells of a table, with the header in the first row.
+pub(crate) type Rows = Vec<Vec<String>>;
+
+/// Lists the routes and the totals of each node. `None`: the run has no samples.
+pub fn text(run: &Run) -> Option<String> {
+    let all = Some(run.traffic.all()).filter(|all| !all.0.is_empty())?;
+    let render = |mut rows: Rows| {
+        rows.iter_mut().flatten().for_each(|cell| *cell = one_line(&scrub(cell)));
+        table(&rows)
+    };
+    let routes = Some(routes(all)).filter(|rows| rows.len() > 1);
+    let routes = routes.map_or("no traffic was seen\n".into(), render);
+    let unmeasured = unmeasured(run).map(|why| format!("\n{}\n", one_line(&why)));
+    Some(format!(
+        "traffic of {:.1} s\n\n{routes}\n{}{}",
+        all.length().as_secs_f64(),
+        render(nodes(run)),
+        unmeasured.unwrap_or_default()
+    ))
+}
+
+/// A row for each route, the busiest first.
+pub(crate) fn routes(period: Period) -> Rows {
+    let mut flows = Vec::from_iter(period.flows());
+    flows.sort_by_key(|(_, volume)| Reverse(volume.bytes()));
+    let name = |party: &Party| match party {
+        Party::Clients => "clients".into(),
+        party => party.to_string(),
+    };
+    let rows = flows.into_iter().map(|(route, volume)| {
+        let route = [name(&route.caller), name(&route.server), route.port.to_string()];
+        route.into_iter().chain(rates(volume, period)).collect()
+    });
+    let header = ["caller", "server", "port", "connections", "to server", "to caller"];
+    [header.map(String::from).to_vec()].into_iter().chain(rows).collect()
+}
+
+/// A row for each node, in the order of the inventory.
+pub(crate) fn nodes(run: &Run) -> Rows {
+    let (all, mut totals) = (run.traffic.all(), BTreeMap::<&NodeId, Volume>::new());
+    for (route, volume) in all.flows() {
+        let reversed = Volume::new(volume.connections, 0, volume.received, volume.sent);
+        for (party, volume) in [(&route.caller, volume), (&route.server, reversed)] {
+            party.node().into_iter().for_each(|node| *totals.entry(node).or_default() += volume);
+        }
+    }
+    let rows = run.record.header.inventory.nodes().iter().map(|node| {
+        let rates = match all.measures(&node.id) {
+            true => rates(totals.get(&node.id).copied().unwrap_or_default(), all),
+            false => ["not measured", "", ""].map(String::from),
+        };
+        let groups = run.groups.iter().filter(|group| group.nodes.contains(&node.id));
+        let groups = Vec::from_iter(groups.map(|group| group.name.as_str())).join(", ");
+        [node.id.to_string(), node.zone.clone(), groups].into_iter().chain(rates).collect()
+    });
+    let header = ["node", "zone", "groups", "connections", "sent", "received"];
+    [header.map(String::from).to_vec()].into_iter().chain(rows).collect()
+}
+
+/// Says why nodes were not measured, if there are any.
+pub(crate) fn unmeasured(run: &Run) -> Option<String> {
+    let (header, all) = (&run.record.header, run.traffic.all());
+    let count = header.inventory.ids().filter(|node| !all.measures(node)).count();
+    let reason = match header.target.as_str() {
+        "kubernetes" => "a pod is measured only while it has a network agent",
+        "docker" => "a container is measured only while it runs and its agent can count packets",
+        _ => "firedrill could not list the sockets of this machine",
+    };
+    (count > 0).then(|| format!("{} not measured: {reason}", crate::plural(count, "node")))
+}
+
+fn rates(volume: Volume, period: Period) -> [String; 3] {
+    let connections = match per_second(volume.connections, period) {
+        rate @ 10.0.. => rate.round(),
+        rate => (rate * 100.0).round() / 100.0,
+    };
+    let [sent, received] =
+        [volume.sent, volume.received].map(|bytes| byte_rate(per_second(bytes, period)));
+    [format!("{}/s", number(connections)), sent, received]
+}
+
+pub(crate) fn per_second(count: u64, period: Period) -> f64 {
+    count as f64 / period.length().as_secs_f64().max(1e-3)
+}
+
+/// Bytes per second, rounded for reading: `310 B/s`, `4.2 kB/s`, `12 MB/s`.
+pub(crate) fn byte_rate(rate: f64) -> String {
+    let units = [(1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
+    match units.into_iter().find(|(size, _)| rate >= *size) {
+        Some((size, unit)) if rate < 10.0 * size => format!("{:.1} {unit}/s", rate / size),
+        Some((size, unit)) => format!("{:.0} {unit}/s", rate / size),
+        None => format!("{:.0} B/s", rate.ceil()),
+    }
+}
