@@ -49,7 +49,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Explore(args) => commands::explore::explore(&args, cli.verbosity),
         Command::Trial(args) => commands::explore::child::run(&args, logs),
         Command::Inject(args) => commands::unplanned::inject::inject(args, cli.verbosity, logs),
-        Command::Nodes(args) => commands::unplanned::nodes::nodes(&args),
+        Command::Nodes(args) => commands::unplanned::nodes::nodes(&args, cli.verbosity, logs),
         Command::Serve(args) => commands::unplanned::serve::serve(args, cli.verbosity, logs),
         Command::Schedule(args) => commands::schedule::schedule(&args),
         Command::Due(args) => Ok(commands::schedule::due(&args, cli.verbosity)),

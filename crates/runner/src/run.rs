@@ -1,5 +1,6 @@
 //! One run of a prepared scenario: its folder, its journal and watchdog, its drill, its report.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,10 +17,12 @@ use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
 use crate::{Runner, assemble, folder, judge, log_excerpts, reports, runs, secrets};
+use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
 use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_record::history::{End, file};
+use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_scenario::TargetKind;
 use firedrill_target::provider::{Prepared, RunPaths};
@@ -48,6 +51,8 @@ pub struct RunOptions<'a> {
     pub generators: Option<Arc<Generators>>,
     /// Whether a drill is inconclusive if it has not tested something that its scenario does not accept.
     pub is_strict: bool,
+    /// Conditions that are never applied, but whose agents the target starts, so that they measure the traffic.
+    pub agents_for: BTreeMap<NodeId, Condition>,
 }
 
 impl RunOptions<'_> {
@@ -63,6 +68,7 @@ impl RunOptions<'_> {
             takes_any_fault: false,
             generators: None,
             is_strict: false,
+            agents_for: BTreeMap::new(),
         }
     }
 
@@ -153,7 +159,7 @@ impl Runner {
             ignores_calendar: options.override_reason.is_some(),
             wait: options.wait,
             length: if is_open_ended { Duration::ZERO } else { prepared.plan.load },
-            takes_any_fault: options.takes_any_fault,
+            takes_any_fault: options.takes_any_fault || !options.agents_for.is_empty(),
             stop: &commands.stop,
         };
         let permit = Permit::request(self, prepared, rules)
@@ -178,7 +184,8 @@ impl Runner {
         notifier: &mut Notifier,
     ) -> Result<End, Error> {
         let note = options.note();
-        let RunOptions { metrics, mut subscribers, on_folder, generators, .. } = options;
+        let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
+            options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
         let target = prepared.platform.create(prepared, paths)?;
         let safety = self.safety(prepared, paths, registration).await?;
@@ -188,6 +195,7 @@ impl Runner {
         let mut options = assemble::options(prepared, paths)?;
         options.notes.extend(note);
         options.generators = generators;
+        options.traffic.agents_for = agents_for;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);

@@ -55,7 +55,7 @@ pub enum Command {
     /// Inject one fault into running containers or pods, prove it, and heal it
     Inject(steering::InjectArgs),
     /// List the nodes, zones and groups that a fault can select
-    Nodes(steering::NodeArgs),
+    Nodes(steering::NodesArgs),
     /// Offer the live page and an HTTP API for faults, without a plan
     Serve(steering::ServeArgs),
     /// Print a job that runs drills on a schedule

@@ -113,7 +113,7 @@ pub struct NodeArgs {
     pub config: Option<PathBuf>,
 }
 
-/// The arguments that `inject` and `serve` share.
+/// The arguments that `inject`, `serve` and `nodes` share.
 #[derive(Debug, Clone, Args)]
 pub struct UnplannedArgs {
     /// Create the folder of the run in DIR
@@ -128,6 +128,17 @@ pub struct UnplannedArgs {
     /// The nodes.
     #[command(flatten)]
     pub nodes: NodeArgs,
+}
+
+/// Arguments of `nodes`.
+#[derive(Debug, Clone, Args)]
+pub struct NodesArgs {
+    /// Measure the traffic of the nodes for this long, and list it; --out, --yes, --override and --wait apply to this
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub traffic: Option<Duration>,
+    /// The other arguments.
+    #[command(flatten)]
+    pub drill: UnplannedArgs,
 }
 
 /// Arguments of `inject`.

@@ -22,6 +22,7 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         is_indirect: http.is_some() || matches!(client, Some(ClientSpec::Exec(_))),
         url: http.filter(|_| starts_system).and_then(url),
         is_trial: prepared.is_trial,
+        ..Options::default()
     }
 }
 

@@ -74,7 +74,8 @@ impl Drill {
         let book = self.options.book.clone();
         self.target.keep_addresses(book.clone());
         let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
-        let upcoming = self.options.plan.upcoming();
+        let mut upcoming = self.options.traffic.agents_for.clone();
+        upcoming.extend(self.options.plan.upcoming());
         self.unless_stopped(self.target.prepare(upcoming)).await?.map_err(Abort::failed)?;
         self.emit(EventKind::NodesReady(inventory.clone()));
         book.complete(&inventory);

@@ -34,6 +34,8 @@ pub struct Options {
     pub url: Option<Url>,
     /// Whether a search has chosen the faults.
     pub is_trial: bool,
+    /// See [`crate::RunOptions::agents_for`].
+    pub agents_for: BTreeMap<NodeId, Condition>,
 }
 
 /// A request that changes nothing, and has no credentials.

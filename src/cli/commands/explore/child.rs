@@ -126,6 +126,7 @@ pub fn run(args: &RunArgs, logs: &Logs) -> Result<Exit, CliError> {
                 takes_any_fault: true,
                 generators: None,
                 is_strict: false,
+                agents_for: Default::default(),
                 show: terminal::Show::Nothing,
                 logs,
             };

@@ -1,5 +1,6 @@
 //! Runs one drill with its terminal view, its log and its live page.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::cli::CliError;
@@ -9,6 +10,8 @@ use crate::cli::display::logs::Logs;
 use crate::cli::display::terminal::{self, Show};
 use crate::cli::steering::keys::Keys;
 use crate::cli::steering::{Server, Session};
+use firedrill_core::condition::Condition;
+use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_report::html::{self, Page};
 use firedrill_runner::{
@@ -37,6 +40,8 @@ pub struct Launch<'a> {
     pub generators: Option<std::sync::Arc<firedrill_workload::remote::Generators>>,
     /// Whether the drill must test everything that its scenario does not accept.
     pub is_strict: bool,
+    /// See [`RunOptions::agents_for`].
+    pub agents_for: BTreeMap<NodeId, Condition>,
     pub show: Show,
     pub logs: &'a Logs,
 }
@@ -90,6 +95,7 @@ impl Launch<'_> {
             takes_any_fault: self.takes_any_fault,
             generators: self.generators,
             is_strict: self.is_strict,
+            agents_for: self.agents_for,
             ..RunOptions::new(self.out)
         };
         let drill = self.runner.run(self.drill, options, commands);

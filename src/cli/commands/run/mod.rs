@@ -117,6 +117,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                 takes_any_fault: false,
                 generators: generators.clone(),
                 is_strict: args.strict,
+                agents_for: Default::default(),
                 show,
                 logs,
             };

@@ -4,3 +4,4 @@ pub mod inject;
 pub mod nodes;
 pub mod serve;
 mod setup;
+mod traffic;

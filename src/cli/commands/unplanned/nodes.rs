@@ -1,15 +1,20 @@
 //! `firedrill nodes`: lists what a fault can select.
 
-use super::setup;
-use crate::cli::args::steering::NodeArgs;
+use super::{setup, traffic};
+use crate::cli::args::Verbosity;
+use crate::cli::args::steering::NodesArgs;
 use crate::cli::commands::run::confirm;
+use crate::cli::display::logs::Logs;
 use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, runner, terminal};
 use firedrill_report::{plain, table};
 
-pub fn nodes(args: &NodeArgs) -> Result<Exit, CliError> {
-    let (file, overrides) = setup::scenario("nodes", args, None);
+pub fn nodes(args: &NodesArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, CliError> {
+    if let Some(length) = args.traffic {
+        return traffic::measure(&args.drill, length, verbosity, logs);
+    }
+    let (file, overrides) = setup::scenario("nodes", &args.drill.nodes, None);
     let planned = runner().plan(&file, &overrides, &confirm::programs(false));
     let Ok(planned) = planned.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
     let rows = planned.plan.inventory.nodes().iter().map(|node| {

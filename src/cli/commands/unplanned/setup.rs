@@ -1,5 +1,6 @@
 //! Makes a scenario from the arguments that select nodes, and runs it.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -14,7 +15,9 @@ use crate::cli::display::terminal::Show;
 use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::{CliError, runner};
+use firedrill_core::condition::Condition;
 use firedrill_core::runtime::Runtime;
+use firedrill_record::inventory::NodeId;
 use firedrill_report::{COMMAND_LINE, RunReport, Status};
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, Subscriber};
 
@@ -63,7 +66,7 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
     (COMMAND_LINE.into(), overrides)
 }
 
-/// How to run a drill of `inject` or `serve`.
+/// How to run a drill of `inject`, `serve` or `nodes --traffic`.
 pub(super) struct Drill<'a> {
     pub args: &'a UnplannedArgs,
     /// What ends it, if its plan does not.
@@ -87,12 +90,22 @@ impl Drill<'_> {
         subscribers: Vec<Subscriber>,
         companion: impl AsyncFnOnce(&Session, Option<&Server>) -> T,
     ) -> Result<Option<(RunReport, T)>, CliError> {
+        match prepare(&file, &overrides, self.args).inspect_err(output::print_errors) {
+            Ok(drill) => self.launch(drill, BTreeMap::new(), subscribers, companion),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Like [`Drill::run`], for a scenario that is planned. `agents_for`: see [`Launch::agents_for`].
+    pub fn launch<T>(
+        self,
+        mut drill: Prepared,
+        agents_for: BTreeMap<NodeId, Condition>,
+        subscribers: Vec<Subscriber>,
+        companion: impl AsyncFnOnce(&Session, Option<&Server>) -> T,
+    ) -> Result<Option<(RunReport, T)>, CliError> {
         let Drill { args, until, ends_by_signal, listen, prints_token, show, verbosity, logs } =
             self;
-        let Ok(mut drill) = prepare(&file, &overrides, args).inspect_err(output::print_errors)
-        else {
-            return Ok(None);
-        };
         let any = format!(
             "the API can inject any fault into these nodes, each for at most {}",
             drill.scenario.max_hold
@@ -116,6 +129,7 @@ impl Drill<'_> {
             takes_any_fault: listen.is_some(),
             generators: None,
             is_strict: false,
+            agents_for,
             show,
             logs,
         };
@@ -126,7 +140,7 @@ impl Drill<'_> {
     }
 }
 
-fn prepare(
+pub(super) fn prepare(
     file: &Path,
     overrides: &Overrides,
     args: &UnplannedArgs,
