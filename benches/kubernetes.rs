@@ -61,6 +61,7 @@ impl Namespace {
             forwarded: false,
             ports: Default::default(),
             entry_point: None,
+            client_timeout: std::time::Duration::ZERO,
             ready_timeout: Duration::from_secs(60),
             lease: Duration::from_secs(10),
             agent_image: self.cluster.image.clone(),

@@ -381,7 +381,7 @@ fn pending_lookup_does_not_block_other_orders() {
     }
     let answer = agent.read();
     assert_eq!(answer.id, 99);
-    let silent = matches!(answer.result, Ok(Done::LookedUp { how: LookUp::Silent, took }) if took >= 2_000_000_000);
+    let silent = matches!(answer.result, Ok(Done::LookedUp { how: LookUp::Silent, took, .. }) if took >= 2_000_000_000);
     assert!(silent, "{answer:?}");
 }
 

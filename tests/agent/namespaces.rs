@@ -348,7 +348,14 @@ impl Drop for Agent {
 
 pub fn link(peers: &[&str], way: Direction, link: Link) -> LinkFault {
     let peers = peers.iter().map(|peer| peer.parse::<IpAddr>().unwrap()).collect();
-    LinkFault { peers, way, ports: Default::default(), link, segment: Default::default() }
+    LinkFault {
+        peers,
+        way,
+        ports: Default::default(),
+        link,
+        segment: Default::default(),
+        scope: Default::default(),
+    }
 }
 
 /// A lab whose agent can shape traffic. In the guest, it must use netem.

@@ -212,6 +212,7 @@ pub fn pod() -> Option<TestTarget> {
             ..Default::default()
         },
         entry_point: None,
+        client_timeout: WAIT_TIMEOUT,
         ready_timeout: WAIT_TIMEOUT,
         lease: LEASE,
         agent_image: cluster.image.clone(),

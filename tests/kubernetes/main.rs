@@ -1,6 +1,7 @@
 //! Tests drills of pods in a real Kubernetes cluster.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+mod callers;
 mod cancelled;
 mod chat_api;
 mod clients;
@@ -20,6 +21,7 @@ mod resources;
 mod restricted;
 mod scaling;
 mod selection;
+mod service_path;
 mod shipped_scenarios;
 mod steering;
 mod verdicts;

@@ -47,7 +47,8 @@ fn agents(members: &Members) -> String {
 fn with_one_less(role: &Value) -> Vec<(String, String, Value)> {
     let mut all = vec![];
     for (at, rule) in role["rules"].as_array().unwrap().iter().enumerate() {
-        if ["endpointslices", "leases"].iter().any(|name| rule["resources"][0] == *name) {
+        if ["endpointslices", "leases", "services"].iter().any(|name| rule["resources"][0] == *name)
+        {
             continue; // optional: the drill reports its absence and continues
         }
         for (which, verb) in rule["verbs"].as_array().unwrap().iter().enumerate() {

@@ -11,11 +11,12 @@
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
+//! | `relay` | forwards the clients' connections to a Kubernetes Service |
 //! | `control` | the runner's side of both agents: sends orders, and proves their effect |
 //! | `error` | all errors, and their messages |
 //!
-//! `conversation`, `network`, `node_process` and `control` need the feature `agents`. Only the two agents need
-//! privileges. They are separate processes, so that each has only the privileges for its own faults.
+//! `conversation`, `network`, `node_process`, `relay` and `control` need the feature `agents`. Only the two agents
+//! need privileges. They are separate processes, so that each has only the privileges for its own faults.
 //!
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
@@ -34,6 +35,8 @@ pub mod node_process;
 pub mod plaintext;
 pub mod process;
 pub mod proxy;
+#[cfg(feature = "agents")]
+pub mod relay;
 pub mod tree;
 
 pub use error::{AgentError, KernelOperation, LaunchError, StuckState};

@@ -200,6 +200,8 @@ pub enum EventKind {
     Protection(Observation),
     /// A remark that limits what the figures mean, and was not known at the start.
     Note(String),
+    /// The clients do not use the address of their Kubernetes Service. Contains the reason.
+    ServiceImitated(String),
     /// The size of a group.
     Size {
         /// The sample.

@@ -33,6 +33,7 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
             ports: items("ports").chain(items("expose")).filter_map(container_port).collect(),
             is_published: items("ports").next().is_some(),
             env: env.map(|(name, found)| (name.clone(), value(found))).collect(),
+            services: vec![],
             labels: service.labels,
             name: service.name,
         }

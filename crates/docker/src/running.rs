@@ -270,7 +270,7 @@ impl RunningTarget {
 
     fn wiring(&self, state: &NodeState) -> Wiring<'_> {
         let (links, place) = (state.node_network.links.clone(), state.place());
-        Wiring { links, place, addresses: &self.addresses, ports: &PORT_NAMES }
+        Wiring { links, place, addresses: &self.addresses, ports: &PORT_NAMES, cluster: None }
     }
 
     /// Applies all requested network faults of a node. Starts a network agent if there is none. Does nothing for a

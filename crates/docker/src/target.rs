@@ -336,8 +336,6 @@ impl Target for Docker {
                 Some(async move {
                     let mut state = member.state.lock().await;
                     member.prepare(&target.context, &mut state, &condition).await;
-                    let place = state.place();
-                    state.node_network.record_dns_baseline(&place, &condition.dns).await;
                 })
             });
             // If this is interrupted, requests may still be pending at the engine.

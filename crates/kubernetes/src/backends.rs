@@ -17,6 +17,7 @@ use super::ports::PortNumbers;
 use super::routing::Candidate;
 use super::running_target::{RunningTarget, pod_endpoints};
 use firedrill_record::inventory::{Backend, Endpoints, NodeId};
+use firedrill_target::ClientNotice;
 
 impl RunningTarget {
     fn candidates(&self) -> MutexGuard<'_, BTreeMap<String, Candidate>> {
@@ -63,10 +64,15 @@ impl RunningTarget {
             && has_ports
             && self.routing.warning.set(()).is_ok()
         {
-            tracing::warn!(
-                "no Service of the pods forwards to a port in `ports`, so users may not reach them \
-                 as the clients do: check its `targetPort`, or set the client's `url`"
+            let reason = "no Service of the pods forwards to a port in `ports`";
+            let note = format!(
+                "{reason}, so users may not reach them as the clients do: check its \
+                 `targetPort`, or set `service` or the client's `url`"
             );
+            tracing::warn!("{note}");
+            self.routing.notices.send(ClientNotice::Note(note));
+            let reason = format!("{reason}; check its `targetPort`");
+            self.routing.notices.send(ClientNotice::ServiceImitated(reason));
         }
         let nodes = self.members.values();
         let nodes: BTreeMap<String, &NodeId> =

@@ -11,7 +11,7 @@ use super::member::{Member, NodeState};
 use firedrill_core::condition::{Link, Links, Peer};
 
 /// The addresses from which a pod's kubelet may connect. Which one it uses depends on the network plugin.
-fn machine_addresses(state: &NodeState) -> BTreeSet<IpAddr> {
+pub(super) fn machine_addresses(state: &NodeState) -> BTreeSet<IpAddr> {
     let gateways = state.node_network.alive().and_then(|agent| agent.hello.gateways.as_ref());
     state.current.machine_addresses.iter().chain(gateways.into_iter().flatten()).copied().collect()
 }

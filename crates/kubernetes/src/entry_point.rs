@@ -16,12 +16,14 @@ use super::service_endpoints::{ServiceEndpoint, endpoints};
 /// The Service or Ingress that the workload uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntryPoint {
-    /// Clients connect to the endpoints of a Service, as kube-proxy would route them.
+    /// Clients connect to the address of a Service, or else to its endpoints, as kube-proxy would route them.
     Service {
         /// Its name.
         name: String,
         /// The name of its port, which is empty for an unnamed one. Its EndpointSlices have the pods' numbers for it.
         port: String,
+        /// Its address in the cluster. `None`: it is headless.
+        address: Option<SocketAddr>,
     },
     /// Clients connect to the addresses in the status of an Ingress.
     Ingress {
@@ -84,9 +86,12 @@ impl EntryRequest {
         let slices = list_slices(cluster, &name).await.map_err(unreadable)?;
         let address = |endpoint: ServiceEndpoint| endpoint.address;
         let addresses: Vec<_> = endpoints(&slices, &port).into_iter().map(address).collect();
+        let number = service.spec.ports.iter().find(|p| p.name == port).map(|p| p.port);
+        let address = service.spec.cluster_ip.parse().ok().zip(number);
+        let address = address.map(|(ip, number)| SocketAddr::new(ip, number));
         match addresses.is_empty() {
             true => Err(unusable(EntryPointError::NoEndpoints)),
-            false => Ok((EntryPoint::Service { name, port }, addresses)),
+            false => Ok((EntryPoint::Service { name, port, address }, addresses)),
         }
     }
 
@@ -150,7 +155,7 @@ impl EntryPoint {
     pub(super) fn describe(&self) -> String {
         match self {
             EntryPoint::Service { name, .. } => {
-                format!("the workload uses the endpoints of Service {name}")
+                format!("the workload uses Service {name}")
             }
             EntryPoint::Ingress { name, addresses, host, .. } => {
                 let host = host.as_ref().map(|host| format!(", as {host}")).unwrap_or_default();

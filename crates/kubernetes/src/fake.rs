@@ -137,6 +137,7 @@ pub(super) fn running_target(
         guard: None,
         scaled_groups: vec![],
         other_clients: vec![],
+        client_timeout: Duration::ZERO,
     };
     let shutdown = CancellationToken::new();
     shutdown.cancel();

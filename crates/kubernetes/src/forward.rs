@@ -18,9 +18,7 @@ use futures::future::BoxFuture;
 use kube::Api;
 use kube::api::Portforwarder;
 use parking_lot::{Mutex, MutexGuard};
-use tokio::io::{
-    AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexStream, copy_bidirectional,
-};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -29,6 +27,9 @@ use tokio_util::sync::CancellationToken;
 use super::objects::Pod;
 use super::pod::PodState;
 use firedrill_agent::mysql;
+use firedrill_agent::network::connect::connect;
+use firedrill_agent::network::protocol::Connect;
+use firedrill_agent::relay::wait_for_disconnect;
 use firedrill_core::runtime;
 use firedrill_record::inventory::Endpoints;
 
@@ -52,8 +53,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a connection could not be accepted, for example because the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
-/// How many bytes to buffer from a client until its connection is forwarded.
-const BUFFER_LIMIT: usize = 1 << 16;
 
 /// The local ports of one node, by name. They close on drop.
 #[derive(Debug)]
@@ -255,18 +254,6 @@ impl Forwarder {
     }
 }
 
-/// Waits until the client disconnects. Stores the data that it sends in the meantime.
-async fn wait_for_disconnect(stream: &mut TcpStream, buffered: &mut Vec<u8>) {
-    let mut part = [0; 4096];
-    while buffered.len() < BUFFER_LIMIT {
-        match stream.read(&mut part).await {
-            Ok(0) | Err(_) => return,
-            Ok(length) => buffered.extend_from_slice(&part[..length]),
-        }
-    }
-    std::future::pending().await
-}
-
 /// Whether a pod's port accepts connections, checked through the API server.
 pub(super) async fn accepts(pods: &Api<Pod>, pod: &str, port: u16) -> bool {
     let Ok(mut forward) = pods.portforward(pod, &[port]).await else { return false };
@@ -290,6 +277,12 @@ pub(super) async fn any_responds(addresses: &[SocketAddr]) -> bool {
     });
     let responded = futures::future::join_all(attempts).await.contains(&true);
     responded || addresses.is_empty()
+}
+
+/// Whether any of these addresses accepts a connection from here.
+pub(super) async fn any_accepts(addresses: &[SocketAddr]) -> bool {
+    let attempts = addresses.iter().map(|address| connect(*address, CONNECT_TIMEOUT));
+    futures::future::join_all(attempts).await.iter().any(|(how, _)| *how == Connect::Accepted)
 }
 
 /// Logged if clients connect directly.

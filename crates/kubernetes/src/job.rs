@@ -21,6 +21,7 @@ use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::access_review::missing_permissions;
 use super::cluster::{self, Cluster, Which, is_missing, is_missing_or_conflict};
 use super::error::{ApiError, ExecError, JobError, JobStartError, ManifestError, SetupError};
 use super::heartbeat::{self, MONITOR_LEASE};
@@ -28,7 +29,6 @@ use super::manifest::{DrillManifest, SecretKey, cron_job};
 use super::objects::{ContainerState, Pod};
 use super::permissions::{Permission, roles};
 use super::pod::{IMAGE_PULL_FAILURES, JOB_LABEL};
-use super::survey::missing_permissions;
 use firedrill_target::Refused;
 
 /// How long the cluster may take to create a pod, or to report why it cannot.

@@ -15,13 +15,15 @@
 //! | from a scenario to a target | [`provider`], `components`, `target`, `running_target` |
 //! | the API server | `cluster`, `connection`, `request_timeout`, `kubeconfig`, `login`, `objects` |
 //! | planning | `selection`, `pod_identity`, `labels`, `discover`, `zones`, `survey` |
-//! | what the cluster allows | `permissions`, `admission`, `shaping_probe` |
+//! | what the cluster allows | `permissions`, `access_review`, `admission`, `shaping_probe` |
 //! | a node's pod | `member`, `member_zone`, `pod`, `container_status`, `pod_watch`, `surge_pods`, `exit_cause` |
 //! | agents | `agent`, `pod_agents` |
 //! | faults of pods | `lifecycle`, `termination`, `resource_faults`, `confinement`, `added_pods`, `added_pod_faults` |
+//! | faults of traffic through Services | `service_traffic`, `masquerade` |
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
 //! | changes that others share | `shared_change`, `setting`, `ownership` |
 //! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `service_backends`, `forward` |
+//! | clients at the address of a Service | `relays`, `relay_pod`, `client_notices` |
 //! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
 //! | commands in pods | `execute` |
 //! | evidence | `prove`, `detection_times`, `logs`, `events`, `event_objects` |
@@ -29,12 +31,14 @@
 //! | drills in the cluster | `manifest`, `pod_resources`, `job`, `heartbeat` |
 //! | errors and their wording | `error` |
 
+mod access_review;
 mod added_pod_faults;
 mod added_pods;
 mod admission;
 mod agent;
 mod autoscalers;
 mod backends;
+mod client_notices;
 mod cluster;
 mod cluster_faults;
 mod components;
@@ -63,6 +67,7 @@ mod login;
 mod logs;
 mod machines;
 mod manifest;
+mod masquerade;
 mod member;
 mod member_zone;
 mod objects;
@@ -77,6 +82,8 @@ mod pod_watch;
 mod ports;
 mod prove;
 pub mod provider;
+mod relay_pod;
+mod relays;
 mod request_timeout;
 mod resource_faults;
 mod restore;
@@ -87,6 +94,7 @@ mod running_target;
 mod selection;
 mod service_backends;
 mod service_endpoints;
+mod service_traffic;
 mod setting;
 mod shaping_probe;
 mod shared_change;
@@ -167,6 +175,8 @@ pub struct Options {
     pub commands: Commands,
     /// The addresses of clients other than this process.
     pub other_clients: Vec<std::net::IpAddr>,
+    /// How long a client waits for an operation.
+    pub client_timeout: Duration,
     /// The groups whose autoscalers a check judges.
     pub scaled_groups: Vec<String>,
     /// The firedrill binary that starts these commands.

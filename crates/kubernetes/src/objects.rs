@@ -258,6 +258,11 @@ objects! {
         spec: ServiceSpec,
     }
     ServiceSpec {
+        /// `None` is the text for a headless Service.
+        #[serde(rename = "clusterIP")]
+        cluster_ip: String,
+        #[serde(rename = "clusterIPs")]
+        cluster_ips: Vec<String>,
         ports: Vec<ServicePort>,
     }
     ServicePort {

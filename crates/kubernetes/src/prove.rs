@@ -75,8 +75,12 @@ impl RunningTarget {
         }
         findings.extend(self.prove_cluster_faults(member, &state).await);
         findings.extend(member.prove_process_faults(&state).await);
-        let (network, proven) = state.node_network.prove(self, &member.id, &state.location()).await;
-        findings.extend(network);
+        let location = state.location();
+        let ((network, proven), services) = tokio::join!(
+            state.node_network.prove(self, &member.id, &location),
+            self.prove_service_traffic(&member.id, &state),
+        );
+        findings.extend(network.into_iter().chain(services));
         let (added_pod_findings, added_pod_lapses) = self.prove_added_pods(member).await;
         findings.extend(added_pod_findings);
         let lapses = {

@@ -295,6 +295,7 @@ fn target(
             cut: spec.node_commands.cut.as_ref().map(pair),
         },
         other_clients: prepared.generators.clone(),
+        client_timeout: prepared.scenario.workload.as_ref().map_or(Duration::ZERO, |w| w.timeout.0),
         scaled_groups: prepared
             .scenario
             .scaling_checks()

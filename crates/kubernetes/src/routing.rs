@@ -10,13 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
+use super::client_notices::ClientNotices;
 use super::forward::Forwards;
 use super::objects::{Endpoint, EndpointSlice};
 use super::pod::PodState;
 use super::ports::PortNumbers;
+use super::relays::Relays;
 use super::service_endpoints::{EndpointStatus, HEADLESS_LABEL, ServiceEndpoints};
+use super::service_traffic::ServiceTraffic;
 use firedrill_record::inventory::NodeId;
 
 /// The label that names an EndpointSlice's Service.
@@ -61,6 +64,11 @@ pub(super) struct Routing {
     pub candidates: Mutex<BTreeMap<String, Candidate>>,
     /// The endpoints of the Service that the scenario names.
     pub service: Mutex<ServiceEndpoints>,
+    /// The pods through which clients reach the address of that Service.
+    pub relays: Relays,
+    /// The Services of the nodes, if the drill has link faults.
+    pub traffic: OnceCell<ServiceTraffic>,
+    pub notices: ClientNotices,
 }
 
 /// A pod that may be a backend.

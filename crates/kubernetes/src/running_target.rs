@@ -181,6 +181,7 @@ impl RunningTarget {
             *member.pod_at_injection.lock() = current;
         }
         member.request_links(&condition.links);
+        self.avoid_lost_machine(member, condition.machine.power);
         // A failure does not stop the other steps, so that a heal reverts as much as possible.
         let cluster_result = self.apply_cluster_faults(member, condition).await;
         let mut state = member.state.lock().await;
@@ -263,7 +264,8 @@ impl RunningTarget {
         let links =
             without_covered_cut(requested.clone().join(self.links_to_added_pods(requested)), state);
         let (place, ports) = (state.location(), &self.context.options.ports.unambiguous);
-        Wiring { links, place, addresses: &self.addresses, ports }
+        let cluster = Some(self.cluster_paths(state));
+        Wiring { links, place, addresses: &self.addresses, ports, cluster }
     }
 
     /// Makes the node's agent inject all requested network faults. Starts an agent if a fault needs one and there is
@@ -274,6 +276,8 @@ impl RunningTarget {
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
         state.node_network.forget_outside();
+        state.other_clients = self.routing.relays.addresses();
+        state.other_clients.extend(&self.context.options.other_clients);
         let is_scheduled = !state.current.machine.is_empty() && !state.current.terminating;
         if !is_scheduled || !state.node_network.needs_agent(&self.wiring(state)) {
             return Ok(());

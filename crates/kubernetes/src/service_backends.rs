@@ -1,7 +1,7 @@
 //! The workload's backends if the scenario names a Service or an Ingress.
 //!
-//! Invariant: they come only from the Service's EndpointSlices or the Ingress's status. The state of a node's pod does
-//! not change them, so clients keep using a failed pod for as long as users would.
+//! Invariant: they come only from the Service's relays, else its EndpointSlices, or from the Ingress's status. The
+//! state of a node's pod does not change them, so clients keep using a failed pod for as long as users would.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use firedrill_record::inventory::{Backend, Endpoints};
 impl RunningTarget {
     /// Reads the endpoints of the scenario's Service, if it names one, and follows them until the drill ends.
     pub(super) async fn follow_service(self: &Arc<Self>) -> Result<(), SetupError> {
-        let Some(EntryPoint::Service { name, port }) = self.context.options.entry_point.clone()
+        let Some(EntryPoint::Service { name, port, .. }) = self.context.options.entry_point.clone()
         else {
             return Ok(());
         };
@@ -77,6 +77,11 @@ impl RunningTarget {
             let backend =
                 |address: &String| Backend::new(address.clone(), None, at(address.clone()));
             return self.book.route(addresses.iter().map(backend).collect());
+        }
+        let entrances = self.service_entrances();
+        if !entrances.is_empty() {
+            let backend = |(name, address)| Backend::new(name, None, at(address));
+            return self.book.route(entrances.into_iter().map(backend).collect());
         }
         let ServiceEndpoints { endpoints, forwards } = &mut *self.routing.service.lock();
         forwards.retain(|uid, _| endpoints.iter().any(|endpoint| endpoint.uid == *uid));

@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt, TryStreamExt};
-use kube::api::{ListParams, PostParams};
+use kube::api::ListParams;
 
+use super::access_review::missing_permissions;
 use super::admission::{self, AgentImage};
 use super::cluster::{self, Cluster, Which};
 use super::controller::Kind;
@@ -15,14 +16,14 @@ use super::discover::{self, Discovered, FoundNode};
 use super::entry_point::{EntryPoint, EntryRequest};
 use super::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
 use super::forward::{self, ClientAccess};
-use super::objects::{AccessReviewSpec, Attributes, Node, SelfSubjectAccessReview};
+use super::objects::Node;
 use super::permissions::{self, Permission, roles};
 use super::pod::{deletion_blocker, network_agent_blocker, process_agent_blocker};
 use super::resource_faults::{self, PROCESS_CAPABILITIES};
 use super::selection::{PodSelection, renames_pods};
-use super::shaping_probe;
 use super::termination::SIGTERM_FIRST;
 use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_pod};
+use super::{relays, service_traffic, shaping_probe};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Peer};
@@ -64,6 +65,8 @@ pub struct Needs {
     pub(super) entry_point: Option<EntryRequest>,
     /// Whether it runs commands in pods.
     pub(super) executes: bool,
+    /// Whether its clients reach a Service through relay pods, if they can.
+    pub(super) uses_relays: bool,
     /// Whether a check judges an autoscaler.
     pub(super) judges_scaling: bool,
     /// The groups whose controllers it scales or restarts. `None` stands for all nodes.
@@ -220,7 +223,11 @@ impl Survey {
             release: self.release,
             faults,
         });
-        permissions::with_advised(required, scaling.unwrap_or_default())
+        let mut advised = scaling.unwrap_or_default();
+        advised.extend(relays::permissions().into_iter().filter(|_| self.needs.uses_relays));
+        let has_link_faults = faults.iter().any(|(_, condition)| !condition.links.is_healthy());
+        advised.extend(has_link_faults.then(service_traffic::permission));
+        permissions::with_advised(required, advised)
     }
 
     /// Checks these permissions. Returns messages about missing optional ones, and fails if others are missing.
@@ -419,56 +426,6 @@ fn permission_notes(
         lines.push(format!("done without, for it is not allowed: {}", missing_optional.join(", ")));
     }
     lines
-}
-
-/// The permissions that are missing. If a permission is granted for some of the named objects, returns it for the
-/// others.
-pub(super) async fn missing_permissions(
-    cluster: &Cluster,
-    permissions: &[Permission],
-) -> Result<Vec<Permission>, SetupError> {
-    let requests = stream::iter(permissions.iter().cloned()).map(|permission| async move {
-        if is_allowed(cluster, &permission, None).await? {
-            return Ok(None);
-        }
-        let mut denied = vec![];
-        for name in &permission.names {
-            if !is_allowed(cluster, &permission, Some(name)).await? {
-                denied.push(name.clone());
-            }
-        }
-        let all = permission.names.is_empty() || !denied.is_empty();
-        Ok::<_, SetupError>(all.then_some(Permission { names: denied, ..permission }))
-    });
-    let requests: Vec<Option<Permission>> =
-        requests.buffered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
-    Ok(requests.into_iter().flatten().collect())
-}
-
-async fn is_allowed(
-    cluster: &Cluster,
-    permission: &Permission,
-    name: Option<&str>,
-) -> Result<bool, SetupError> {
-    let namespace = if permission.cluster_wide { "" } else { cluster.namespace() };
-    let attributes = Attributes {
-        group: permission.group.into(),
-        name: name.unwrap_or_default().into(),
-        namespace: namespace.into(),
-        resource: permission.resource.into(),
-        subresource: permission.subresource.into(),
-        verb: permission.verb.into(),
-    };
-    let review = SelfSubjectAccessReview {
-        api_version: "authorization.k8s.io/v1".into(),
-        kind: "SelfSubjectAccessReview".into(),
-        spec: AccessReviewSpec { resource_attributes: attributes },
-        ..SelfSubjectAccessReview::default()
-    };
-    let response = cluster.reviews().create(&PostParams::default(), &review).await;
-    let response = response
-        .map_err(|e| SetupError::AccessReview { action: permission.action(), cause: e.into() })?;
-    Ok(response.status.is_some_and(|status| status.allowed))
 }
 
 #[cfg(test)]

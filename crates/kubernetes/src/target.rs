@@ -27,7 +27,7 @@ use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
-use firedrill_target::{Notice, Proof, Target, TargetError, managed};
+use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
 /// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
@@ -124,6 +124,7 @@ impl Kubernetes {
         }
         target.follow_service().await?;
         target.wait_until_ready().await?;
+        target.start_relays().await;
         target.inventory().await
     }
 
@@ -169,8 +170,6 @@ impl Kubernetes {
                 if let Some(error) = cannot_shape(&condition, &agent.hello.shaping) {
                     return Err(member.failed(error));
                 }
-                let location = state.location();
-                state.node_network.record_dns_baseline(&location, &condition.dns).await;
             }
             if capabilities.len() > state.capabilities.len() {
                 state.capabilities = capabilities;
@@ -187,13 +186,18 @@ impl Kubernetes {
             }
             Ok(())
         });
-        try_join_all(agents).await.map(drop)
+        try_join_all(agents).await?;
+        if upcoming.values().any(|condition| !condition.links.is_healthy()) {
+            target.find_service_traffic().await;
+        }
+        Ok(())
     }
 
     async fn stop_target(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return vec![] };
         target.shutdown.cancel();
-        let unready_machines = target.revert_cluster_faults().await;
+        let (unready_machines, ()) =
+            tokio::join!(target.revert_cluster_faults(), target.delete_relays());
         let leftovers = target.members.values().map(|member| async {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
@@ -262,6 +266,10 @@ impl Target for Kubernetes {
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
         self.handle.notices()
+    }
+
+    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>> {
+        self.handle.up().ok()?.routing.notices.take_receiver()
     }
 
     fn restores<'a>(

@@ -65,6 +65,7 @@ impl Recorder {
                 self.append(Entry::GroupOperation { group, operation })
             }
             EventKind::Protection(observation) => self.append(Entry::Protection(observation)),
+            EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),

@@ -15,8 +15,11 @@ const CONNECTIONS_PER_SECOND: f64 = 250.0;
 const FORWARDED_CONNECTIONS_PER_SECOND: f64 = 10.0;
 
 const SERVICE: &str = "firedrill acts as the load balancer: like a Service, it sends each new \
-     connection to the next ready endpoint, even if that pod fails; to test your own load \
-     balancer or ingress, set `url`";
+     connection to the next ready endpoint, even if that pod fails; to use the real Service, \
+     set `service`, and to test your own load balancer, `url`";
+const RELAYED: &str = "clients connect to the Service's address, from outside the cluster through \
+     a relay pod in each zone, which needs `agent_image`; if they cannot, firedrill chooses the \
+     pods itself, and a pass lists `service-path` as not tested";
 const HEALTH_CHECKED: &str = "firedrill acts as the load balancer: clients avoid a node that \
      fails or is silent for 250 ms, until a health check succeeds; without such a load balancer, \
      users see more errors";
@@ -114,7 +117,8 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
             let is_balanced = client.node_access().is_some();
             if let (true, Target::Kubernetes(pods)) = (is_balanced, &prepared.scenario.target.value)
             {
-                notes.extend(pods.ingress.is_none().then(|| SERVICE.into()));
+                let note = if pods.service.is_some() { RELAYED } else { SERVICE };
+                notes.extend(pods.ingress.is_none().then(|| note.into()));
             } else if is_balanced && has_choice {
                 notes.push(format!("{HEALTH_CHECKED}; to test your own, set `url`"));
             }

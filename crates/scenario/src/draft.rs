@@ -27,6 +27,8 @@ pub struct Component {
     pub ports: Vec<u16>,
     /// Whether it publishes a port on the host.
     pub is_published: bool,
+    /// The ports of the Kubernetes Services that select it, as `NAME:PORT`, each with its `targetPort`.
+    pub services: Vec<(String, Option<u16>)>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Its environment. `None`: the value comes from elsewhere, such as a Kubernetes Secret.
@@ -120,6 +122,7 @@ impl Draft {
         if let Some((group, port)) = http {
             draft.text += "    # The port to which the users connect.\n";
             draft.text += &format!("    ports: {{client: {{{}: {port}}}}}\n", quote(&group.name));
+            draft.service(group, port);
         }
         let clients: Vec<_> = databases().map(|group| (group, draft.client(group, stem))).collect();
         if !clients.is_empty() {
@@ -179,6 +182,19 @@ impl Draft {
         self.text +=
             "    # Faults of the network need an agent. `firedrill image` builds its image.\n";
         self.text += "    # agent_image: registry.example.com/firedrill/agent:0.1.0\n";
+    }
+
+    /// Names the Service that forwards to a group's port, else one that forwards to none of its ports, because the
+    /// drill must show that mistake.
+    fn service(&mut self, group: &DraftGroup, port: u16) {
+        let all = || group.components.iter().flat_map(|component| &component.services);
+        let is_declared = |port| group.components.iter().any(|c| c.ports.contains(&port));
+        let found = all().find(|(_, target)| *target == Some(port));
+        let found = found.or_else(|| all().find(|(_, target)| !target.is_some_and(is_declared)));
+        if let Some((name, _)) = found {
+            self.text += "    # The Service that the users call.\n";
+            self.text += &format!("    service: {}\n", quote(name));
+        }
     }
 
     /// The port and the client of a database.

@@ -79,6 +79,24 @@ pub struct Notice {
     pub exit: Option<Exit>,
 }
 
+/// A fact about the path from the clients to the system.
+#[derive(Debug, Clone)]
+pub enum ClientNotice {
+    /// A part of firedrill on that path was slow or did not run.
+    Delay {
+        /// The start of the interval.
+        from: Instant,
+        /// Its end.
+        to: Instant,
+        /// How much it may have added to each operation.
+        length: Duration,
+    },
+    /// The clients do not use the address of their Service. Contains the reason.
+    ServiceImitated(String),
+    /// A remark that limits what the figures mean.
+    Note(String),
+}
+
 /// How a node's process ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -135,6 +153,10 @@ pub trait Target: Send + Sync {
     }
     /// Returns the events of the nodes' processes after this call. May be called once.
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice>;
+    /// Returns the facts about the clients' path, including earlier ones. Called once, after [`Target::start`].
+    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>> {
+        None
+    }
     /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
     ///
     /// The default condition starts a node again that firedrill killed, and waits until it is ready. The drill runs

@@ -34,6 +34,9 @@ pub enum OfAgent {
     /// Run the agent that shares a node's process namespace
     #[command(hide = true)]
     AgentWithin(Passed),
+    /// Forward the clients' connections to a Kubernetes Service
+    #[command(hide = true)]
+    AgentRelay(Passed),
     /// Consume CPU time and memory of a node
     #[command(hide = true)]
     AgentStress(Passed),

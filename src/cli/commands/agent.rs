@@ -2,6 +2,7 @@
 //! namespace, their helpers, and a clock witness.
 
 use std::ffi::OsString;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::Parser;
@@ -25,6 +26,7 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::Agent(passed) => agent(passed.args),
         OfAgent::AgentClient(passed) => agent_client(passed.args),
         OfAgent::AgentWithin(passed) => agent_within(passed.args),
+        OfAgent::AgentRelay(passed) => agent_relay(passed.args),
         OfAgent::AgentStress(passed) => agent_stress(&passed.args),
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
@@ -108,6 +110,26 @@ fn agent_client(args: Vec<OsString>) -> Result<Exit, CliError> {
 fn agent_within(args: Vec<OsString>) -> Result<Exit, CliError> {
     let options = Agent::parse_from(with_name("firedrill agent-within", args));
     serve(options.lease, agent::node_process::serve(options.options()))
+}
+
+#[derive(Debug, Parser)]
+#[command(name = "firedrill agent-relay", about = "Forward connections to a Kubernetes Service")]
+struct Relay {
+    /// Exit after this time without a message from the runner
+    #[arg(long)]
+    lease: Span,
+    /// The address of the Service
+    service: SocketAddr,
+    /// Endpoints to test if the Service does not answer
+    endpoints: Vec<SocketAddr>,
+}
+
+/// Forwards connections until the runner is gone.
+fn agent_relay(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let relay = Relay::parse_from(with_name("firedrill agent-relay", args));
+    let served = agent::relay::serve(relay.lease.0, relay.service, &relay.endpoints);
+    Runtime::current_thread()?.block_on(served).map_err(|e| CliError::of("the relay", e))?;
+    Ok(Exit::Pass)
 }
 
 fn serve(

@@ -18,7 +18,8 @@ pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines}
 pub use kernel::is_old as is_old_kernel;
 pub use network::{Agent, NetworkProtocol};
 pub use node_network::{
-    NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork, ProvenRevisions, Topology, Wiring,
+    ClusterPaths, NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork, ProvenRevisions,
+    Topology, Wiring,
 };
 pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};

@@ -23,7 +23,9 @@ impl Protocol for NetworkProtocol {
     fn max_duration(order: &Order) -> Duration {
         match order {
             Order::Probe(probe) => probe.every * probe.count + probe.wait,
-            Order::Connect { wait, .. } | Order::LookUp { wait, .. } => *wait,
+            Order::Connect { wait, .. } | Order::Call { wait, .. } | Order::LookUp { wait, .. } => {
+                *wait
+            }
             _ => Duration::ZERO,
         }
     }

@@ -48,6 +48,16 @@ pub async fn connect(to: SocketAddr, wait: Duration) -> (Connect, u64) {
     (how, took)
 }
 
+/// Connects to an address, and passes the outcome to `answer` while the connection stays open for `wait`.
+pub(super) async fn call(to: SocketAddr, wait: Duration, answer: impl FnOnce(Connect, u64)) {
+    let Ok(Ok(stream)) = timeout(wait, TcpStream::connect(to)).await else {
+        return answer(Connect::Silent, 0);
+    };
+    answer(Connect::Accepted, 0);
+    sleep(wait).await;
+    mysql::close_check(stream, to.port()).await;
+}
+
 /// Returns true if the peer, or a firewall on its behalf, refused the connection. An unreachable network is not a
 /// refusal.
 fn is_refusal(kind: io::ErrorKind) -> bool {

@@ -10,7 +10,7 @@ use super::dns::Resolvers;
 use super::interfaces::interfaces;
 use super::netem::Netem;
 use super::netfilter::{Attachment, Netfilter};
-use super::protocol::{Counted, Direction, LinkFault, Shaping, Watched};
+use super::protocol::{Counted, Direction, LinkFault, Scope, Shaping, Watched};
 use super::shaper::Shaper;
 use super::{devices, netem, netfilter, reset, shaper};
 use crate::error::NetworkError;
@@ -123,8 +123,7 @@ impl NetworkFaults {
         self.apply(&links).map_err(NetworkError::ChangeRejected)?;
         self.links = links;
         let reset = self.links.iter().filter(|fault| fault.link.delivery.is_refusal());
-        let reset: BTreeSet<IpAddr> =
-            reset.flat_map(|fault| &fault.peers).map(IpAddr::to_canonical).collect();
+        let reset: Vec<&LinkFault> = reset.collect();
         match reset.is_empty() {
             true => Ok(()),
             false => reset::reset_connections(&reset).map_err(NetworkError::ResetConnections),
@@ -199,7 +198,7 @@ impl NetworkFaults {
         let mut shaped = BTreeSet::new();
         for fault in links.iter().filter(|fault| fault.is_shaped()) {
             let Link { delivery, bandwidth, .. } = fault.link;
-            if fault.way == Direction::In
+            if (fault.way, &fault.scope) == (Direction::In, &Scope::Peer)
                 && fault.link != (Link { delivery, bandwidth, ..Link::default() })
             {
                 return Err(NetworkError::IncomingOnlyLimited);
@@ -211,8 +210,9 @@ impl NetworkFaults {
                 Shaping::Netem => netem::check_link(&fault.link).map_err(NetworkError::Netem)?,
                 Shaping::Tap(_) => {}
             }
+            let mut peers = fault.peers.iter().filter(|_| fault.scope != Scope::Others);
             if let Some(duplicate) =
-                fault.peers.iter().find(|peer| !shaped.insert((fault.way, peer.to_canonical())))
+                peers.find(|peer| !shaped.insert((fault.way, peer.to_canonical())))
             {
                 return Err(NetworkError::ShapedTwice(*duplicate));
             }

@@ -75,6 +75,13 @@ pub enum Order {
         /// Timeout.
         wait: Duration,
     },
+    /// Like [`Order::Connect`], but keeps the connection open for another `wait`, so that the peer can list it.
+    Call {
+        /// Destination address.
+        to: SocketAddr,
+        /// Timeout.
+        wait: Duration,
+    },
     /// Requests the peers of the TCP connections to a local port.
     Callers {
         /// The port.
@@ -136,7 +143,7 @@ pub type Mac = [u8; 6];
 ///
 /// Cuts and refusals may be applied in both directions and at both ends; TCP is always refused in both directions.
 /// Loss adds up if applied twice, so apply it at one end only. Apply shaping ([`LinkFault::is_shaped`]) to outgoing
-/// traffic. Incoming traffic supports only a bandwidth limit.
+/// traffic. Incoming traffic supports only a bandwidth limit, unless the fault has a [`Scope`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct LinkFault {
@@ -153,6 +160,29 @@ pub struct LinkFault {
     /// The other traffic of the link, if the peer is on the node's Ethernet segment.
     #[serde(default, skip_serializing_if = "Segment::is_empty")]
     pub segment: Segment,
+    /// Which packets the fault applies to, if not all those of the peer.
+    #[serde(default, skip_serializing_if = "Scope::is_peer")]
+    pub scope: Scope,
+}
+
+/// The packets of a fault in a cluster, where a Service's address can hide the peer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Scope {
+    /// All packets of the peer's addresses.
+    #[default]
+    Peer,
+    /// The packets of all other addresses, except on the loopback device.
+    Others,
+    /// The sender and the receiver share the fault: the receiver applies it to the packets with these destination
+    /// ports, and the sender to the rest.
+    Shared(BTreeSet<u16>),
+}
+
+impl Scope {
+    fn is_peer(&self) -> bool {
+        *self == Scope::Peer
+    }
 }
 
 /// The traffic of a link that the peer's addresses do not identify.
@@ -179,6 +209,12 @@ impl LinkFault {
     /// Returns true if the packet filter alone cannot apply the fault.
     pub fn is_shaped(&self) -> bool {
         self.link.is_shaped()
+    }
+
+    /// Returns true if the fault applies to traffic with this address.
+    pub fn covers(&self, address: IpAddr) -> bool {
+        let is_listed = self.peers.iter().any(|peer| peer.to_canonical() == address);
+        if self.scope == Scope::Others { !is_listed && !address.is_loopback() } else { is_listed }
     }
 }
 
@@ -263,6 +299,9 @@ pub enum Done {
         how: LookUp,
         /// Duration in nanoseconds.
         took: u64,
+        /// Whether the agent applied a fault to a query of the lookup. `None`: the agent is too old to report it.
+        #[serde(default)]
+        is_faulted: Option<bool>,
     },
     /// Packet counts, in the order of the active links.
     Counted(Vec<Counted>),

@@ -1,12 +1,12 @@
 //! Closes established TCP connections: the kernel resets both ends (`SOCK_DESTROY`, see sock_diag(7)).
 
-use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
 use rustix::io::Errno;
 
 use super::netlink::{ACK, DUMP, Family, Netlink, REQUEST, Reply};
+use super::protocol::LinkFault;
 
 pub(super) const BY_FAMILY: u16 = 20;
 const DESTROY: u16 = 21;
@@ -17,16 +17,16 @@ const WITH_PEER: u32 = !(1 << 10 | 1 << 7);
 /// Size of a socket's identity in bytes: ports, addresses, interface, cookie.
 pub(super) const IDENTITY: usize = 48;
 
-/// Resets every TCP connection with these peers. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
+/// Resets every TCP connection of these links. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
 /// the packet filter then resets each connection at its next packet.
-pub(super) fn reset_connections(peers: &BTreeSet<IpAddr>) -> io::Result<()> {
+pub(super) fn reset_connections(links: &[&LinkFault]) -> io::Result<()> {
     let mut socket = Netlink::open(Family::SockDiag)?;
     let mut found = vec![];
     for family in FAMILIES {
         let mut request = socket.messages();
         request.message(BY_FAMILY, REQUEST | DUMP, &body(family, &[0; IDENTITY]));
         let dumped = socket.dump(request, |reply| {
-            found.extend(identity(reply, peers).map(|identity| (family, identity)));
+            found.extend(identity(reply, links).map(|identity| (family, identity)));
         });
         match dumped.as_ref().err().and_then(Errno::from_io_error) {
             Some(Errno::NOENT) => return Ok(()),
@@ -55,10 +55,11 @@ pub(super) fn body(family: u8, identity: &[u8; IDENTITY]) -> Vec<u8> {
     body
 }
 
-/// Returns the identity of the socket if its peer is one of these addresses.
-fn identity(reply: &Reply, peers: &BTreeSet<IpAddr>) -> Option<[u8; IDENTITY]> {
+/// Returns the identity of the socket if it belongs to one of these links.
+fn identity(reply: &Reply, links: &[&LinkFault]) -> Option<[u8; IDENTITY]> {
     let identity: [u8; IDENTITY] = reply.body.get(4..4 + IDENTITY)?.try_into().ok()?;
-    peers.contains(&peer(reply)?).then_some(identity)
+    let peer = peer(reply)?;
+    links.iter().any(|link| link.covers(peer)).then_some(identity)
 }
 
 /// Returns the address of a socket's peer.

@@ -112,6 +112,12 @@ impl OrderHandler for NetworkAgent {
                 });
                 return;
             }
+            Order::Call { to, wait } => {
+                let responder = responder.clone();
+                let answer = move |how, took| responder.succeed(id, Done::Connected { how, took });
+                runtime::spawn(connect::call(to, wait, answer));
+                return;
+            }
             Order::Addresses { host } => {
                 let responder = responder.clone();
                 runtime::spawn(async move { responder.answer(id, resolve_host(&host).await) });
@@ -120,8 +126,7 @@ impl OrderHandler for NetworkAgent {
             Order::LookUp { name, wait } => {
                 let responder = responder.clone();
                 runtime::spawn(async move {
-                    let result = look_up(&name, wait).await;
-                    responder.answer(id, result.map(|(how, took)| Done::LookedUp { how, took }));
+                    responder.answer(id, look_up(&name, wait).await);
                 });
                 return;
             }

@@ -78,6 +78,13 @@ pub struct Links {
     /// Only the Kubernetes target applies this.
     #[serde(default, skip_serializing_if = "super::is_false")]
     pub confined: bool,
+    /// Fault of the traffic from all hosts that are neither nodes nor clients, except the node's Kubernetes node. Only
+    /// the Kubernetes target applies this.
+    #[serde(default, skip_serializing_if = "Link::is_healthy")]
+    pub from_others: Link,
+    /// The same for the traffic to these hosts.
+    #[serde(default, skip_serializing_if = "Link::is_healthy")]
+    pub to_others: Link,
 }
 
 impl Links {
@@ -107,6 +114,8 @@ impl Links {
             ports_from: join_ports(self.ports_from, other.ports_from),
             ports_to: join_ports(self.ports_to, other.ports_to),
             confined: self.confined || other.confined,
+            from_others: self.from_others.join(other.from_others),
+            to_others: self.to_others.join(other.to_others),
         }
     }
 }

@@ -36,6 +36,8 @@ impl Links {
             ports_from: meet_by_peer(&a.ports_from, &b.ports_from),
             ports_to: meet_by_peer(&a.ports_to, &b.ports_to),
             confined: a.confined && b.confined,
+            from_others: a.from_others.meet(b.from_others),
+            to_others: a.to_others.meet(b.to_others),
         })
         .unwrap_or_default()
     }
@@ -48,7 +50,7 @@ impl Links {
             to: toward(&self.to, nodes, peer),
             ports_from: toward(&self.ports_from, nodes, peer),
             ports_to: toward(&self.ports_to, nodes, peer),
-            confined: false,
+            ..Links::default()
         }
     }
 }

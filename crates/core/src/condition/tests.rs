@@ -103,13 +103,15 @@ fn condition() -> impl Strategy<Value = Condition> {
         heal: argv("heal"),
     });
     let commands = prop::collection::btree_set(command, 0..3);
-    let links = (links(), links(), ports(), ports(), any::<bool>()).prop_map(
-        |(from, to, ports_from, ports_to, confined)| Links {
+    let links = (links(), links(), ports(), ports(), any::<bool>(), link(), link()).prop_map(
+        |(from, to, ports_from, ports_to, confined, from_others, to_others)| Links {
             from,
             to,
             ports_from,
             ports_to,
             confined,
+            from_others,
+            to_others,
         },
     );
     let clock = prop::sample::select(&["0s", "5s", "-5s", "-7s"][..])

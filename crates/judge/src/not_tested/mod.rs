@@ -35,6 +35,8 @@ pub enum NotTestedCode {
     BackupSchedule,
     /// An addition of unknown outcome can replace a single lost one in a total.
     UnknownOutcomes,
+    /// firedrill imitated a Kubernetes Service, so the cluster did not route the clients.
+    ServicePath,
 }
 
 impl NotTestedCode {
@@ -46,6 +48,7 @@ impl NotTestedCode {
             NotTestedCode::RestoreSize => "restore-size",
             NotTestedCode::BackupSchedule => "backup-schedule",
             NotTestedCode::UnknownOutcomes => "unknown-outcomes",
+            NotTestedCode::ServicePath => "service-path",
         }
     }
 }
@@ -76,6 +79,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
+        (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     all.into_iter().filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
 }

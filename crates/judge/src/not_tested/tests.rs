@@ -114,6 +114,13 @@ fn only_checks_that_applied_in_a_pass_have_entries() {
 }
 
 #[test]
+fn imitated_service_hides_its_path() {
+    let mut run = run(100, &[]);
+    run.service_imitated = Some("`agent_image` is not set".into());
+    assert_eq!(codes(&run, &["counter"]), ["service-path"]);
+}
+
+#[test]
 fn addition_of_unknown_outcome_can_hide_a_loss() {
     let mut run = run(100, &[]);
     assert_eq!(codes(&run, &["counter"]), [""; 0]);

@@ -40,6 +40,13 @@ pub fn unknown_additions(count: usize) -> String {
     format!("small losses: {additions} of unknown outcome can make up for lost ones in a total")
 }
 
+pub fn service_path(reason: &str) -> String {
+    format!(
+        "the path through the Service, with kube-proxy's delays, traffic policies, session \
+         affinity and a mesh: firedrill chose the pods itself, because {reason}"
+    )
+}
+
 pub fn repeated_backups(repeated: usize, all: usize) -> String {
     format!(
         "the schedule of backups: only the latest one was restored, and {repeated} of {all} had \

@@ -5,6 +5,7 @@
 mod change;
 mod job;
 mod node;
+mod relay;
 mod scenario;
 mod setup;
 
@@ -22,6 +23,7 @@ pub(crate) use change::{ChangeError, MarkError, Subject};
 pub use job::JobError;
 pub(crate) use job::{ExecError, JobStartError, ManifestError, ShapingError};
 pub(crate) use node::{AgentError, NodeError, RolloutBlocker};
+pub(crate) use relay::RelayError;
 pub(crate) use scenario::{UnresolvedHost, UnsupportedFault};
 #[cfg(test)]
 pub(crate) use setup::AGENTLESS_FAULTS;

@@ -45,6 +45,7 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
             .iter()
             .chain(&scenario.recovery_commands())
             .any(|command| command.nodes.is_some()),
+        uses_relays: spec.service.is_some() && spec.agent_image.is_some(),
         judges_scaling: scenario.has_check("scaling"),
         controller_groups: controller_groups.map(|group| group.map(String::from)).collect(),
     }

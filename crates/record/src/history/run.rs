@@ -56,6 +56,8 @@ pub struct Run {
     pub protection: Vec<Observation>,
     /// The sizes of the groups, in order, if the rate changes or a check needs them.
     pub sizes: Vec<SizeSample>,
+    /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
+    pub service_imitated: Option<String>,
 }
 
 /// What a fault changed on one node.
@@ -238,6 +240,8 @@ pub enum Entry {
     Protection(Observation),
     /// The size of a group.
     Size(SizeSample),
+    /// firedrill imitates the clients' Service, for this reason.
+    ServiceImitated(String),
 }
 
 impl From<Record> for Run {
@@ -255,6 +259,7 @@ impl From<Record> for Run {
             hypotheses: BTreeMap::new(),
             protection: vec![],
             sizes: vec![],
+            service_imitated: None,
         }
     }
 }
@@ -319,6 +324,7 @@ impl Run {
             Entry::Changes(changes) => self.changes.extend(changes),
             Entry::Protection(observation) => self.protection.push(observation),
             Entry::Size(sample) => self.sizes.push(sample),
+            Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }

@@ -8,9 +8,9 @@ use super::Drill;
 use super::groups::System;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
-use firedrill_record::history::{NodeEvent, NodeEventKind};
+use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::Exit;
+use firedrill_target::{ClientNotice, Exit};
 
 /// Whether a command may have ended a node in this way. A crash has another exit code or signal. `is_named`: the fault
 /// names the node, so the command may also have killed it or deleted its pod.
@@ -53,6 +53,25 @@ impl Drill {
                 drop(dead);
                 let event = NodeEvent { at, node: notice.node, kind: notice.kind };
                 bus.emit_at(event.at, EventKind::Node(event));
+            }
+        });
+    }
+
+    /// Records what the target reports about the clients' path.
+    pub(super) fn watch_client_path(&self) {
+        let Some(mut notices) = self.target.client_notices() else { return };
+        let (bus, clock) = (self.bus.clone(), self.clock);
+        runtime::spawn(async move {
+            while let Some(notice) = notices.recv().await {
+                bus.emit(match notice {
+                    ClientNotice::Delay { from, to, length } => {
+                        let sample =
+                            DelaySource::Client.sample(clock.at(from), clock.at(to), length);
+                        EventKind::Sample(sample)
+                    }
+                    ClientNotice::ServiceImitated(reason) => EventKind::ServiceImitated(reason),
+                    ClientNotice::Note(note) => EventKind::Note(note),
+                });
             }
         });
     }

@@ -74,6 +74,7 @@ impl Drill {
         let book = self.options.book.clone();
         self.target.keep_addresses(book.clone());
         let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
+        self.watch_client_path();
         let upcoming = self.options.plan.upcoming();
         self.unless_stopped(self.target.prepare(upcoming)).await?.map_err(Abort::failed)?;
         self.emit(EventKind::NodesReady(inventory.clone()));

@@ -223,6 +223,7 @@ fn all_links(
     let mut link_faults = LinkFaults::default();
     link_faults.between(&victims, &all_nodes, direction, link);
     link_faults.with_clients(&victims, direction, link);
+    link_faults.with_others(&victims, direction, link);
     let what = what(&names(selector.inventory, &victims));
     Ok(Effect { what, victims, conditions: link_faults.conditions() })
 }

@@ -114,6 +114,19 @@ impl LinkFaults {
         self.with_peer(&Peer::Clients, nodes, direction, fault.into());
     }
 
+    /// Adds a fault to the links between these nodes and all hosts that are neither nodes nor clients.
+    pub fn with_others(&mut self, nodes: &[NodeId], direction: Direction, link: Link) {
+        for node in nodes {
+            let links = self.links_mut(node);
+            if direction != Direction::From {
+                links.to_others = links.to_others.join(link);
+            }
+            if direction != Direction::To {
+                links.from_others = links.from_others.join(link);
+            }
+        }
+    }
+
     /// Adds a fault to the links between these nodes and an external peer. It is recorded only at the nodes' end.
     pub fn with_peer(
         &mut self,

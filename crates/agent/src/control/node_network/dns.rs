@@ -1,14 +1,13 @@
 //! DNS faults of a node: sent to its agent, and proven with lookups like those of the node's own processes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 
+use super::NodeNetwork;
 use super::prove::NetworkNode;
-use super::{NetworkLocation, NodeNetwork};
 use crate::control::judge::{Finding, confirmed, ms, refuted};
-use crate::control::network::Agent;
 use crate::error::ControlError;
 use crate::network::protocol::{Done, LookUp, Order};
 use firedrill_core::condition::{Dns, NamePattern, Replaced, Resolution, Revision};
@@ -20,30 +19,16 @@ const PROBE_LABEL: &str = "firedrill-probe";
 /// DNS response code for a server failure (RFC 1035, section 4.1.1).
 const SERVFAIL: u8 = 2;
 
-/// DNS faults of a node, and the known correct answers.
+/// DNS faults of a node.
 #[derive(Debug, Default, Clone)]
 pub(super) struct DnsState {
     /// The faults that the agent holds.
     pub applied: Dns,
     /// Earlier faults that are not yet proven to be gone.
     pub replaced: Replaced<Dns>,
-    /// Results of the lookups before any fault.
-    baseline: BTreeMap<String, LookUp>,
 }
 
 impl NodeNetwork {
-    /// Looks up the names before they are affected, and stores the results.
-    pub async fn record_dns_baseline(&mut self, place: &NetworkLocation, dns: &Dns) {
-        // During another fault of DNS, lookups do not show the normal state.
-        let Some(agent) = self.alive().filter(|_| self.dns.is_healthy()).cloned() else { return };
-        for pattern in dns.names.keys() {
-            let name = name_to_look_up(pattern, &place.name);
-            if let Ok((how, _)) = look_up(&agent, &name).await {
-                self.names.baseline.insert(name, how);
-            }
-        }
-    }
-
     /// Looks up the names with a requested fault and those with a replaced one. Also returns the revision
     /// of the replaced faults, unless the node cannot look up names now.
     pub(super) async fn prove_dns(&self, node: &NetworkNode) -> (Vec<Finding>, Option<Revision>) {
@@ -58,27 +43,22 @@ impl NodeNetwork {
             let name = name_to_look_up(pattern, &node.place.name);
             let plain = name.trim_end_matches('.');
             let fault = requested.resolution(plain);
-            let baseline = self.names.baseline.get(&name);
-            match look_up(agent, &name).await {
-                Ok((how, took)) => {
-                    let mut earlier =
-                        replaced.iter().map(|old| old.resolution(plain)).chain([None]);
-                    let is_confirmed =
-                        earlier.all(|old_fault| is_expected(fault, old_fault, baseline, &how));
-                    let text = format!("{} after {}", describe(plain, &how), ms(took));
-                    if is_confirmed { confirmed(text) } else { refuted(text) }
+            let order = Order::LookUp { name: name.clone(), wait: LOOKUP_TIMEOUT };
+            let (how, took, is_faulted) = match agent.request(order).await {
+                Ok(Done::LookedUp { how, took, is_faulted }) => (how, took, is_faulted),
+                other => {
+                    let cause = other.map_or_else(|cause| cause, ControlError::unexpected);
+                    return refuted(format!("cannot look up `{plain}`: {cause}"));
                 }
-                Err(cause) => refuted(format!("cannot look up `{plain}`: {cause}")),
-            }
+            };
+            let all = replaced.iter().chain([requested]).filter_map(|dns| dns.resolution(plain));
+            let is_faulted =
+                is_faulted.unwrap_or_else(|| all.into_iter().any(|fault| shows_fault(fault, &how)));
+            let text =
+                format!("{} after {}", describe(plain, &how), ms(Duration::from_nanos(took)));
+            judge(text, fault, &how, is_faulted)
         });
         (join_all(lookups).await, Some(replaced.revision()))
-    }
-}
-
-async fn look_up(agent: &Agent, name: &str) -> Result<(LookUp, Duration), ControlError> {
-    match agent.request(Order::LookUp { name: name.to_string(), wait: LOOKUP_TIMEOUT }).await? {
-        Done::LookedUp { how, took } => Ok((how, Duration::from_nanos(took))),
-        other => Err(ControlError::unexpected(other)),
     }
 }
 
@@ -108,24 +88,14 @@ fn describe(name: &str, how: &LookUp) -> String {
     }
 }
 
-/// Compares the result of a lookup with the requested fault. After a heal, the result must match the one before the
-/// fault, or at least differ from the fault's.
-fn is_expected(
-    fault: Option<Resolution>,
-    healed_fault: Option<Resolution>,
-    baseline: Option<&LookUp>,
-    how: &LookUp,
-) -> bool {
+/// Compares the result of a lookup with the requested fault. `is_faulted`: the agent caused the result, and not the
+/// resolver.
+fn judge(text: String, fault: Option<Resolution>, how: &LookUp, is_faulted: bool) -> Finding {
     match fault {
-        Some(resolution) => shows_fault(resolution, how),
-        None => {
-            let same = baseline.is_some_and(|baseline| match (baseline, how) {
-                (LookUp::Found(_), LookUp::Found(_)) => true,
-                (baseline, how) => baseline == how,
-            });
-            let healed = healed_fault.is_none_or(|healed_fault| !shows_fault(healed_fault, how));
-            healed || same && !matches!(healed_fault, Some(Resolution::Wrong(_)))
-        }
+        Some(fault) if !shows_fault(fault, how) => refuted(text),
+        Some(_) if !is_faulted => refuted(format!("{text}, but not because of the fault")),
+        None if is_faulted => refuted(format!("{text}, still because of a fault")),
+        Some(_) | None => confirmed(text),
     }
 }
 
@@ -147,28 +117,16 @@ mod tests {
         let forged = LookUp::Found(["192.0.2.1".parse().unwrap()].into());
         let real = LookUp::Found(["10.0.0.7".parse().unwrap()].into());
         let failed = LookUp::Refused(SERVFAIL);
+        let is_confirmed =
+            |fault, how, is_faulted| judge(String::new(), fault, how, is_faulted).is_confirmed;
         let all = [forged_address, Resolution::Error, Resolution::Silence];
-        for (i, resolution) in all.into_iter().enumerate() {
-            for (j, how) in [&forged, &failed, &LookUp::Silent].into_iter().enumerate() {
-                assert_eq!(
-                    is_expected(Some(resolution), None, None, how),
-                    i == j,
-                    "{resolution:?}"
-                );
-                // After a heal the fault's answer must be gone, unless it is also the correct one.
-                assert_eq!(is_expected(None, Some(resolution), Some(&real), how), i != j);
+        for (i, fault) in all.into_iter().enumerate() {
+            for (j, how) in [&forged, &failed, &LookUp::Silent, &real].into_iter().enumerate() {
+                assert_eq!(is_confirmed(Some(fault), how, true), i == j, "{fault:?}");
+                assert!(!is_confirmed(Some(fault), how, false), "the name fails anyway");
+                assert!(is_confirmed(None, how, false) && !is_confirmed(None, how, true));
             }
-            assert!(!is_expected(Some(resolution), None, None, &real));
-            assert!(is_expected(None, Some(resolution), Some(&real), &real));
         }
-        assert!(
-            is_expected(None, Some(Resolution::Error), Some(&failed), &failed),
-            "it fails in truth"
-        );
-        assert!(
-            !is_expected(None, Some(forged_address), Some(&real), &forged),
-            "a forged answer is not the baseline"
-        );
     }
 
     #[test]

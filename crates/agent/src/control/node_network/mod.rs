@@ -3,11 +3,13 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
+mod cluster_paths;
 mod dns;
 mod partial_cuts;
 mod prove;
 mod wiring;
 
+pub use cluster_paths::ClusterPaths;
 pub use prove::{NetworkNode, Topology};
 pub use wiring::{NodeAddresses, Wiring};
 

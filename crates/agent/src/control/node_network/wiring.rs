@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{NetworkLocation, NodeNetwork};
+use super::{ClusterPaths, NetworkLocation, NodeNetwork};
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;
-use crate::network::protocol::{Direction, LinkFault, Mac, Order, Segment};
+use crate::network::protocol::{Direction, LinkFault, Mac, Order, Scope, Segment};
 use firedrill_core::condition::{Delivery, Link, Links, Peer, Port};
 use firedrill_record::inventory::NodeId;
 
@@ -75,6 +75,8 @@ pub struct Wiring<'a> {
     pub addresses: &'a NodeAddresses,
     /// The numbers of named ports.
     pub ports: &'a BTreeMap<String, u16>,
+    /// The other paths of its traffic, if the node is a pod.
+    pub cluster: Option<ClusterPaths>,
 }
 
 impl Wiring<'_> {
@@ -201,7 +203,7 @@ impl NodeNetwork {
     /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
     /// and their bandwidth is limited at the node.
     fn link_faults(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
-        let Wiring { links, place, addresses, ports } = wiring;
+        let Wiring { links, place, addresses, ports, cluster } = wiring;
         let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
         let addresses_of = |peer: &Peer| match peer {
             Peer::Node(id) => addresses.get(id).unwrap_or(&none),
@@ -217,10 +219,15 @@ impl NodeNetwork {
                 ports,
                 link,
                 segment: wiring.segment(peer, direction),
+                scope: Scope::Peer,
             })
         };
-        let Links { from, ports_from, ports_to, .. } = links;
-        let sent = sent(links);
+        let mut links = links.clone();
+        let scoped = cluster.as_ref().map(|cluster| {
+            cluster.take_faults(&mut links, &place.clients, |peer| addresses_of(peer).clone())
+        });
+        let Links { from, ports_from, ports_to, .. } = &links;
+        let sent = sent(&links);
         let arriving =
             from.iter().filter_map(|(peer, link)| held(peer, Direction::In, received(peer, *link)));
         let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Direction::Out, link));
@@ -231,7 +238,12 @@ impl NodeNetwork {
         };
         let ports_in = ports_from.iter().filter_map(|cut| port_cut(cut, Direction::In));
         let ports_out = ports_to.iter().filter_map(|cut| port_cut(cut, Direction::Out));
-        arriving.chain(sent).chain(ports_in).chain(ports_out).collect()
+        arriving
+            .chain(sent)
+            .chain(ports_in)
+            .chain(ports_out)
+            .chain(scoped.unwrap_or_default())
+            .collect()
     }
 }
 
@@ -267,7 +279,7 @@ mod tests {
             ..NetworkLocation::default()
         };
         let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
-        let wiring = Wiring { links, place, addresses: &addresses, ports };
+        let wiring = Wiring { links, place, addresses: &addresses, ports, cluster: None };
         (NodeNetwork::default().link_faults(&wiring), wiring.spares_multicast())
     }
 

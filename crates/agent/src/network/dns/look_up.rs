@@ -17,27 +17,27 @@ use tokio_util::bytes::Bytes;
 use super::query::build_query;
 use super::resolv_conf::ResolvConf;
 use super::udp::receive_answer;
-use super::{PORT, tcp, upstream};
+use super::{PORT, faulted_queries, tcp, upstream};
 use crate::error::DnsError;
-use crate::network::protocol::LookUp;
+use crate::network::protocol::{Done, LookUp};
 
 /// Delay before the query is sent again, in case a datagram was lost.
 const RESEND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Returns the result of a lookup and its duration in nanoseconds. A name that ends with a dot is fully qualified;
-/// other names are also looked up in the search domains.
-pub(in crate::network) async fn look_up(
-    name: &str,
-    wait: Duration,
-) -> Result<(LookUp, u64), DnsError> {
+/// Returns the result of a lookup. A name that ends with a dot is fully qualified; other names are also looked up in
+/// the search domains.
+pub(in crate::network) async fn look_up(name: &str, wait: Duration) -> Result<Done, DnsError> {
     let started_at = Instant::now();
     let deadline = Deadline::now() + wait;
     let conf = ResolvConf::read()?;
-    let mut outcome = LookUp::Silent;
+    let (mut outcome, mut is_faulted) = (LookUp::Silent, false);
     for candidate in conf.candidates(name) {
         let full_name: Name<Vec<u8>> =
             candidate.parse().map_err(|cause| DnsError::InvalidName { name: candidate, cause })?;
+        let faulted = || faulted_queries::count(&full_name.to_string());
+        let before = faulted();
         outcome = query_resolvers(&full_name, &conf.nameservers, deadline).await;
+        is_faulted |= faulted() > before;
         let try_next = match &outcome {
             LookUp::Found(addresses) => addresses.is_empty(),
             LookUp::Refused(code) => *code == Rcode::NXDOMAIN.to_int(),
@@ -47,7 +47,8 @@ pub(in crate::network) async fn look_up(
             break;
         }
     }
-    Ok((outcome, u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)))
+    let took = u64::try_from(started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
+    Ok(Done::LookedUp { how: outcome, took, is_faulted: Some(is_faulted) })
 }
 
 /// Queries the resolvers in order until one gives a definitive answer. Each resolver gets an equal share of the

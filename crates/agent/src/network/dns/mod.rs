@@ -18,6 +18,7 @@
 //!   forever.
 //! - Dropping the packets: the sender would see EPERM.
 
+mod faulted_queries;
 mod look_up;
 mod query;
 mod resolv_conf;

@@ -42,7 +42,9 @@ fn faulty_action(bytes: &[u8], dns: &Dns) -> Option<Action> {
     }
     let question = message.sole_question().ok()?;
     let name = question.qname().to_string();
-    let answered = match dns.resolution(name.trim_end_matches('.'))? {
+    let resolution = dns.resolution(name.trim_end_matches('.'))?;
+    super::faulted_queries::record(&name);
+    let answered = match resolution {
         Resolution::Silence => return Some(Action::Silence),
         Resolution::Error => answer(message, Rcode::SERVFAIL, |_| Ok(())),
         Resolution::Wrong(address) => answer(message, Rcode::NOERROR, |m| match address {

@@ -273,6 +273,12 @@ impl Expressions<'_> {
         self.compare(Compare::Equal, &port.to_be_bytes());
     }
 
+    /// Matches packets of any protocol with this destination port, or with any other one.
+    pub(super) fn destination_port(&mut self, port: u16, matches: bool) {
+        self.payload(Header::Transport, port_offset(End::Destination), 2);
+        self.compare(if matches { Compare::Equal } else { Compare::NotEqual }, &port.to_be_bytes());
+    }
+
     /// Rewrites the source or destination address of a packet; the family must match.
     pub(super) fn set_address(&mut self, end: End, address: IpAddr) {
         let (offset, bytes) = address_field(end, address);

@@ -6,7 +6,7 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Expressions, Refusal, Transport, Version};
 use super::selector::{Selector, selectors};
 use crate::network::interfaces::Interface;
-use crate::network::protocol::{Direction, LinkFault};
+use crate::network::protocol::{Direction, LinkFault, Scope};
 use firedrill_core::condition::{Delivery, Link};
 
 /// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
@@ -240,6 +240,15 @@ fn refusals(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
     for only in passing {
         batch.rule(table, name, "", |e| {
             only(e);
+            e.accept();
+        });
+    }
+    if refused.iter().any(|selector| selector.fault.scope == Scope::Others) {
+        batch.rule(table, name, "", |e| {
+            match direction {
+                Direction::In => e.arrived_on_loopback(),
+                Direction::Out => e.on_loopback(),
+            }
             e.accept();
         });
     }

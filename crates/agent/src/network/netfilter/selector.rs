@@ -2,13 +2,16 @@
 //!
 //! Invariant: a packet matches at most one selector of a link, so random loss applies to it once.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::expression::{End, Expressions, Version};
-use crate::network::protocol::{Direction, LinkFault, Mac};
+use crate::network::protocol::{Direction, LinkFault, Mac, Scope};
 
 /// IP traffic without neighbour discovery, in parts that one rule each can match.
 const KINDS: [Kind; 3] = [Kind::V4, Kind::V6, Kind::IcmpV6];
+
+const ANY_ADDRESS: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 
 #[derive(Debug, Clone, Copy)]
 enum Kind {
@@ -20,6 +23,10 @@ enum Kind {
 #[derive(Debug, Clone, Copy)]
 enum By {
     Address(IpAddr),
+    /// The packets from an address to a port.
+    Port(IpAddr, u16),
+    /// The packets of all addresses that the link does not list, in the IP version of this one.
+    Others(IpAddr),
     Hardware(Mac, Kind),
     Multicast(Kind),
 }
@@ -39,20 +46,31 @@ pub(super) fn selectors(
     direction: Direction,
 ) -> impl Iterator<Item = Selector<'_>> {
     let links = links.iter().enumerate().filter(move |(_, fault)| fault.way == direction);
-    links.flat_map(|(number, fault)| {
-        let addresses = fault.peers.iter().map(|peer| By::Address(peer.to_canonical()));
+    links.flat_map(move |(number, fault)| {
+        let peers = fault.peers.iter().map(IpAddr::to_canonical);
+        let addresses: Vec<By> = match &fault.scope {
+            Scope::Others => ANY_ADDRESS.map(By::Others).into(),
+            Scope::Shared(ports) if direction == Direction::In => {
+                peers.flat_map(|peer| ports.iter().map(move |port| By::Port(peer, *port))).collect()
+            }
+            Scope::Shared(_) | Scope::Peer => peers.map(By::Address).collect(),
+        };
         let hardware = fault.segment.hardware.iter();
         let hardware = hardware.flat_map(|mac| KINDS.map(|kind| By::Hardware(*mac, kind)));
         let multicast = KINDS.into_iter().filter(|_| fault.segment.multicast).map(By::Multicast);
-        addresses.chain(hardware).chain(multicast).map(move |by| Selector { number, fault, by })
+        addresses.into_iter().chain(hardware).chain(multicast).map(move |by| Selector {
+            number,
+            fault,
+            by,
+        })
     })
 }
 
 impl Selector<'_> {
-    /// The peer's IP address. `None`: the selector needs the Ethernet header.
+    /// An IP address in the peer's version. `None`: the selector needs the Ethernet header.
     pub fn address(&self) -> Option<IpAddr> {
         match self.by {
-            By::Address(address) => Some(address),
+            By::Address(address) | By::Port(address, _) | By::Others(address) => Some(address),
             By::Hardware(..) | By::Multicast(_) => None,
         }
     }
@@ -64,7 +82,21 @@ impl Selector<'_> {
             Direction::Out => End::Destination,
         };
         let kind = match self.by {
-            By::Address(address) => return e.address(end, address, in_frame),
+            By::Address(address) => {
+                e.address(end, address, in_frame);
+                if let Scope::Shared(ports) = &self.fault.scope {
+                    ports.iter().for_each(|port| e.destination_port(*port, false));
+                }
+                return;
+            }
+            By::Port(address, port) => {
+                e.address(end, address, in_frame);
+                return e.destination_port(port, true);
+            }
+            By::Others(any) => {
+                e.version(Version::from(any), in_frame);
+                return self.exclude_peers(e, end, Version::from(any));
+            }
             By::Hardware(mac, kind) => {
                 e.hardware(end, mac);
                 kind
@@ -79,6 +111,10 @@ impl Selector<'_> {
         if version == Version::V6 {
             e.icmpv6_data(matches!(kind, Kind::IcmpV6));
         }
+        self.exclude_peers(e, end, version);
+    }
+
+    fn exclude_peers(&self, e: &mut Expressions, end: End, version: Version) {
         let peers = self.fault.peers.iter().map(IpAddr::to_canonical);
         peers
             .filter(|peer| Version::from(*peer) == version)

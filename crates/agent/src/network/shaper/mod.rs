@@ -1,5 +1,5 @@
 //! The agent's own shaper. It delays, rate-limits and corrupts frames in user space on kernels without netem, and
-//! limits incoming traffic on all kernels.
+//! shapes incoming traffic on all kernels.
 //!
 //! The path of an outgoing frame: the packet filter forwards it from the interface's egress hook to a TAP device. The
 //! shaper reads it, queues it until it is due, and writes it back to the TAP device. There the packet filter marks it

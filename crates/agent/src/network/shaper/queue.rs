@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::frame::{addresses, flip, receiver, sender};
 use super::random::{Jitter, RandomFaults};
-use crate::network::protocol::{Direction, LinkFault};
+use crate::network::protocol::{Direction, LinkFault, Scope};
 use firedrill_core::condition::Link;
 
 /// How far a rate-limited link may fall behind, as in the queues of routers.
@@ -122,6 +122,7 @@ impl Queue {
         }
         let links = self.links.iter().enumerate();
         self.by_address = links
+            .filter(|(_, shaped)| shaped.fault.scope != Scope::Others)
             .flat_map(|(at, ShapedLink { fault, .. })| {
                 fault.peers.iter().map(move |peer| ((fault.way, peer.to_canonical()), at))
             })
@@ -146,7 +147,13 @@ impl Queue {
             false => (Direction::Out, to.to_canonical()),
         });
         let by_address = link.and_then(|link| self.by_address.get(&link).copied());
-        let Some(at) = by_address.or_else(|| self.by_hardware(interface_id, frame)) else {
+        let of_others = || {
+            let (way, address) = link?;
+            self.links.iter().position(|s| s.fault.way == way && s.fault.covers(address))
+        };
+        let Some(at) =
+            by_address.or_else(of_others).or_else(|| self.by_hardware(interface_id, frame))
+        else {
             // Its link has healed meanwhile. Drop frames that the TAP device itself sent.
             if arrives || sender(frame) == Some(interface_id.hardware) {
                 self.push(now, 0, interface_id, frame.to_vec());

@@ -1,0 +1,137 @@
+//! A relay: runs in a pod, and forwards each TCP connection to one address, that of a Service. It neither retries nor
+//! reuses connections, so that a client sees what a pod of the cluster would see.
+//!
+//! Invariant: the relay ends when the runner's control connection closes, or is silent for the lease.
+//!
+//! On the control connection, the relay first sends its [`Reach`] as a line of JSON. Then it answers each byte with
+//! one byte: 1 if it has failed a client since the last answer for lack of its own resources, otherwise 0.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::future::join_all;
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::{sleep, timeout};
+
+use crate::network::connect::connect;
+use crate::network::protocol::Connect;
+use firedrill_core::runtime;
+
+/// The port for clients.
+pub const CLIENT_PORT: u16 = 8470;
+/// The port for the runner.
+pub const CONTROL_PORT: u16 = 8471;
+
+/// How long the relay waits for the runner's connection.
+const RUNNER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout of a test connection, and the number of tests: network policies take time to include a new pod.
+const TEST_TIMEOUT: Duration = Duration::from_secs(1);
+const TESTS: usize = 4;
+/// The pause after a connection could not be accepted.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
+/// How many bytes to buffer from a client until the Service accepts its connection.
+const BUFFER_LIMIT: usize = 1 << 16;
+
+/// What a relay could reach when it started.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reach {
+    /// The Service's address.
+    pub service: Connect,
+    /// Some of its endpoints, if the Service did not accept the connection.
+    pub endpoints: Vec<Connect>,
+}
+
+/// Forwards connections to `service` until the runner is gone. `endpoints` are only tested.
+pub async fn serve(
+    lease: Duration,
+    service: SocketAddr,
+    endpoints: &[SocketAddr],
+) -> io::Result<()> {
+    let has_failed = Arc::new(AtomicBool::new(false));
+    runtime::spawn(accept(listen(CLIENT_PORT).await?, service, has_failed.clone()));
+    let listener = listen(CONTROL_PORT).await?;
+    let (mut runner, _) = timeout(RUNNER_TIMEOUT, listener.accept()).await??;
+    drop(listener);
+    runner.set_nodelay(true)?;
+    let greeting = serde_json::to_string(&reach(service, endpoints).await)? + "\n";
+    runner.write_all(greeting.as_bytes()).await?;
+    while let Ok(Ok(_)) = timeout(lease, runner.read_u8()).await {
+        runner.write_u8(has_failed.swap(false, Ordering::Relaxed).into()).await?;
+    }
+    Ok(())
+}
+
+async fn listen(port: u16) -> io::Result<TcpListener> {
+    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+        Ok(listener) => Ok(listener),
+        Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
+    }
+}
+
+async fn reach(service: SocketAddr, endpoints: &[SocketAddr]) -> Reach {
+    let test = |to: SocketAddr| async move { connect(to, TEST_TIMEOUT).await.0 };
+    let mut outcome = Connect::Silent;
+    for _ in 0..TESTS {
+        let pause = sleep(TEST_TIMEOUT);
+        outcome = test(service).await;
+        if outcome == Connect::Accepted {
+            return Reach { service: outcome, endpoints: vec![] };
+        }
+        pause.await;
+    }
+    Reach { service: outcome, endpoints: join_all(endpoints.iter().copied().map(test)).await }
+}
+
+async fn accept(listener: TcpListener, service: SocketAddr, has_failed: Arc<AtomicBool>) {
+    loop {
+        let Ok((mut client, _)) = listener.accept().await else {
+            has_failed.store(true, Ordering::Relaxed);
+            sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
+        let has_failed = has_failed.clone();
+        runtime::spawn(async move {
+            if let Err(error) = forward(&mut client, service).await {
+                has_failed.fetch_or(is_lack_of_resources(&error), Ordering::Relaxed);
+                // A normal close would look like the end of the data.
+                let _ = client.set_zero_linger();
+            }
+        });
+    }
+}
+
+fn is_lack_of_resources(error: &io::Error) -> bool {
+    let all = [Errno::ADDRNOTAVAIL, Errno::MFILE, Errno::NFILE, Errno::NOBUFS, Errno::NOMEM];
+    Errno::from_io_error(error).is_some_and(|errno| all.contains(&errno))
+}
+
+async fn forward(client: &mut TcpStream, service: SocketAddr) -> io::Result<()> {
+    let mut buffered = vec![];
+    let mut server = tokio::select! {
+        server = TcpStream::connect(service) => server?,
+        // The request of a client that has given up must not arrive later.
+        () = wait_for_disconnect(client, &mut buffered) => return Ok(()),
+    };
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    server.write_all(&buffered).await?;
+    copy_bidirectional(client, &mut server).await.map(drop)
+}
+
+/// Waits until a client disconnects. Stores the data that it sends in the meantime.
+pub async fn wait_for_disconnect(stream: &mut TcpStream, buffered: &mut Vec<u8>) {
+    let mut part = [0; 4096];
+    while buffered.len() < BUFFER_LIMIT {
+        match stream.read(&mut part).await {
+            Ok(0) | Err(_) => return,
+            Ok(length) => buffered.extend_from_slice(&part[..length]),
+        }
+    }
+    std::future::pending().await
+}

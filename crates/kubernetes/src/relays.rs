@@ -1,0 +1,303 @@
+//! Sends the clients to the real address of their Service: directly from a drill in the cluster, otherwise through a
+//! relay pod in each zone. So kube-proxy, traffic policies, session affinity and a mesh choose the pods.
+//!
+//! Invariants: whenever clients do not use that address, the record has the reason. The time in which a relay in use
+//! is slow or gone is recorded as a delay of the clients, so that no check charges it to the system.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use kube::api::{DeleteParams, Patch, PatchParams};
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::access_review::missing_permissions;
+use super::agent::NAME_PREFIX;
+use super::cluster::is_missing;
+use super::entry_point::EntryPoint;
+use super::error::{RelayError, describe_error};
+use super::kubeconfig::is_in_file;
+use super::member::Member;
+use super::permissions::Permission;
+use super::pod::PodState;
+use super::pod_watch::spawn_watch;
+use super::relay_pod::{JOB_LEASE, RelayPod};
+use super::running_target::RunningTarget;
+use firedrill_core::condition::Power;
+use firedrill_record::inventory::NodeId;
+use firedrill_target::ClientNotice;
+
+/// The pause between two pings of a relay.
+const PING_INTERVAL: Duration = Duration::from_millis(50);
+/// A ping may take this much longer than the fastest one before the relay counts as slow.
+const PING_TOLERANCE: Duration = Duration::from_millis(25);
+/// Clients avoid a relay that does not answer for this time.
+const SILENCE: Duration = Duration::from_secs(1);
+/// The interval for which one delay is recorded.
+const DELAY_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause before a lost relay is replaced.
+const REPLACE_DELAY: Duration = Duration::from_secs(2);
+
+/// The state of the relays.
+#[derive(Debug, Default)]
+pub(super) struct Relays {
+    /// The Service's address, if clients reach it without relays.
+    direct: OnceLock<SocketAddr>,
+    /// The relay of each zone.
+    by_zone: Mutex<BTreeMap<String, Relay>>,
+    /// The Jobs that may exist, with the times of their creation.
+    jobs: Mutex<BTreeMap<String, Instant>>,
+    /// The Kubernetes nodes that faults switch off or disconnect, by the node of the fault.
+    lost_machines: Mutex<BTreeMap<NodeId, String>>,
+    /// The longest delay that is not recorded yet.
+    delay: Mutex<Option<Duration>>,
+    /// Whether the record says that no relay was available.
+    has_gap: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Relay {
+    pod: PodState,
+    address: String,
+    is_responsive: bool,
+}
+
+/// The permissions for relays, in addition to those for the pods.
+pub(super) fn permissions() -> Vec<Permission> {
+    let purpose = "for relay pods, through which clients reach the Service's address";
+    let permission = |verb| Permission::new(verb, "batch", "jobs", purpose);
+    let advised = |permission| Permission { optional: true, advised: true, ..permission };
+    ["create", "delete", "patch"].map(permission).map(advised).into()
+}
+
+impl Relays {
+    /// The addresses from which the relays connect.
+    pub fn addresses(&self) -> Vec<IpAddr> {
+        self.by_zone.lock().values().flat_map(|relay| &relay.pod.addresses).copied().collect()
+    }
+
+    fn is_usable(&self, relay: &Relay) -> bool {
+        relay.is_responsive && self.lost_machines.lock().values().all(|m| *m != relay.pod.machine)
+    }
+
+    /// Records a delay of the relay of this zone, if clients use it.
+    fn record_delay(&self, zone: &str, length: Duration) {
+        if self.by_zone.lock().get(zone).is_some_and(|relay| self.is_usable(relay)) {
+            let mut delay = self.delay.lock();
+            *delay = (*delay).max(Some(length));
+        }
+    }
+}
+
+impl RunningTarget {
+    /// Lets the clients use the address of the scenario's Service, or records why they cannot.
+    pub(super) async fn start_relays(self: &Arc<Self>) {
+        let options = &self.context.options;
+        let Some(EntryPoint::Service { address, .. }) = &options.entry_point else { return };
+        let result = match *address {
+            None => Err(RelayError::Headless),
+            Some(address) if !options.forwarded && !is_in_file(&options.cluster) => {
+                self.routing.relays.direct.get_or_init(|| address);
+                Ok(())
+            }
+            Some(_) if options.agent_image.is_empty() => Err(RelayError::NoImage),
+            Some(address) => self.start_in_each_zone(address).await,
+        };
+        if let Err(error) = result {
+            self.delete_relays().await;
+            self.report_imitation(&error);
+        }
+    }
+
+    fn report_imitation(&self, error: &RelayError) {
+        tracing::warn!("firedrill imitates the Service, because {error}");
+        self.routing.notices.send(ClientNotice::ServiceImitated(error.to_string()));
+    }
+
+    async fn start_in_each_zone(self: &Arc<Self>, service: SocketAddr) -> Result<(), RelayError> {
+        let missing = missing_permissions(&self.cluster, &permissions()).await.unwrap_or_default();
+        if !missing.is_empty() {
+            let actions: Vec<String> = missing.iter().map(Permission::action).collect();
+            return Err(RelayError::Forbidden(actions.join(", ")));
+        }
+        let neighbour = |member: &Member| (member.zone(), member.current.borrow().clone());
+        let neighbours: BTreeMap<_, _> = self.members.values().map(neighbour).collect();
+        let started = try_join_all(neighbours.values().map(|pod| self.add_relay(pod, service)));
+        let started = started.await?;
+        for ((zone, neighbour), relay) in neighbours.into_iter().zip(started) {
+            self.register_relay(&zone, &relay);
+            spawn_watch(self, self.clone().keep_relay(zone, neighbour, service, relay));
+        }
+        spawn_watch(self, self.clone().report_delays());
+        spawn_watch(self, self.clone().extend_deadlines());
+        tracing::info!("clients reach the Service at {service} through relay pods");
+        Ok(())
+    }
+
+    async fn add_relay(&self, next_to: &PodState, to: SocketAddr) -> Result<RelayPod, RelayError> {
+        let job = format!("{NAME_PREFIX}relay-{:08x}", rand::random::<u32>());
+        self.routing.relays.jobs.lock().insert(job.clone(), Instant::now());
+        let started = self.start_relay(job.clone(), next_to, to).await;
+        if started.is_err() {
+            self.delete_relay(&job).await;
+        }
+        started
+    }
+
+    fn register_relay(&self, zone: &str, RelayPod { pod, address, .. }: &RelayPod) {
+        let relay = Relay { pod: pod.clone(), address: address.clone(), is_responsive: true };
+        self.routing.relays.by_zone.lock().insert(zone.into(), relay);
+    }
+
+    /// Pings the relay of a zone, and replaces it when it is lost, until the drill ends.
+    async fn keep_relay(
+        self: Arc<Self>,
+        zone: String,
+        neighbour: PodState,
+        service: SocketAddr,
+        mut relay: RelayPod,
+    ) {
+        let keep = async {
+            loop {
+                self.ping(&zone, &mut relay).await;
+                self.set_responsive(&zone, false);
+                tracing::warn!("relay pod {} is lost", relay.pod.pod);
+                self.delete_relay(&relay.job).await;
+                relay = loop {
+                    sleep(REPLACE_DELAY).await;
+                    if let Ok(relay) = self.add_relay(&neighbour, service).await {
+                        break relay;
+                    }
+                };
+                self.register_relay(&zone, &relay);
+                // The faults of the clients' links must include the new address.
+                if let Err(e) = self.update_peers(&NodeId::new(relay.job.clone())).await {
+                    tracing::warn!("{e}");
+                }
+                self.publish_backends();
+            }
+        };
+        let _: Option<()> = self.shutdown.run_until_cancelled(keep).await;
+    }
+
+    /// Measures the delays of a relay, which also renews its lease. Returns when the relay is lost.
+    async fn ping(&self, zone: &str, relay: &mut RelayPod) -> Option<()> {
+        let (relays, mut fastest) = (&self.routing.relays, Duration::MAX);
+        loop {
+            let sent_at = Instant::now();
+            relay.control.write_u8(0).await.ok()?;
+            let has_failed = loop {
+                let answer = timeout(PING_INTERVAL, relay.control.read_u8()).await;
+                let delay = sent_at.elapsed().saturating_sub(fastest);
+                if delay > PING_TOLERANCE {
+                    relays.record_delay(zone, delay);
+                }
+                match answer {
+                    Ok(answer) => break answer.ok()? != 0,
+                    Err(_) if sent_at.elapsed() > self.relay_lease() => return None,
+                    Err(_) if sent_at.elapsed() > SILENCE => self.set_responsive(zone, false),
+                    Err(_) => {}
+                }
+            };
+            fastest = fastest.min(sent_at.elapsed());
+            self.set_responsive(zone, true);
+            if has_failed {
+                relays.record_delay(zone, self.context.options.client_timeout);
+            }
+            sleep(PING_INTERVAL).await;
+        }
+    }
+
+    fn set_responsive(&self, zone: &str, is_responsive: bool) {
+        let relays = &self.routing.relays;
+        if !is_responsive {
+            relays.record_delay(zone, self.context.options.client_timeout);
+        }
+        let swap = |relay: &mut Relay| std::mem::replace(&mut relay.is_responsive, is_responsive);
+        let before = relays.by_zone.lock().get_mut(zone).map(swap);
+        if before != Some(is_responsive) {
+            self.publish_backends();
+        }
+    }
+
+    /// Takes a relay out of use before a fault takes its Kubernetes node away, and until the heal.
+    pub(super) fn avoid_lost_machine(&self, member: &Member, power: Power) {
+        let machine = member.current.borrow().machine.clone();
+        let mut lost = self.routing.relays.lost_machines.lock();
+        let has_changed = match power {
+            Power::On => lost.remove(&member.id).is_some(),
+            Power::Cut | Power::Off => {
+                lost.entry(member.id.clone()).or_insert(machine);
+                true
+            }
+        };
+        drop(lost);
+        if has_changed {
+            self.publish_backends();
+        }
+    }
+
+    /// The names and addresses at which clients reach the Service's address. Empty: firedrill imitates the Service.
+    pub(super) fn service_entrances(&self) -> Vec<(String, String)> {
+        let relays = &self.routing.relays;
+        if let Some(address) = relays.direct.get() {
+            return vec![(address.to_string(), address.to_string())];
+        }
+        let by_zone = relays.by_zone.lock();
+        let usable = by_zone.values().filter(|relay| relays.is_usable(relay));
+        let usable: Vec<_> = usable.map(|r| (r.pod.pod.clone(), r.address.clone())).collect();
+        if usable.is_empty() && !by_zone.is_empty() && !relays.has_gap.swap(true, Ordering::Relaxed)
+        {
+            self.report_imitation(&RelayError::Lost);
+        }
+        usable
+    }
+
+    async fn report_delays(self: Arc<Self>) {
+        // An operation can fail just before a ping shows why, so each interval includes the previous one.
+        let (mut from, mut previous) = (Instant::now(), Instant::now());
+        loop {
+            sleep(DELAY_INTERVAL).await;
+            let (to, delay) = (Instant::now(), self.routing.relays.delay.lock().take());
+            if let Some(length) = delay {
+                self.routing.notices.send(ClientNotice::Delay { from, to, length });
+            }
+            (from, previous) = (previous, to);
+        }
+    }
+
+    async fn extend_deadlines(self: Arc<Self>) {
+        let (api, params) = (self.cluster.jobs(), PatchParams::default());
+        loop {
+            sleep(JOB_LEASE / 6).await;
+            let jobs = self.routing.relays.jobs.lock().clone();
+            for (job, created_at) in jobs {
+                let seconds = (created_at.elapsed() + JOB_LEASE).as_secs();
+                let patch = Patch::Merge(json!({"spec": {"activeDeadlineSeconds": seconds}}));
+                if let Err(e) = api.patch(&job, &params, &patch).await {
+                    tracing::info!("cannot extend the deadline of {job}: {}", describe_error(&e));
+                }
+            }
+        }
+    }
+
+    /// Deletes the Jobs of all relays.
+    pub(super) async fn delete_relays(&self) {
+        let jobs: Vec<String> = self.routing.relays.jobs.lock().keys().cloned().collect();
+        join_all(jobs.iter().map(|job| self.delete_relay(job))).await;
+    }
+
+    async fn delete_relay(&self, job: &str) {
+        let deleted = self.cluster.jobs().delete(job, &DeleteParams::background()).await;
+        if let Some(e) = deleted.err().filter(|e| !is_missing(e)) {
+            tracing::warn!("job {job} stays for up to {JOB_LEASE:?}: {}", describe_error(&e));
+        }
+        self.routing.relays.jobs.lock().remove(job);
+    }
+}

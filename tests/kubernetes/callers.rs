@@ -1,0 +1,168 @@
+//! The contract of network faults in a cluster: a caller that a fault names feels it once, by the ClusterIP and by the
+//! pod's address that a headless Service gives, as a node and as an outsider. Other callers feel nothing.
+
+use std::thread;
+
+use Feels::{Delay, Failure, Nothing};
+use firedrill_testkit::lab::{Members, cluster, ensure, text_at};
+use firedrill_testkit::{RunningProcess, eventually};
+
+/// The three Deployments have one pod each. `server` and `caller` are the nodes.
+fn system() -> Option<Members> {
+    let cluster = cluster().filter(|cluster| cluster.is_lab())?;
+    let image = cluster.load_busybox();
+    let deployment = |(name, machine)| {
+        format!(
+            "{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: {name}}}, spec: {{replicas: 1, selector: {{matchLabels: {{app: {name}}}}}, \
+             template: {{metadata: {{labels: {{app: {name}}}}}, spec: {{nodeName: {machine}, terminationGracePeriodSeconds: 0, containers: [{{name: app, image: '{image}', \
+             command: [/busybox, httpd, -f, -p, '8080', -h, /etc], readinessProbe: {{tcpSocket: {{port: 8080}}, periodSeconds: 1}}}}]}}}}}}}}"
+        )
+    };
+    let service = |name, address| {
+        format!(
+            "{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{{address} selector: {{app: server}}, ports: [{{port: 80, targetPort: 8080}}]}}}}"
+        )
+    };
+    let mut all = vec![service("server", ""), service("headless", "clusterIP: None,")];
+    all.extend([("server", "n1"), ("caller", "n2"), ("outsider", "n1")].map(deployment));
+    let members = cluster.system(&all.join("\n---\n"), "deployments/server");
+    ["caller", "outsider"]
+        .iter()
+        .for_each(|name| members.await_ready(&format!("deployments/{name}")));
+    assert_callers(&members, "no fault", [Feels::Nothing; 2]);
+    Some(members)
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Feels {
+    Nothing,
+    /// A latency of 1 s in one direction delays the handshake and the request: by 2 s, and by 4 s if it applied twice.
+    Delay,
+    Failure,
+}
+
+fn pod(members: &Members, app: &str) -> serde_json::Value {
+    members.get(&format!("pods?labelSelector=app={app}"))["items"][0].clone()
+}
+
+/// Sends one request from a pod. Returns its duration in seconds if it succeeded.
+fn request(members: &Members, from: &str, address: &str) -> Option<f64> {
+    let wget = format!(
+        "/busybox time -p /busybox timeout 4 /busybox wget -q -O /dev/null http://{address}/hostname"
+    );
+    let exec = format!("--namespace {} exec {from} -c app -- {wget}", members.namespace);
+    let output = members.cluster.try_kubectl(&exec);
+    let text = String::from_utf8_lossy(&output.stderr);
+    let seconds = text.lines().find_map(|line| line.strip_prefix("real ")?.parse().ok());
+    Some(seconds.unwrap_or_else(|| panic!("{text}"))).filter(|_| output.status.success())
+}
+
+/// Checks what the node `caller` and the outsider feel. A busy machine can only slow a request down, so one that is
+/// too fast fails the test, and one that is too slow is repeated.
+fn assert_callers(members: &Members, fault: &str, expected: [Feels; 2]) {
+    let service = text_at(&members.get("services/server"), "/spec/clusterIP");
+    let direct = text_at(&pod(members, "server"), "/status/podIP") + ":8080";
+    let callers = ["caller", "outsider"].map(|app| text_at(&pod(members, app), "/metadata/name"));
+    let check = |from: &str, address: &str, feels: Feels| {
+        let what = format!("{fault}: {from} feels {feels:?} at {address}");
+        eventually(&what, || {
+            let took = request(members, from, address);
+            let (min, max) = match feels {
+                Feels::Nothing => (0.0, 0.9),
+                Feels::Delay => (1.9, 2.9),
+                Feels::Failure => (f64::MAX, f64::MAX),
+            };
+            assert!(took.is_none_or(|took| took >= min), "{what}, but it took {took:?}");
+            ensure(took.unwrap_or(f64::MAX) <= max, || format!("{took:?}"))
+        });
+    };
+    thread::scope(|scope| {
+        for (from, feels) in callers.iter().zip(expected) {
+            for address in [&service, &direct] {
+                scope.spawn(move || check(from, address, feels));
+            }
+        }
+    });
+}
+
+fn start(members: &Members, fault: &str) -> RunningProcess {
+    let (namespace, image) = (&members.namespace, &members.cluster.image);
+    let scenario = format!(
+        "name: callers
+target:
+  kubernetes:
+    {{namespace: {namespace}, agent_image: '{image}', ports: {{client: {{server: 8080}}}},
+     groups: {{server: {{deployment: server}}, caller: {{deployment: caller}}}}}}
+workload: {{client: {{http: {{requests: [{{get: /hostname}}]}}}}, model: requests, rate: 10/s, timeout: 5s}}
+steady_state: {{window: 1s, success: 60%, rate: 30%}}
+faults: [{{at: 1s, for: 10m, inject: {{{fault}}}}}]
+checks: [{{availability: {{at_least: 1%}}}}]
+"
+    );
+    members.home.write("s.yaml", &scenario);
+    members.home.start_command(members.command("run s.yaml"))
+}
+
+fn assert_faults(table: &[(&str, [Feels; 2])]) {
+    let Some(members) = system() else { return };
+    for (fault, expected) in table {
+        let mut drill = start(&members, fault);
+        drill.wait_for("fault 1: injected");
+        assert!(!drill.stderr().contains("NOT PROVEN"), "{}", drill.stderr());
+        assert_callers(&members, fault, *expected);
+        let status = pod(&members, "server")["status"].clone();
+        assert_eq!(status["containerStatuses"][0]["ready"], true, "{fault} spares the kubelet");
+        let output = drill.interrupt().expect(3, &["fault 1: healed"]);
+        assert!(!output.err.contains("NOT PROVEN"), "{fault}: {}", output.err);
+    }
+    assert_callers(&members, "all healed", [Feels::Nothing; 2]);
+}
+
+#[test]
+fn faults_affect_the_callers_that_they_name() {
+    assert_faults(&[
+        ("latency: {between: [caller/all, server/all], latency: 1s}", [Delay, Nothing]),
+        ("reject: {nodes: server/all}", [Failure, Failure]),
+    ]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn delays_apply_once_on_each_path() {
+        assert_faults(&[
+            ("latency: {between: [server/all, caller/all], latency: 1s}", [Delay, Nothing]),
+            ("latency: {nodes: server/all, latency: 1s}", [Delay, Delay]),
+            ("latency: {nodes: server/all, latency: 1s, direction: from}", [Delay, Delay]),
+            ("latency: {nodes: caller/all, latency: 1s}", [Delay, Nothing]),
+            ("latency: {nodes: caller/all, latency: 1s, direction: from}", [Delay, Nothing]),
+        ]);
+    }
+
+    #[test]
+    fn losses_and_cuts_apply_on_each_path() {
+        assert_faults(&[
+            ("loss: {between: [caller/all, server/all], loss: 100%}", [Failure, Nothing]),
+            ("loss: {nodes: server/all, loss: 100%}", [Failure, Failure]),
+            ("reset: {nodes: server/all}", [Failure, Failure]),
+            ("reject: {nodes: caller/all}", [Failure, Nothing]),
+            ("partition: {isolate: server/all}", [Failure, Nothing]),
+        ]);
+    }
+
+    #[test]
+    fn fault_is_not_proven_if_the_service_masquerades_its_callers() {
+        let Some(members) = system() else { return };
+        let service = text_at(&members.get("services/server"), "/spec/clusterIP");
+        let table = format!("ip {}", members.namespace);
+        let chain = "type nat hook postrouting priority 99";
+        let rule = format!("ct original ip daddr {service} masquerade");
+        members
+            .inside("n2", &format!("nft 'table {table} {{ chain out {{ {chain}; {rule}; }}; }}'"));
+        let mut drill = start(&members, "partition: {isolate: server/all}");
+        drill.wait_for("Service server masquerades its callers");
+        members.inside("n2", &format!("nft delete table {table}"));
+        drill.interrupt().expect(3, &[]);
+    }
+}
