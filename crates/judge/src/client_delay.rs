@@ -1,4 +1,4 @@
-//! The times in which the program of an `exec` client, or a generator, was slow or did not run.
+//! The times in which the program of an `exec` client, a generator or a relay pod was slow or did not run.
 //!
 //! Such a program also causes timeouts, which look like an outage of the system. As with [`super::saturation`], a
 //! failed check of service counts only if it also fails on the best record that a faster program could have made.
@@ -12,6 +12,8 @@ use firedrill_record::history::{Delay, DelaySource, Outcome, Record, Reply, Stag
 /// The intervals in order, each with the delay that the program may have added to an operation.
 pub struct ClientDelays {
     intervals: Vec<Delay>,
+    /// The duration of the longest interval. The intervals of relays overlap, so only their ends are in order.
+    longest: Duration,
     timeout: Duration,
 }
 
@@ -19,15 +21,17 @@ impl ClientDelays {
     /// Reads the intervals of a record.
     pub fn from_record(record: &Record) -> ClientDelays {
         let timeout = record.header.workload.timeout.0;
-        ClientDelays { intervals: record.delays(DelaySource::Client).collect(), timeout }
+        let intervals: Vec<Delay> = record.delays(DelaySource::Client).collect();
+        let longest = intervals.iter().map(|delay| delay.to.since(delay.from)).max();
+        ClientDelays { intervals, longest: longest.unwrap_or_default(), timeout }
     }
 
     /// Returns the longest delay while an operation was in flight.
     pub fn during(&self, point: Point) -> Option<Duration> {
         let first = self.intervals.partition_point(|delay| delay.to < point.due());
         let end = point.returned().min(point.at() + self.timeout);
-        let overlapping = self.intervals[first..].iter().take_while(|delay| delay.from <= end);
-        overlapping.map(|delay| delay.length).max()
+        let near = self.intervals[first..].iter().take_while(|d| d.to <= end + self.longest);
+        near.filter(|delay| delay.from <= end).map(|delay| delay.length).max()
     }
 
     /// Whether an operation did not succeed, and the program alone can have caused that.

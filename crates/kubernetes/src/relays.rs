@@ -55,8 +55,8 @@ pub(super) struct Relays {
     jobs: Mutex<BTreeMap<String, Instant>>,
     /// The Kubernetes nodes that faults switch off or disconnect, by the node of the fault.
     lost_machines: Mutex<BTreeMap<NodeId, String>>,
-    /// The longest delay that is not recorded yet.
-    delay: Mutex<Option<Duration>>,
+    /// The start and the length of the delay that is not recorded yet.
+    delay: Mutex<Option<(Instant, Duration)>>,
     /// Whether the record says that no relay was available.
     has_gap: AtomicBool,
 }
@@ -66,6 +66,8 @@ struct Relay {
     pod: PodState,
     address: String,
     is_responsive: bool,
+    /// When the last ping that it answered was sent. Any later operation may have failed because of the relay.
+    alive_at: Instant,
 }
 
 /// The permissions for relays, in addition to those for the pods.
@@ -88,9 +90,10 @@ impl Relays {
 
     /// Records a delay of the relay of this zone, if clients use it.
     fn record_delay(&self, zone: &str, length: Duration) {
-        if self.by_zone.lock().get(zone).is_some_and(|relay| self.is_usable(relay)) {
+        if let Some(relay) = self.by_zone.lock().get(zone).filter(|relay| self.is_usable(relay)) {
             let mut delay = self.delay.lock();
-            *delay = (*delay).max(Some(length));
+            let (from, longest) = delay.unwrap_or((relay.alive_at, length));
+            *delay = Some((from.min(relay.alive_at), longest.max(length)));
         }
     }
 }
@@ -151,7 +154,8 @@ impl RunningTarget {
     }
 
     fn register_relay(&self, zone: &str, RelayPod { pod, address, .. }: &RelayPod) {
-        let relay = Relay { pod: pod.clone(), address: address.clone(), is_responsive: true };
+        let (pod, address) = (pod.clone(), address.clone());
+        let relay = Relay { pod, address, is_responsive: true, alive_at: Instant::now() };
         self.routing.relays.by_zone.lock().insert(zone.into(), relay);
     }
 
@@ -210,6 +214,7 @@ impl RunningTarget {
             if has_failed {
                 relays.record_delay(zone, self.context.options.client_timeout);
             }
+            relays.by_zone.lock().get_mut(zone)?.alive_at = sent_at;
             sleep(PING_INTERVAL).await;
         }
     }
@@ -260,15 +265,11 @@ impl RunningTarget {
     }
 
     async fn report_delays(self: Arc<Self>) {
-        // An operation can fail just before a ping shows why, so each interval includes the previous one.
-        let (mut from, mut previous) = (Instant::now(), Instant::now());
         loop {
             sleep(DELAY_INTERVAL).await;
-            let (to, delay) = (Instant::now(), self.routing.relays.delay.lock().take());
-            if let Some(length) = delay {
-                self.routing.notices.send(ClientNotice::Delay { from, to, length });
+            if let Some((from, length)) = self.routing.relays.delay.lock().take() {
+                self.routing.notices.send(ClientNotice::Delay { from, to: Instant::now(), length });
             }
-            (from, previous) = (previous, to);
         }
     }
 

@@ -18,7 +18,7 @@ use super::pod::PodState;
 use super::pod_watch::spawn_watch;
 use super::running_target::RunningTarget;
 use super::service_endpoints::{ServiceEndpoint, ServiceEndpoints, endpoints};
-use firedrill_record::inventory::{Backend, Endpoints};
+use firedrill_record::inventory::{Backend, Endpoints, NodeId};
 
 impl RunningTarget {
     /// Reads the endpoints of the scenario's Service, if it names one, and follows them until the drill ends.
@@ -79,11 +79,13 @@ impl RunningTarget {
             return self.book.route(addresses.iter().map(backend).collect());
         }
         let entrances = self.service_entrances();
+        let ServiceEndpoints { endpoints, forwards } = &mut *self.routing.service.lock();
+        let routed = endpoints.iter().filter(|endpoint| endpoint.is_routed);
+        self.book.route_indirectly(routed.filter_map(|e| self.workload_node(&e.uid)).collect());
         if !entrances.is_empty() {
             let backend = |(name, address)| Backend::new(name, None, at(address));
             return self.book.route(entrances.into_iter().map(backend).collect());
         }
-        let ServiceEndpoints { endpoints, forwards } = &mut *self.routing.service.lock();
         forwards.retain(|uid, _| endpoints.iter().any(|endpoint| endpoint.uid == *uid));
         let mut backends = vec![];
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.is_routed) {
@@ -96,15 +98,20 @@ impl RunningTarget {
                 let local = forwards.get(&endpoint.uid).map(|(forwards, _)| forwards.endpoints());
                 addresses = local.unwrap_or_default();
             }
-            // The workload does not see backends that are nodes outside its group.
-            let group = options.ports.workload_group.as_ref();
-            let members = self.members.values().filter(|m| m.current.borrow().uid == endpoint.uid);
-            let node = members.map(|member| member.id.clone()).find(|node| {
-                group.is_none_or(|group| options.ports.groups_of(node).contains(group))
-            });
+            let node = self.workload_node(&endpoint.uid);
             backends.push(Backend::new(endpoint.pod.clone(), node, addresses));
         }
         self.book.route(backends);
+    }
+
+    /// The node of the pod with this uid, unless it is outside the workload's group: the workload does not see backends
+    /// that are such nodes.
+    fn workload_node(&self, uid: &str) -> Option<NodeId> {
+        let ports = &self.context.options.ports;
+        let group = ports.workload_group.as_ref();
+        let members = self.members.values().filter(|member| member.current.borrow().uid == uid);
+        let mut nodes = members.map(|member| member.id.clone());
+        nodes.find(|node| group.is_none_or(|group| ports.groups_of(node).contains(group)))
     }
 
     fn forward(

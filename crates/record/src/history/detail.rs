@@ -125,7 +125,7 @@ impl Sample {
 pub enum DelaySource {
     /// The runner could not keep up with the load.
     Runner,
-    /// The program of an `exec` client, or a generator, was slow or did not run.
+    /// The program of an `exec` client, a generator or a relay pod was slow or did not run.
     Client,
 }
 

@@ -101,6 +101,9 @@ struct Entries {
     locations: BTreeMap<NodeId, Location>,
     #[serde(skip)]
     backends: Option<Arc<[Backend]>>,
+    /// See [`AddressBook::route_indirectly`].
+    #[serde(skip)]
+    indirect: BTreeSet<NodeId>,
 }
 
 impl AddressBook {
@@ -164,6 +167,18 @@ impl AddressBook {
     /// Sets the servers that the platform's load balancer sends new connections to.
     pub fn route(&self, backends: Vec<Backend>) {
         self.0.write().backends = Some(backends.into());
+    }
+
+    /// Sets the nodes to which the backends pass connections on.
+    pub fn route_indirectly(&self, nodes: BTreeSet<NodeId>) {
+        self.0.write().indirect = nodes;
+    }
+
+    /// Whether new connections can reach this node. Without a load balancer of the platform, they reach each.
+    pub fn is_routed(&self, node: &NodeId) -> bool {
+        let is_node = |backend: &Backend| backend.node.as_ref() == Some(node);
+        self.backends().is_none_or(|all| all.iter().any(is_node))
+            || self.0.read().indirect.contains(node)
     }
 
     /// Returns the servers of the last [`AddressBook::route`]. `None`: the platform has no load balancer.

@@ -20,7 +20,7 @@ use crate::client::access::Credential;
 use crate::error::{Error, HttpError};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
-use firedrill_record::inventory::{Backend, NodeId};
+use firedrill_record::inventory::NodeId;
 
 /// The client of one process.
 pub(super) struct User {
@@ -38,9 +38,7 @@ impl Http {
     /// A user that asks only this node, if it is one of several to which clients are sent.
     pub(super) fn user_at(&self, node: &NodeId) -> Option<User> {
         let Service { book, nodes, .. } = &*self.service;
-        let is_node = |backend: &Backend| backend.node.as_ref() == Some(node);
-        let serves =
-            self.service.is_at_nodes() && book.backends().is_none_or(|all| all.iter().any(is_node));
+        let serves = self.service.is_at_nodes() && book.is_routed(node);
         let index =
             nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
         self.user_of(self.pinned[index].clone(), false).ok()
