@@ -19,11 +19,11 @@
 //! | a node's pod | `member`, `member_zone`, `pod`, `container_status`, `pod_watch`, `surge_pods`, `exit_cause` |
 //! | agents | `agent`, `pod_agents` |
 //! | faults of pods | `lifecycle`, `termination`, `resource_faults`, `confinement`, `added_pods`, `added_pod_faults` |
-//! | faults of traffic through Services | `service_traffic`, `masquerade` |
+//! | faults of traffic through Services | `service_traffic`, `node_services`, `masquerade` |
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
 //! | changes that others share | `shared_change`, `setting`, `ownership` |
 //! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `service_backends`, `forward` |
-//! | clients at the address of a Service | `relays`, `relay_pod`, `client_notices` |
+//! | clients at the address of a Service | `relays`, `relay_pod`, `relay_state`, `client_notices` |
 //! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
 //! | commands in pods | `execute` |
 //! | evidence | `prove`, `detection_times`, `logs`, `events`, `event_objects` |
@@ -70,6 +70,7 @@ mod manifest;
 mod masquerade;
 mod member;
 mod member_zone;
+mod node_services;
 mod objects;
 mod ownership;
 mod permissions;
@@ -83,6 +84,7 @@ mod ports;
 mod prove;
 pub mod provider;
 mod relay_pod;
+mod relay_state;
 mod relays;
 mod request_timeout;
 mod resource_faults;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
+use super::node_services::NodeService;
 use super::running_target::RunningTarget;
-use super::service_traffic::NodeService;
 use firedrill_agent::control::Topology;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_record::inventory::NodeId;

@@ -5,14 +5,13 @@
 //! is slow or gone is recorded as a delay of the clients, so that no check charges it to the system.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use kube::api::{DeleteParams, Patch, PatchParams};
-use parking_lot::Mutex;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep, timeout};
@@ -28,6 +27,7 @@ use super::permissions::Permission;
 use super::pod::PodState;
 use super::pod_watch::spawn_watch;
 use super::relay_pod::{JOB_LEASE, RelayPod};
+use super::relay_state::Relay;
 use super::running_target::RunningTarget;
 use firedrill_core::condition::Power;
 use firedrill_record::inventory::NodeId;
@@ -44,58 +44,12 @@ const DELAY_INTERVAL: Duration = Duration::from_millis(250);
 /// The pause before a lost relay is replaced.
 const REPLACE_DELAY: Duration = Duration::from_secs(2);
 
-/// The state of the relays.
-#[derive(Debug, Default)]
-pub(super) struct Relays {
-    /// The Service's address, if clients reach it without relays.
-    direct: OnceLock<SocketAddr>,
-    /// The relay of each zone.
-    by_zone: Mutex<BTreeMap<String, Relay>>,
-    /// The Jobs that may exist, with the times of their creation.
-    jobs: Mutex<BTreeMap<String, Instant>>,
-    /// The Kubernetes nodes that faults switch off or disconnect, by the node of the fault.
-    lost_machines: Mutex<BTreeMap<NodeId, String>>,
-    /// The start and the length of the delay that is not recorded yet.
-    delay: Mutex<Option<(Instant, Duration)>>,
-    /// Whether the record says that no relay was available.
-    has_gap: AtomicBool,
-}
-
-#[derive(Debug)]
-struct Relay {
-    pod: PodState,
-    address: String,
-    is_responsive: bool,
-    /// When the last ping that it answered was sent. Any later operation may have failed because of the relay.
-    alive_at: Instant,
-}
-
 /// The permissions for relays, in addition to those for the pods.
 pub(super) fn permissions() -> Vec<Permission> {
     let purpose = "for relay pods, through which clients reach the Service's address";
     let permission = |verb| Permission::new(verb, "batch", "jobs", purpose);
     let advised = |permission| Permission { optional: true, advised: true, ..permission };
     ["create", "delete", "patch"].map(permission).map(advised).into()
-}
-
-impl Relays {
-    /// The addresses from which the relays connect.
-    pub fn addresses(&self) -> Vec<IpAddr> {
-        self.by_zone.lock().values().flat_map(|relay| &relay.pod.addresses).copied().collect()
-    }
-
-    fn is_usable(&self, relay: &Relay) -> bool {
-        relay.is_responsive && self.lost_machines.lock().values().all(|m| *m != relay.pod.machine)
-    }
-
-    /// Records a delay of the relay of this zone, if clients use it.
-    fn record_delay(&self, zone: &str, length: Duration) {
-        if let Some(relay) = self.by_zone.lock().get(zone).filter(|relay| self.is_usable(relay)) {
-            let mut delay = self.delay.lock();
-            let (from, longest) = delay.unwrap_or((relay.alive_at, length));
-            *delay = Some((from.min(relay.alive_at), longest.max(length)));
-        }
-    }
 }
 
 impl RunningTarget {

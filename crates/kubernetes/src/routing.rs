@@ -14,12 +14,12 @@ use tokio::sync::{OnceCell, watch};
 
 use super::client_notices::ClientNotices;
 use super::forward::Forwards;
+use super::node_services::ServiceTraffic;
 use super::objects::{Endpoint, EndpointSlice};
 use super::pod::PodState;
 use super::ports::PortNumbers;
-use super::relays::Relays;
+use super::relay_state::Relays;
 use super::service_endpoints::{EndpointStatus, HEADLESS_LABEL, ServiceEndpoints};
-use super::service_traffic::ServiceTraffic;
 use firedrill_record::inventory::NodeId;
 
 /// The label that names an EndpointSlice's Service.

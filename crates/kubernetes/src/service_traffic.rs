@@ -12,6 +12,7 @@ use kube::api::ListParams;
 use super::confinement::machine_addresses;
 use super::error::describe_error;
 use super::member::NodeState;
+use super::node_services::{NodeService, ServiceTraffic};
 use super::objects::{EndpointSlice, Service};
 use super::permissions::Permission;
 use super::routing::SERVICE_LABEL;
@@ -23,27 +24,6 @@ use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_core::condition::{Delivery, Peer};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::ClientNotice;
-
-/// A Service with an address, and with nodes among its endpoints.
-#[derive(Debug, Default)]
-pub(super) struct NodeService {
-    pub nodes: BTreeSet<NodeId>,
-    /// Whether it also has endpoints that are not nodes.
-    pub has_other_endpoints: bool,
-    pub target_ports: BTreeSet<u16>,
-    addresses: BTreeSet<IpAddr>,
-    /// Its address with a TCP port, if the account may read it.
-    pub entrance: Option<SocketAddr>,
-    /// The address that its endpoints see in place of a caller's.
-    masquerade: Option<IpAddr>,
-}
-
-/// The Services of the nodes.
-#[derive(Debug, Default)]
-pub(super) struct ServiceTraffic {
-    by_name: BTreeMap<String, NodeService>,
-    target_ports: BTreeSet<u16>,
-}
 
 /// The permission to find out whether Services hide their callers.
 pub(super) fn permission() -> Permission {
