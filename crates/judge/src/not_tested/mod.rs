@@ -44,6 +44,8 @@ pub enum NotTestedCode {
     UnusedNode,
     /// The traffic of some nodes could not be measured.
     UnmeasuredTraffic,
+    /// firedrill imitated a Kubernetes Service, so the cluster did not route the clients.
+    ServicePath,
 }
 
 impl NotTestedCode {
@@ -59,6 +61,7 @@ impl NotTestedCode {
             NotTestedCode::NoDnsQueries => "no-dns-queries",
             NotTestedCode::UnusedNode => "unused-node",
             NotTestedCode::UnmeasuredTraffic => "unmeasured-traffic",
+            NotTestedCode::ServicePath => "service-path",
         }
     }
 }
@@ -89,6 +92,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
+        (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     let all = all.into_iter().chain(traffic::not_tested(run));
     all.filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()

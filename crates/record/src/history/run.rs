@@ -59,6 +59,8 @@ pub struct Run {
     pub sizes: Vec<SizeSample>,
     /// The traffic of the nodes.
     pub traffic: Traffic,
+    /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
+    pub service_imitated: Option<String>,
 }
 
 /// What a fault changed on one node.
@@ -243,6 +245,8 @@ pub enum Entry {
     Size(SizeSample),
     /// A fact about the traffic.
     Traffic(TrafficObservation),
+    /// firedrill imitates the clients' Service, for this reason.
+    ServiceImitated(String),
 }
 
 impl From<Record> for Run {
@@ -261,6 +265,7 @@ impl From<Record> for Run {
             protection: vec![],
             sizes: vec![],
             traffic: Traffic::default(),
+            service_imitated: None,
         }
     }
 }
@@ -326,6 +331,7 @@ impl Run {
             Entry::Protection(observation) => self.protection.push(observation),
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
+            Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }
