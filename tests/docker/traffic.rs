@@ -12,15 +12,26 @@ struct Project(Home, String);
 
 impl Project {
     fn new() -> Project {
+        Project::calling(None)
+    }
+
+    /// `published`: the API calls the database at this port of the host, and not by its name.
+    fn calling(published: Option<u16>) -> Project {
         let home = Home::new();
         home.write("tiers.py", include_str!("../fixtures/tiers.py"));
-        let service = |name: &str, arguments: &str| {
+        let service = |name: &str, arguments: &str, more: &str| {
             format!(
                 "  {name}: {{image: firedrill/patroni, working_dir: /tmp, stop_grace_period: 0s, labels: {{tier: {name}}}, \
-                 volumes: ['./tiers.py:/tiers.py:ro'], entrypoint: [python3, /tiers.py, '0.0.0.0:8080'{arguments}]}}\n"
+                 volumes: ['./tiers.py:/tiers.py:ro'], entrypoint: [python3, /tiers.py, '0.0.0.0:8080'{arguments}]{more}}}\n"
             )
         };
-        let services = [service("api", ", 'db:8080'"), service("db", ""), service("spare", "")];
+        let upstream = published.map_or(", 'db:8080'".into(), |port| format!(", 'host:{port}'"));
+        let ports = published.map(|port| format!(", ports: ['{port}:8080']")).unwrap_or_default();
+        let services = [
+            service("api", &upstream, ", extra_hosts: ['host:host-gateway']"),
+            service("db", "", &ports),
+            service("spare", "", ""),
+        ];
         home.write("compose.yaml", &format!("version: '2.4'\nservices:\n{}", services.concat()));
         Project(home, format!("tiers-{:08x}", rand::random::<u32>()))
     }
@@ -107,5 +118,40 @@ fn load_that_misses_the_nodes_or_their_fault_is_inconclusive() {
             .scenario(&target, &client, fault)
             .run_with_retries("run s.yaml")
             .expect(3, &[message]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    /// Each fault makes the calls of the API time out or fail, unless they avoid it.
+    #[test]
+    fn caller_feels_each_fault_or_the_drill_does_not_pass() {
+        if !engine() {
+            return;
+        }
+        for published in [None, Some(firedrill_testkit::ports::one())] {
+            let project = Project::calling(published);
+            project.up();
+            let target = format!("project: {}, ports: {{client: {{api: 8080}}}}", project.1);
+            for fault in [
+                "partition: {halves: [api, db]}",
+                "latency: {between: [api, db], latency: 1s}",
+                "loss: {between: [api, db], loss: 90%}",
+                "latency: {nodes: db, latency: 1s}",
+                "reject: {nodes: db}",
+                "reset: {nodes: db}",
+            ] {
+                let faults = format!("{{at: 3s, for: 4s, inject: {{{fault}}}}}");
+                let home = project.scenario(&target, "http", &faults);
+                let output = home.run("run s.yaml --set checks.0.availability.at_least=80%");
+                let is_felt = output.out.contains("FAIL  availability");
+                assert!(
+                    is_felt || published.is_some() && output.code == Some(3),
+                    "{fault}: {}",
+                    output.out
+                );
+            }
+        }
     }
 }

@@ -70,3 +70,27 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
     output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
     assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/"));
 }
+
+mod long {
+    use super::*;
+
+    /// Each fault makes the calls of the API time out or fail, unless they avoid it.
+    #[test]
+    fn caller_feels_each_fault_or_the_drill_does_not_pass() {
+        for fault in [
+            "partition: {halves: [api, db]}",
+            "latency: {between: [api, db], latency: 1s}",
+            "latency: {nodes: db, latency: 1s}",
+            "reset: {nodes: db}",
+        ] {
+            for (upstream, code, text) in
+                [("{nodes.db.sql}", 1, "FAIL  availability"), ("found", 3, "directly at its port")]
+            {
+                let home =
+                    home(upstream, REQUESTS, &format!("{{at: 3s, for: 4s, inject: {{{fault}}}}}"));
+                home.run_with_retries("run s.yaml --set checks.0.availability.at_least=80%")
+                    .expect(code, &[text]);
+            }
+        }
+    }
+}

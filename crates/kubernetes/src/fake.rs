@@ -142,6 +142,7 @@ pub(super) fn running_target(
     let shutdown = CancellationToken::new();
     shutdown.cancel();
     Arc::new(RunningTarget {
+        traffic: Default::default(),
         started_at: tokio::time::Instant::now(),
         event_queue: Mutex::default(),
         members: found.map(member).collect(),

@@ -87,6 +87,8 @@ impl State {
 
     fn combine(&mut self, all: Vec<(NodeId, NodeTraffic)>) -> Reading {
         let mut reading = Reading::default();
+        let stopped = self.nodes.iter().filter(|(_, node)| !node.place.running);
+        reading.stopped = stopped.map(|(id, _)| id.clone()).collect();
         // Both ends count a connection between two nodes.
         let mut views = BTreeMap::<Route, [Volume; 2]>::new();
         for (node, traffic) in all {

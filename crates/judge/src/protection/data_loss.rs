@@ -150,7 +150,7 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let interval =
         spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?.0;
     let backups = || facts::backups(run).filter(|backup| backup.from < loss.fault.to);
-    let interrupted = run.protection.iter().filter_map(|observation| match observation {
+    let mut interrupted = run.protection.iter().filter_map(|observation| match observation {
         Observation::BackupInterrupted { from, to } if *from < loss.fault.to => Some(*from..*to),
         _ => None,
     });
@@ -159,7 +159,7 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let longest = backups().map(|backup| backup.to.since(backup.from)).max().unwrap_or_default();
     let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
         // The data is from an archive, or from a backup that had saved it before the fault interrupted it.
-        let Range { start, end } = interrupted.filter(|b| written_at <= Some(b.end)).next_back()?;
+        let Range { start, end } = interrupted.rfind(|b| written_at <= Some(b.end))?;
         let worst = loss.time.max(interval + longest.max(end.since(start)));
         return Some(UnluckyLoss {
             best: loss.time,
@@ -175,8 +175,7 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let is_latest_fresh = previous.is_some_and(|previous| written_at > Some(previous.to));
     let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
     // A backup that took far longer than all others before it was interrupted may never have ended.
-    let has_hung =
-        interrupted.into_iter().any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
+    let has_hung = interrupted.any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
     let best = (interval + least).max(loss.time);
     let worst = best.max(interval.max(longest) * (1 + stale) + longest + most);
     let cause = if stale > 0 { Cause::Stale(stale) } else { Cause::Schedule };

@@ -122,17 +122,16 @@ impl<'a> NetworkFault<'a> {
     /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
     /// had traffic, only its victims count: the rest of the system may have a group that never talks to them.
     fn silent_group(&self) -> Option<&'a GroupRecord> {
-        let (groups, flows) = (&self.run.groups, self.flows(self.run.traffic.all()));
+        let (groups, flows) = (whole_groups(self.run), self.flows(self.run.traffic.all()));
         let is_linked = |a: &NodeId, b: &NodeId| {
             self.scope.links.iter().any(|link| {
                 let peer = link.peer.as_ref().and_then(Party::node);
                 link.ports.is_empty() && [(a, Some(b)), (b, Some(a))].contains(&(&link.node, peer))
             })
         };
-        let silent = groups.iter().filter(|group| !group.nodes.is_empty()).filter(|group| {
-            let is_cut_from = |other: &GroupRecord| {
-                let is_cut = |a| other.nodes.iter().all(|b| is_linked(a, b));
-                !other.nodes.is_empty() && group.nodes.iter().all(is_cut)
+        let silent = groups.iter().copied().filter(|group| {
+            let is_cut_from = |other: &&GroupRecord| {
+                group.nodes.iter().all(|a| other.nodes.iter().all(|b| is_linked(a, b)))
             };
             let is_victim = group.nodes.iter().all(|node| self.span().nodes.contains(node));
             let has_talked = |node| flows.keys().any(|route| route.peer_of(node).is_some());
@@ -160,6 +159,16 @@ impl<'a> NetworkFault<'a> {
         let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
         Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))
     }
+}
+
+/// The groups that have run, and are not a part of another one, as each service of a Compose project can be.
+fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
+    let has_run = |node| run.traffic.samples.iter().any(|s| !s.reading.stopped.contains(node));
+    let is_part = |group: &GroupRecord| {
+        let mut larger = run.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
+        larger.any(|other| group.nodes.iter().all(|node| other.nodes.contains(node)))
+    };
+    run.groups.iter().filter(|group| group.nodes.iter().any(has_run) && !is_part(group)).collect()
 }
 
 /// Judges the traffic. `None`: it was not measured.

@@ -28,7 +28,7 @@ fn sample(second: u32, flows: &[(Route, u64)]) -> TrafficSample {
     TrafficSample::new(ms(at), ms(at + 1e3), reading)
 }
 
-/// A drill at 100 operations/s, whose fault cuts n1 off from this peer. The groups are `a` with n1, and `b` with the others.
+/// A drill at 100 operations/s, whose fault cuts n1 off from these peers. The groups are n1, and the other nodes.
 fn run(peers: &[&str], flows: &[(Route, u64)]) -> Run {
     let mut run = Run::from(passing_record());
     run.traffic.samples = (0..10).map(|second| sample(second, flows)).collect();
@@ -74,7 +74,12 @@ fn fault_needs_traffic_on_its_links() {
     assert_outcome(&silent, "no-traffic", "the group b had no traffic with others");
     silent.groups.pop();
     assert_outcome(&silent, "idle-link", "no traffic of the system met fault 1");
-    assert_outcome(&run(&["n3"], &elsewhere), "idle-link", "");
+    let mut partial = run(&["n3"], &elsewhere);
+    partial.groups.push(GroupRecord::new("n3".into(), vec!["n3".into()], None));
+    assert_outcome(&partial, "idle-link", "");
+    let mut ended = run(&both, &elsewhere);
+    ended.traffic.samples.iter_mut().for_each(|s| s.reading.stopped = ["n1".into()].into());
+    assert_outcome(&ended, "idle-link", "");
 }
 
 #[test]

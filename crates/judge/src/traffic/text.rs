@@ -74,8 +74,8 @@ pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &R
 
 pub(super) fn spared(fault: &FaultSpan, Route { caller, server, port, .. }: &Route) -> String {
     format!(
-        "{}: {server} was busy with calls of {caller} at its port {port}, which this fault does not \
-         affect; make that caller a node",
+        "{}: {server} was busy with calls of {caller} at its port {port}, which this fault does \
+         not affect; make that caller a node",
         describe::fault(fault)
     )
 }

@@ -136,6 +136,9 @@ pub struct Reading {
     /// The nodes that may have had further traffic.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub unmeasured: BTreeSet<NodeId>,
+    /// The nodes that had no running container or pod.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stopped: BTreeSet<NodeId>,
     /// How many queries of each node a DNS fault has affected.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_queries: BTreeMap<NodeId, u64>,

@@ -136,7 +136,9 @@ impl Drill {
                 scope.links.insert(link(peer, numbers.flatten().collect()));
             }
             let others = || FaultedLink::new(node.clone(), None, BTreeSet::new());
-            scope.links.extend(links.confined.then(others));
+            let has_others = !links.from_others.is_healthy() || !links.to_others.is_healthy();
+            let is_applied = self.options.plan.target == "kubernetes";
+            scope.links.extend((links.confined || has_others && is_applied).then(others));
             scope.dns.extend((!dns.is_healthy()).then(|| node.clone()));
         }
         if !scope.links.is_empty() || !scope.dns.is_empty() {
