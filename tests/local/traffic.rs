@@ -38,7 +38,7 @@ fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
     let faults = format!("{PARTITION}, {{at: 8s, for: 1s, inject: {{kill: {{nodes: spare}}}}}}");
     let home = home("{nodes.db.sql}", REQUESTS, &faults);
     let output = home.run_with_retries("run s.yaml --json j.json");
-    output.expect(0, &["spare had no traffic before the fault (unused-node)"]);
+    output.expect(0, &["spare had little or no measured traffic before the fault (unused-node)"]);
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let traffic = cases.iter().find(|case| case["name"] == "traffic").unwrap();
@@ -68,7 +68,7 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
     other.kill().unwrap();
     other.wait().unwrap();
     output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
-    assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/"));
+    assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/0"));
 }
 
 mod long {

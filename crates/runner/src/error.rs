@@ -191,11 +191,12 @@ pub(crate) enum Abort {
     )]
     MissedStage(u32),
     #[error(
-        "the workload's `url` leads to {address}{}, and a request there reached no node; nothing \
-         was written; remove `url`, so that the clients use the nodes' own addresses",
+        "the workload's `url` leads to {address}{}: it answered a GET with status {status}, and no \
+         node got that request; nothing was written; correct or remove `url`, or make that server \
+         a node",
         owner.as_ref().map(|owner| format!(", which belongs to {owner}")).unwrap_or_default()
     )]
-    UrlMissesNodes { address: String, owner: Option<String> },
+    UrlMissesNodes { address: String, owner: Option<String>, status: u16 },
     #[error("after the last heal, {0}")]
     StillDegraded(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.

@@ -211,7 +211,7 @@ pub trait Target: Send + Sync {
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async { None }.boxed()
     }
-    /// Names what the platform runs at a port of this machine, if that is no plain process.
+    /// Names what the platform runs at a port of this machine, if that is not a plain process.
     fn owner_of_port(&self, _port: u16) -> BoxFuture<'_, Option<String>> {
         async { None }.boxed()
     }

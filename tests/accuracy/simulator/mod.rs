@@ -101,6 +101,7 @@ mod sample {
             super::simulate::<store::Setup>(seed..seed + 1).assert_laws_hold();
         }
         super::simulate::<monitoring::Setup>(1_125..1_126).assert_laws_hold();
+        super::simulate::<backups::Setup>(612..613).assert_laws_hold();
     }
 
     #[test]

@@ -64,7 +64,7 @@ fn faults(all: &[&FaultSpan]) -> String {
 }
 
 pub fn idle_links(all: &[&FaultSpan]) -> String {
-    format!("a fault of a link in use: no traffic of the system met {}", faults(all))
+    format!("a fault of a link in use: little or no traffic of the system met {}", faults(all))
 }
 
 pub fn no_dns_queries(all: &[&FaultSpan]) -> String {
@@ -80,8 +80,8 @@ pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
 
 pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = [
-        (before, "the loss of a node in use", "had no traffic before the fault"),
-        (after, "a node after its return", "served no caller after the heal"),
+        (before, "the loss of a node in use", "had little or no measured traffic before the fault"),
+        (after, "a node after its return", "served little or nothing after the heal"),
     ];
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
     let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));

@@ -1,19 +1,22 @@
 //! The faults that met no traffic, and the traffic that could not be measured.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use super::{NotTestedCode, text};
 use crate::delivery::untested_nodes;
-use crate::traffic::{NetworkFault, Reach, reach};
+use crate::traffic::{NetworkFault, Reach, busy_routes, reach};
 use crate::window::{Window, next_injection};
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::traffic::Period;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::traffic::{Period, Route};
+use firedrill_record::history::{FaultSpan, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// A load balancer may need this long to use a node again.
 const RETURN_TIME: Duration = Duration::from_secs(2);
+/// The traffic of this time before a fault shows whether its nodes were in use.
+const RECENT: Duration = Duration::from_secs(10);
 
 pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
     let faults = |is_selected: fn(&NetworkFault) -> bool| {
@@ -45,24 +48,42 @@ fn unmeasured(run: &Run) -> Option<String> {
     (!nodes.is_empty()).then(|| text::unmeasured("the system felt each network fault", nodes))
 }
 
-/// The nodes that had no traffic before a fault stopped them, and those that served callers only before it.
+/// The nodes that had at most health checks before a fault stopped them, and those that served callers only before it.
 fn unused_nodes(run: &Run) -> Option<String> {
     let (mut before, mut after) = (BTreeSet::new(), BTreeSet::from_iter(untested_nodes(run)));
+    // Other clients follow a leader, so a node that returns as a follower gets no operation.
+    let is_balanced = run.record.header.workload.client == "http";
     for window in Window::all(&run.record) {
-        let earlier = run.traffic.around(Time::ZERO, window.injected.issued);
-        let later = run.traffic.within(window.end(), Time(u64::MAX));
-        // A later fault may keep the node or its callers down.
-        let next = next_injection(&run.record, window.injected.issued);
-        let has_time = next.is_none_or(|next| next.since(window.end()) > RETURN_TIME)
-            && later.length() > RETURN_TIME;
-        for node in stopped(run, window.fault).filter(|node| earlier.measures(node)) {
-            let mut operations = run.record.operations.iter();
-            if !earlier.flows().keys().any(|route| route.peer_of(node).is_some())
-                && !operations.any(|o| o.outcome.is_ok() && o.node.as_ref() == Some(node))
-            {
+        let (issued, healed) = (window.injected.issued, window.end());
+        let next = next_injection(&run.record, issued).unwrap_or(Time(u64::MAX));
+        let earlier = run.traffic.around(issued - RECENT, issued);
+        let later = run.traffic.within(healed, next);
+        let nodes = Vec::from_iter(stopped(run, window.fault).filter(|n| earlier.measures(n)));
+        if nodes.is_empty() {
+            continue;
+        }
+        let was_busy = busy_routes(run, earlier);
+        // A load balancer may use the node again only after some time.
+        let is_busy =
+            Vec::from_iter(later.0.windows(2).flat_map(|two| busy_routes(run, Period(two))));
+        for node in nodes {
+            let answered = |time: Range<Time>| {
+                let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
+                all.any(|o| {
+                    o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node)
+                })
+            };
+            let serves = |all: &[&Route]| all.iter().any(|route| route.server.node() == Some(node));
+            let has_answered = answered(Time::ZERO..issued);
+            if !has_answered && !was_busy.iter().any(|route| route.peer_of(node).is_some()) {
                 before.insert(node.as_str());
-            } else if has_time && serves(earlier, node) && later.measures(node) {
-                after.extend((!serves(later, node)).then_some(node.as_str()));
+            } else if later.length() > RETURN_TIME
+                && later.measures(node)
+                && !answered(healed..next)
+            {
+                let is_unused =
+                    is_balanced && has_answered || serves(&was_busy) && !serves(&is_busy);
+                after.extend(is_unused.then_some(node.as_str()));
             }
         }
     }
@@ -72,9 +93,4 @@ fn unused_nodes(run: &Run) -> Option<String> {
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {
     let changes = run.changes.iter().filter(|change| change.fault == fault.id);
     changes.filter(|change| change.state >= Some(NodeState::Paused)).map(|change| &change.node)
-}
-
-fn serves(period: Period, node: &NodeId) -> bool {
-    let mut flows = period.0.iter().flat_map(|sample| &sample.reading.flows);
-    flows.any(|(route, volume)| route.server.node() == Some(node) && volume.messages > 0)
 }

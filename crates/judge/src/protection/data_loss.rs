@@ -4,7 +4,6 @@
 //! a pass.
 
 use std::collections::HashMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use super::facts::{self, Cause, Loss, UnluckyLoss};
@@ -144,7 +143,7 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
         .with_figure("lost_writes", loss.missing.len() as f64)
 }
 
-/// The loss if the fault had come just before the end of a backup. `None`: there is no schedule, or the restore had
+/// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore had
 /// data that no backup can have.
 fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
     let interval =
@@ -157,20 +156,20 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let written_at = loss.newest_kept.map(|kept| kept.operation.invoked);
     // A backup counts only when it is complete, and its data may be as old as its start.
     let longest = backups().map(|backup| backup.to.since(backup.from)).max().unwrap_or_default();
-    let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
-        // The data is from an archive, or from a backup that had saved it before the fault interrupted it.
-        let Range { start, end } = interrupted.rfind(|b| written_at <= Some(b.end))?;
-        let worst = loss.time.max(interval + longest.max(end.since(start)));
-        return Some(UnluckyLoss {
-            best: loss.time,
-            worst: Some(worst),
-            cause: Cause::Interrupted,
-        });
-    };
     // A backup of a lagging replica is older still. Its data ends between the newest kept and the oldest missing write.
+    let lag = |start: Time, write: Option<&Write>| {
+        start.since(write.map_or(start, |w| w.acknowledged_at))
+    };
+    // A backup may have saved its data before the fault interrupted it.
+    let if_interrupted = interrupted.clone().rfind(|b| written_at <= Some(b.end)).map(|b| {
+        interval + longest.max(b.end.since(b.start)) + lag(b.start, loss.newest_kept.as_ref())
+    });
+    let Some(latest) = backups().last().filter(|latest| written_at <= Some(latest.to)) else {
+        let (best, cause) = (loss.time, Cause::Interrupted);
+        return Some(UnluckyLoss { best, worst: Some(best.max(if_interrupted?)), cause });
+    };
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
-    let lag = |write: Option<&Write>| start.since(write.map_or(start, |w| w.acknowledged_at));
-    let (least, most) = (lag(loss.missing.first()), lag(loss.newest_kept.as_ref()));
+    let (least, most) = (lag(start, loss.missing.first()), lag(start, loss.newest_kept.as_ref()));
     let previous = backups().filter(|backup| backup.to <= start).last();
     let is_latest_fresh = previous.is_some_and(|previous| written_at > Some(previous.to));
     let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
@@ -178,7 +177,12 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let has_hung = interrupted.any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
     let best = (interval + least).max(loss.time);
     let worst = best.max(interval.max(longest) * (1 + stale) + longest + most);
-    let cause = if stale > 0 { Cause::Stale(stale) } else { Cause::Schedule };
+    // Data that ends just at the start of the latest backup is from that one.
+    let (worst, cause) = match if_interrupted.filter(|other| !least.is_zero() && *other > worst) {
+        Some(worst) => (worst, Cause::Interrupted),
+        None if stale > 0 => (worst, Cause::Stale(stale)),
+        None => (worst, Cause::Schedule),
+    };
     Some(UnluckyLoss { best, worst: Some(worst).filter(|_| !has_hung), cause })
 }
 

@@ -1,7 +1,5 @@
-//! Whether a load that does not use the nodes' addresses has reached them.
-//!
-//! Nodes also have traffic without any load: health checks, scrapes, and firedrill's queries for the leader. So the
-//! steady state is compared with the second before the load.
+//! Tells the load from the traffic that nodes have without it: health checks, scrapes, and firedrill's queries for the
+//! leader.
 
 use crate::load::Load;
 use crate::window::first_injection;
@@ -13,6 +11,22 @@ use firedrill_record::history::traffic::{Period, Route};
 const MESSAGES_MIN: f64 = 0.1;
 /// The messages that a sample of a probe may cause.
 const PROBE_MESSAGES: f64 = 4.0;
+
+/// The share of the samples in which such a route must have traffic. A scrape may have missed the idle second.
+const REGULAR_SHARE: f64 = 0.75;
+/// The messages per second that health checks and scrapes may cause on one route.
+const BACKGROUND_RATE: f64 = 8.0;
+
+/// The routes that have more than health checks: more messages than these cause, or one for every two operations.
+/// Without a load, all routes with traffic.
+pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
+    let Some((first, last)) = period.0.first().zip(period.0.last()) else { return vec![] };
+    let before = |time| run.record.operations.partition_point(|o| o.invoked < time);
+    let operations = before(last.to).saturating_sub(before(first.from));
+    let limit = (BACKGROUND_RATE * period.length().as_secs_f64()).min(operations as f64 / 2.0);
+    let busy = period.flows().into_iter().filter(|(_, volume)| volume.messages as f64 >= limit);
+    busy.map(|(route, _)| route).collect()
+}
 
 /// What the traffic shows of the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,9 +44,14 @@ pub(crate) fn steady(run: &Run) -> Period<'_> {
     before.filter(|period| !period.0.is_empty()).unwrap_or(run.traffic.all())
 }
 
+/// Whether a load that does not use the nodes' addresses has reached them. Compares the steady state with the second
+/// before the load.
 pub(crate) fn reach(run: &Run) -> Reach {
     let (steady, record) = (steady(run), &run.record);
-    let has_node_fault = !run.changes.is_empty();
+    // A command may act on any system.
+    let is_command =
+        |id| record.faults.iter().any(|fault| fault.id == id && fault.fault == "command");
+    let has_node_fault = run.changes.iter().any(|change| !is_command(change.fault));
     let (Some(idle), Some(load), Some(first), Some(last), true) = (
         &run.traffic.idle,
         Load::from_record(record),
@@ -50,7 +69,12 @@ pub(crate) fn reach(run: &Run) -> Reach {
     let (mut on_new_routes, mut added) = (0.0, 0.0);
     for (route, volume) in steady.flows().into_iter().filter(|(route, _)| is_external(route)) {
         let usual = before.get(route).map_or(0, |volume| volume.messages);
-        on_new_routes += if usual == 0 { volume.messages as f64 } else { 0.0 };
+        let uses = steady
+            .0
+            .iter()
+            .filter(|s| s.reading.flows.iter().any(|(r, v)| r == route && v.messages > 0));
+        let is_regular = uses.count() as f64 > REGULAR_SHARE * steady.0.len() as f64;
+        on_new_routes += if usual == 0 && is_regular { volume.messages as f64 } else { 0.0 };
         added += volume.messages as f64 - usual as f64 * scale;
     }
     let of_probes = PROBE_MESSAGES * probes.count() as f64;

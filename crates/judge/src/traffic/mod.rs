@@ -18,14 +18,11 @@ use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
-pub(crate) use load::{Reach, reach, steady};
+pub(crate) use load::{Reach, busy_routes, reach, steady};
 
 /// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
 /// arrival, and a caller may wait for a lost answer.
 const LEAD: Duration = Duration::from_secs(2);
-
-/// With fewer messages than this, or than there were operations, a caller may be a health check or a scraper.
-const SPARED_MESSAGES_MIN: u64 = 10;
 
 /// A network fault that was injected.
 #[derive(Debug, Clone, Copy)]
@@ -83,17 +80,23 @@ impl<'a> NetworkFault<'a> {
         flows
     }
 
-    /// Whether none of its links had traffic at its time.
+    /// Its time, and that just before it.
+    fn with_lead(&self) -> Period<'a> {
+        self.run.traffic.around(self.window.injected.issued - LEAD, self.window.end())
+    }
+
+    /// Whether its links had at most health checks, just before it and during it.
     pub(crate) fn is_idle(&self) -> bool {
-        let period = self.run.traffic.around(self.window.injected.issued - LEAD, self.window.end());
-        !self.scope.links.is_empty() && self.flows(period).is_empty()
+        let at = self.window.injected.issued;
+        let periods = [self.run.traffic.around(at - LEAD, at), self.period()];
+        let mut busy = periods.into_iter().flat_map(|period| busy_routes(self.run, period));
+        !self.scope.links.is_empty() && !busy.any(|route| self.names(route))
     }
 
     /// The nodes at its links and with its DNS fault, if their traffic is unknown.
     pub(crate) fn unmeasured(&self) -> BTreeSet<&'a NodeId> {
-        let period = self.run.traffic.around(self.window.injected.issued - LEAD, self.window.end());
         let ends = self.scope.links.iter().map(|link| &link.node).chain(&self.scope.dns);
-        ends.filter(|node| !period.measures(node)).collect()
+        ends.filter(|node| !self.with_lead().measures(node)).collect()
     }
 
     /// A route between its sides that it has missed.
@@ -102,21 +105,22 @@ impl<'a> NetworkFault<'a> {
         flows.into_keys().find(|route| route.bypasses)
     }
 
-    /// A route on which a host that is no node carried the load to a node. A fault of the clients' link to that node is
-    /// meant for such traffic, but does not reach it.
+    /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of that
+    /// node, or for a link that was idle, although its other end had the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
-        let (period, operations) = (self.period(), &self.run.record.operations);
-        let time = period.0.first()?.from..period.0.last()?.to;
-        let operations = operations.iter().filter(|o| time.contains(&o.invoked)).count() as u64;
-        let is_spared = |route: &Route| {
-            let of_clients = Route::new(Party::Clients, route.server.clone(), route.port);
+        let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
+        busy.iter().copied().find(|route| {
+            let is_from = |caller: &Party| {
+                self.names(&Route::new(caller.clone(), route.server.clone(), route.port))
+            };
+            let is_relayed = |other: &&Route| {
+                is_from(&other.caller) && other.server == route.caller
+                    || is_from(&other.server) && other.caller == Party::Clients
+            };
             matches!(route.caller, Party::Outside(_))
-                && self.names(&of_clients)
                 && !self.names(route)
-        };
-        let spared = period.flows().into_iter().filter(|(route, _)| is_spared(route));
-        let (route, volume) = spared.max_by_key(|(_, volume)| volume.messages)?;
-        (operations > 0 && volume.messages >= operations.max(SPARED_MESSAGES_MIN)).then_some(route)
+                && (is_from(&Party::Clients) || is_idle && busy.iter().any(is_relayed))
+        })
     }
 
     /// A whole group that it cuts off from another one, and that never had traffic on any of its links. If other links
@@ -153,7 +157,7 @@ impl<'a> NetworkFault<'a> {
         if let Some(route) = self.bypass() {
             return Some((Code::FaultBypassed, text::bypassed(self.span(), route)));
         }
-        if let Some(route) = self.spared_caller() {
+        if let Some(route) = self.spared_caller().filter(|_| is_planned) {
             return Some((Code::FaultBypassed, text::spared(self.span(), route)));
         }
         let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
@@ -184,7 +188,7 @@ pub(crate) fn judge(run: &Run, has_checks: bool) -> Option<Finding> {
     let (code, summary) = doubt.unzip();
     let mut finding = Claim::violations(0)
         .without_witnesses(code)
-        .finding(Code::Undecided, summary.unwrap_or_else(|| text::total(all)))
+        .finding(Code::Undecided, summary.unwrap_or_else(|| text::total(all, faults.clone())))
         .during(fault.flatten());
     for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
         let (number, matched) = (fault.span().number(), fault.matched());

@@ -44,7 +44,7 @@ fn run(peers: &[&str], flows: &[(Route, u64)]) -> Run {
     run
 }
 
-/// The code of the case `traffic` with its summary if that is no pass, and otherwise the entries of `not_tested`.
+/// The code of the case `traffic` with its summary if it did not pass, and otherwise the entries of `not_tested`.
 fn outcome(run: &Run) -> String {
     let rule = spec::Availability { at_least: Ratio::new(0.5), when: spec::When::All };
     let checks = [RunCheck::Record(ScopedCheck::new(Spec::Availability(rule), Scope::All, None))];
@@ -66,8 +66,8 @@ fn assert_outcome(run: &Run, code: &str, part: &str) {
 #[test]
 fn fault_needs_traffic_on_its_links() {
     let (both, load) = (["n2", "n3"], (route("clients", "n1"), 200));
-    assert_eq!(outcome(&run(&both, &[load.clone(), (route("n1", "n2"), 5)])), "");
-    let direct = [(route("n1", "n2"), 5), (route("n3", "n1").bypassing(), 1)];
+    assert_eq!(outcome(&run(&both, &[load.clone(), (route("n1", "n2"), 50)])), "");
+    let direct = [(route("n1", "n2"), 50), (route("n3", "n1").bypassing(), 1)];
     assert_outcome(&run(&both, &direct), "fault-bypassed", "n3 reached n1 directly");
     let elsewhere = [load, (route("n1", "10.0.0.9"), 5), (route("n2", "n3"), 5)];
     let mut silent = run(&both, &elsewhere);
@@ -97,10 +97,19 @@ fn silent_group_is_only_untested_in_a_search_or_without_counters() {
 #[test]
 fn caller_that_is_no_node_must_not_carry_the_load_past_a_fault() {
     let with = |messages| {
-        run(&["clients", "n2"], &[(route("10.0.0.9", "n1"), messages), (route("n1", "n2"), 5)])
+        run(&["clients", "n2"], &[(route("10.0.0.9", "n1"), messages), (route("n1", "n2"), 50)])
     };
     assert_outcome(&with(200), "fault-bypassed", "n1 was busy with calls of 10.0.0.9");
+    assert_outcome(&with(30), "fault-bypassed", "");
     assert_eq!(outcome(&with(4)), "");
+}
+
+#[test]
+fn health_check_on_a_link_is_no_witness() {
+    let health_check = (route("n1", "n2"), 2);
+    assert_outcome(&run(&["n2"], std::slice::from_ref(&health_check)), "idle-link", "");
+    let relayed = [health_check, (route("n1", "10.0.0.9"), 200), (route("10.0.0.9", "n2"), 200)];
+    assert_outcome(&run(&["n2"], &relayed), "fault-bypassed", "n2 was busy with calls of 10.0.0.9");
 }
 
 #[test]
@@ -113,6 +122,10 @@ fn load_must_add_traffic_to_that_of_an_idle_system() {
     };
     assert!(with(60, 80, 2).starts_with("load-missed-nodes"));
     assert_eq!([with(60, 260, 0), with(60, 60, 20)], ["", ""]);
+    let mut scraped = run(&["n2"], &[]);
+    scraped.traffic.idle = Some(sample(0, &[]));
+    scraped.traffic.samples[1] = sample(1, &[(route("10.0.0.9", "n3"), 60)]);
+    assert_outcome(&scraped, "load-missed-nodes", "");
 }
 
 #[test]
@@ -135,17 +148,17 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
     let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
     let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
     later.for_each(|sample| sample.reading.flows.clear());
-    assert_outcome(&run, "unused-node", "n1 served no caller after the heal");
+    assert_outcome(&run, "unused-node", "n1 served little or nothing after the heal");
 }
 
 /// One finding of each kind.
 pub(crate) fn all() -> Vec<Finding> {
-    let mut missed = run(&["n2"], &[(route("n1", "n2"), 5)]);
+    let mut missed = run(&["n2"], &[(route("n1", "n2"), 50)]);
     missed.traffic.idle = Some(sample(0, &[]));
     let elsewhere =
         [(route("n1", "10.0.0.9"), 5), (route("clients", "n2"), 5), (route("n2", "n3"), 5)];
     let runs = [
-        run(&["n2"], &[(route("n1", "n2"), 5)]),
+        run(&["n2"], &[(route("n1", "n2"), 50)]),
         run(&["n2"], &[(route("n1", "n2").bypassing(), 5)]),
         run(&["n2", "n3"], &elsewhere),
         missed,
@@ -157,9 +170,9 @@ pub(crate) fn all() -> Vec<Finding> {
 fn findings_are_described() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
     insta::assert_snapshot!(lines.collect::<String>(), @r"
-    ok: the nodes had 180 bytes and 10 new connections
+    ok: the nodes had 180 bytes and 10 new connections; fault 1 matched 36 bytes and 2 new connections
     fault-bypassed: fault 1: kill n1: n1 reached n2 directly at its port 80, and not through the proxy that has the fault; give n1 the address `{nodes.n2.PORT}`, or let n2 announce `{address.PORT}`
-    no-traffic: fault 1: kill n1: the group a never used these links, and talked only with 10.0.0.9:80; cut a link that is in use, or add a load that uses this one
+    no-traffic: fault 1: kill n1: the group a never used these links, and talked only with 10.0.0.9:80; cut a link that is in use, or, if its traffic passes another process or container, make that a node
     load-missed-nodes: the load caused no traffic at any node, so it went to another system; correct `url`, or remove it
     ");
 }

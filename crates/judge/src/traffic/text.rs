@@ -11,6 +11,8 @@ use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 
 /// How many nodes or peers a sentence names.
 const NAMES_MAX: usize = 6;
+/// How many faults the summary has. The evidence has all.
+const FAULTS_MAX: usize = 3;
 
 /// Lists the first names, and counts the others.
 pub fn names(all: impl IntoIterator<Item = impl Display>) -> String {
@@ -36,17 +38,26 @@ fn volume(volume: Volume) -> String {
     format!("{} and {connections}", bytes(volume.bytes()))
 }
 
-pub(super) fn total(all: Period) -> String {
-    format!("the nodes had {}", volume(all.flows().into_values().sum()))
+pub(super) fn total<'a>(all: Period, faults: impl Iterator<Item = NetworkFault<'a>>) -> String {
+    let faults = faults.filter(|fault| fault.unmeasured().is_empty()).take(FAULTS_MAX);
+    let faults = faults.map(|f| format!("; fault {} matched {}", f.span().number(), amount(&f)));
+    format!(
+        "the nodes had {}{}",
+        volume(all.flows().into_values().sum()),
+        String::from_iter(faults)
+    )
 }
 
-pub(super) fn matched(fault: &NetworkFault) -> String {
-    let what = match (fault.scope.links.is_empty(), fault.failed_queries()) {
+fn amount(fault: &NetworkFault) -> String {
+    match (fault.scope.links.is_empty(), fault.failed_queries()) {
         (true, 1) => "1 DNS query".into(),
         (true, queries) => format!("{queries} DNS queries"),
         (false, _) => volume(fault.matched()),
-    };
-    format!("{}: matched {what}", describe::fault(fault.span()))
+    }
+}
+
+pub(super) fn matched(fault: &NetworkFault) -> String {
+    format!("{}: matched {}", describe::fault(fault.span()), amount(fault))
 }
 
 pub(super) fn missed(run: &Run) -> String {
@@ -96,7 +107,8 @@ pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> Str
         peers => format!("never used these links, and talked only with {}", names(peers)),
     };
     format!(
-        "{}: the group {} {traffic}; cut a link that is in use, or add a load that uses this one",
+        "{}: the group {} {traffic}; cut a link that is in use, or, if its traffic passes another \
+         process or container, make that a node",
         describe::fault(fault),
         group.name
     )

@@ -205,7 +205,7 @@ pub struct FaultScope {
     pub links: BTreeSet<FaultedLink>,
     /// The nodes whose DNS queries it affects.
     pub dns: BTreeSet<NodeId>,
-    /// Whether a search has chosen it, so that nobody expects traffic there.
+    /// Whether a search has chosen it, without knowing whether its links are in use.
     pub is_from_search: bool,
 }
 

@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
+use reqwest::redirect::Policy;
+
 use crate::drill::traffic::{Options, Url};
-use firedrill_http::DirectClient;
+use firedrill_core::condition::Condition;
+use firedrill_core::secret::Secret;
+use firedrill_http::client::Access;
 use firedrill_scenario::{ClientSpec, HttpClient, Target, split_url};
 use firedrill_target::provider::Prepared;
 
@@ -18,28 +22,45 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         Target::Docker(docker) => docker.compose.is_some(),
         Target::Kubernetes(_) => false,
     };
+    // A command may act on any system.
+    let is_of_node =
+        |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();
+    let has_node_fault = prepared.plan.upcoming().into_values().any(is_of_node);
     Options {
         is_indirect: http.is_some() || matches!(client, Some(ClientSpec::Exec(_))),
-        url: http.filter(|_| starts_system).and_then(url),
+        url: http.filter(|_| starts_system && has_node_fault).and_then(url),
         is_trial: prepared.is_trial,
         ..Options::default()
     }
 }
 
-/// A gateway may forward only some paths, so the request has that of the workload, up to its first placeholder.
+/// A gateway may forward only some requests, so this one has the headers and the path of the workload.
 fn url(http: &HttpClient) -> Option<Url> {
-    let (scheme, host, prefix) = split_url(http.url.as_ref()?.reveal()?)?;
+    let base = &http.url.as_ref()?.value;
+    let (scheme, host, prefix) = split_url(base.reveal()?)?;
     let (host, is_tls) = (host.rsplit('@').next()?, matches!(scheme, "https" | "wss"));
-    let has_port = host.rsplit(']').next()?.contains(':');
-    let port = if is_tls { ":443" } else { ":80" };
+    let port = match (host.rsplit(']').next()?.contains(':'), is_tls) {
+        (true, _) => "",
+        (false, true) => ":443",
+        (false, false) => ":80",
+    };
     let requests = http.operations.values().chain(&http.requests);
     let read = requests.map(|request| request.target()).find(|(method, _)| *method == "GET");
     let path = read.map(|(_, path)| path).or(http.path.as_ref().map(|path| path.as_str()));
     let path = format!("{}{}", prefix.trim_end_matches('/'), path.unwrap_or_default());
-    let tls = super::tls(http).filter(|_| is_tls);
-    Some(Url {
-        client: DirectClient::new(tls.as_ref(), TIMEOUT).ok()?,
-        address: format!("{host}{}", if has_port { "" } else { port }),
-        path: path.split(['{', '?']).next()?.into(),
-    })
+    let parts = path.split('?').next()?.split(['{', '}']).zip([false, true].into_iter().cycle());
+    let path = parts.map(|(part, is_placeholder)| if is_placeholder { "0" } else { part });
+    let headers = http.headers.iter().map(|(name, value)| (name.clone(), value.value.clone()));
+    let headers = headers.filter(|(_, value)| value.reveal().is_some_and(|v| !v.contains('{')));
+    let access = Access {
+        headers: headers.collect(),
+        tls: super::tls(http),
+        timeout: TIMEOUT,
+        ..Access::default()
+    };
+    let (scheme, address) = (if is_tls { "https" } else { "http" }, format!("{host}{port}"));
+    let url = format!("{scheme}://{address}{}", String::from_iter(path));
+    let client = access
+        .client_with(&Secret::literal(&url), |builder| builder.no_proxy().redirect(Policy::none()));
+    Some(Url { client: client.ok()?, address, url })
 }

@@ -12,7 +12,6 @@ use crate::error::Abort;
 use firedrill_agent::sockets;
 use firedrill_core::condition::{Condition, Peer, Port};
 use firedrill_core::event::EventKind;
-use firedrill_http::DirectClient;
 use firedrill_record::history::Time;
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, Reading, TrafficObservation, TrafficSample,
@@ -30,7 +29,7 @@ const URL_PAUSE: Duration = Duration::from_millis(300);
 pub struct Options {
     /// Whether the clients may use other addresses than those of the nodes.
     pub is_indirect: bool,
-    /// The workload's `url`, if the drill starts the system.
+    /// The workload's `url`, if the drill starts the system and has faults of nodes.
     pub url: Option<Url>,
     /// Whether a search has chosen the faults.
     pub is_trial: bool,
@@ -38,25 +37,27 @@ pub struct Options {
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
 
-/// A request that changes nothing, and has no credentials.
+/// A request that changes nothing.
 #[derive(Debug, Clone)]
 pub struct Url {
     /// The client that sends it.
-    pub client: DirectClient,
+    pub client: reqwest::Client,
     /// The host and the port.
     pub address: String,
-    /// The path.
-    pub path: String,
+    /// The whole URL.
+    pub url: String,
 }
 
 impl Drill {
     /// Fails if a server answers at the workload's `url`, and no node notices. Without an answer, or with that of a
     /// gateway that has no backend yet, the record decides later.
     pub(super) async fn test_url(&self) -> Result<(), Abort> {
-        let Some(Url { client, address, path }) = &self.options.traffic.url else { return Ok(()) };
+        let Some(Url { client, address, url }) = &self.options.traffic.url else { return Ok(()) };
         self.target.traffic().await;
+        let mut status = 0;
         for _ in 0..URL_TRIES {
-            if !client.status(address, path).await.is_ok_and(|status| status < 500) {
+            status = client.get(url).send().await.map_or(500, |answer| answer.status().as_u16());
+            if status >= 500 {
                 return Ok(());
             }
             let is_untouched = |reading: Reading| {
@@ -69,7 +70,8 @@ impl Drill {
             }
             sleep(URL_PAUSE).await;
         }
-        Err(Abort::UrlMissesNodes { address: address.clone(), owner: self.owner(address).await })
+        let (address, owner) = (address.clone(), self.owner(address).await);
+        Err(Abort::UrlMissesNodes { address, owner, status })
     }
 
     async fn owner(&self, address: &str) -> Option<String> {

@@ -27,6 +27,8 @@ pub enum Defect {
     BypassesProxy,
     /// The API reaches the database in a way that is not measured, such as a Unix socket.
     HiddenPath,
+    /// The API calls the database through a relay that is not a node, and only checks its health directly.
+    UsesRelay,
     /// The load goes to another copy.
     LoadMissesNodes,
 }
@@ -87,6 +89,10 @@ impl Behavior for Application {
                 vec![to_database.clone(), to_database.bypassing()]
             }
             Some(Defect::BypassesProxy) => vec![to_database.bypassing()],
+            Some(Defect::UsesRelay) => {
+                let relay = || Party::Outside("10.0.0.8".into());
+                vec![Route::new(node("api"), relay(), 6432), Route::new(relay(), node("db"), 5432)]
+            }
             None => vec![to_database],
         };
         for route in routes.into_iter().chain([Route::new(Party::Clients, node("api"), 80)]) {
@@ -103,12 +109,16 @@ impl Behavior for Application {
     fn traffic(&self, now: Millis) -> Option<Reading> {
         let state = &mut *self.1.lock().unwrap();
         let scraper = Party::Outside("10.0.0.9".into());
-        for (route, period) in [
-            (Route::new(Party::Clients, node("spare"), 5432), 450.0),
-            (Route::new(scraper, node("api"), 80), 3_000.0),
+        let has_relay = self.0.defect == Some(Defect::UsesRelay);
+        for (route, period, messages) in [
+            (Route::new(Party::Clients, node("spare"), 5432), 450.0, 2),
+            (Route::new(scraper, node("api"), 80), 3_000.0, 20),
+            (Route::new(node("api"), node("db"), 5432), if has_relay { 1_000.0 } else { NEVER }, 2),
         ] {
             let count = ((now / period).floor() - (state.read_at / period).floor()) as u64;
-            *state.flows.entry(route).or_default() += Volume::new(0, 2 * count, count, count);
+            if count > 0 {
+                *state.flows.entry(route).or_default() += Volume::new(0, messages * count, 9, 9);
+            }
         }
         state.read_at = now;
         let mut reading = Reading::default();
@@ -120,7 +130,8 @@ impl Behavior for Application {
 impl Simulation for Setup {
     fn draw(seed: u64) -> Setup {
         let dice = &mut Dice::new(seed);
-        let defects = [Defect::BypassesProxy, Defect::HiddenPath, Defect::LoadMissesNodes];
+        let defects =
+            [Defect::BypassesProxy, Defect::HiddenPath, Defect::UsesRelay, Defect::LoadMissesNodes];
         let defect = dice.chance(0.4).then(|| dice.pick(&defects));
         let can_kill = defect.is_none_or(|defect| defect == Defect::LoadMissesNodes);
         let (within, fails_over) = (dice.between(2_000.0, 5_000.0), dice.chance(0.4));
