@@ -212,13 +212,14 @@ fn partition_survives_a_restart_of_the_node() {
     nodes.scenario("  - {at: 1s, for: 60s, inject: {partition: {isolate: n3}}}\n");
     let mut drill = nodes.home.start("run s.yaml -v");
     drill.wait_for("fault 1: injected");
-    let cut = nodes.snapshot("n3");
+    // The next table has the counters of the traffic.
+    let rules = || nodes.snapshot("n3").split("table inet").next().unwrap().to_string();
+    let cut = rules();
+    assert!(cut.contains("firedrill link"), "{cut}");
     docker(&format!("restart --time 0 {}", nodes.container("n3")));
-    eventually("the new namespace has the rules of the old", || {
-        match nodes.snapshot("n3") == cut {
-            true => Ok(()),
-            false => Err(format!("{}\n---\n{cut}", nodes.snapshot("n3"))),
-        }
+    eventually("the new namespace has the rules of the old", || match rules() == cut {
+        true => Ok(()),
+        false => Err(format!("{}\n---\n{cut}", rules())),
     });
     drill.interrupt().expect(3, &["n3 died"]);
     nodes.assert_no_run_containers();

@@ -42,6 +42,9 @@ while True:
         time.sleep(0.05)
 "#;
 
+/// The only objection to a proven cut between these servers, which never call each other.
+const NEVER_TALKED: &str = " inconclusive (traffic)";
+
 /// A Compose project for a single test.
 struct Project {
     home: Home,
@@ -164,13 +167,13 @@ fn completed_services_and_one_off_containers_are_not_nodes() {
     project
         .home
         .run_with_retries("run s.yaml -v")
-        .expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
+        .expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
     // Before the project runs, firedrill cannot know which services exit by themselves.
     project.scenario("compose: compose.yaml, ports: {client: 8000}", CUT);
     project
         .home
         .run_with_retries("run s.yaml -v")
-        .expect(0, &["PASS", "b -> a: none of 3 datagrams"]);
+        .expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
     let kill = "  - {at: 1s, for: 1s, inject: {kill: {nodes: migrate}}}\n";
     project.scenario("compose: compose.yaml, ports: {client: 8000}", kill);
     project.home.run("run s.yaml").expect(3, &["migrate", "name the services that are nodes"]);
@@ -243,8 +246,14 @@ fn links_are_measured_on_a_shared_network() {
         "  - {at: 1s, for: 1s, inject: {partition: {isolate: a}}}\n  - {at: 4s, for: 1s, inject: {partition: \
          {halves: [b, c]}}}\n",
     );
-    let expected = ["c -> a: none of 3", "c -> a: 3 of 3", "b -> a: 3 of 3", "no common network"];
-    project.home.run_with_retries("run s.yaml -v").expect(0, &expected);
+    let expected = [
+        NEVER_TALKED,
+        "c -> a: none of 3",
+        "c -> a: 3 of 3",
+        "b -> a: 3 of 3",
+        "no common network",
+    ];
+    project.home.run_with_retries("run s.yaml -v").expect(3, &expected);
 }
 
 #[test]
@@ -334,10 +343,13 @@ fn services_may_have_different_ports_or_none() {
     declared
         .home
         .run_with_retries("run s.yaml -v")
-        .expect(0, &["PASS", "balancer -> a: none of 3"]);
+        .expect(3, &[NEVER_TALKED, "balancer -> a: none of 3"]);
     let project = Project::up(&format!("{web}{balancer}{worker}"));
     project.scenario("ports: {client: {a: 8000, balancer: 8080}}", CUT);
-    project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS", "worker -> a: none of 3"]);
+    project
+        .home
+        .run_with_retries("run s.yaml -v")
+        .expect(3, &[NEVER_TALKED, "worker -> a: none of 3"]);
     project.scenario("ports: {client: {a: 8000, balancr: 8080}}", CUT);
     project.home.run("plan s.yaml").expect(2, &["`balancr`", "the nodes are a, balancer, worker"]);
     project.scenario("ports: {client: 8000}, ready: {timeout: 1s}", CUT);

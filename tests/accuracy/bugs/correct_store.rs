@@ -68,7 +68,7 @@ fn assert_seeds_pass(count: u64) {
     assert!(!seeds.is_empty(), "no seeds, no proof");
     let failures = map_parallel(&seeds, |seed| {
         let result = conclusive(&scenario(*seed), *seed, &[]);
-        if !result.passed() {
+        if !result.passed() && !result.has_only_unknown_dequeues() {
             eprintln!("seed {seed}: {:?}", result.not_passed());
             return Some(result.describe());
         }

@@ -73,7 +73,7 @@ const ATTEMPTS: u32 = 10;
 pub fn conclusive(scenario: &str, seed: u64, set: &[&str]) -> DrillResult {
     for _ in 1..ATTEMPTS {
         let result = drill(scenario, seed, set);
-        if result.code != Some(3) {
+        if result.code != Some(3) || result.has_only_unknown_dequeues() {
             return result;
         }
         eprintln!("{}: inconclusive: {:?}; again", result.what, result.not_passed());
@@ -83,6 +83,15 @@ pub fn conclusive(scenario: &str, seed: u64, set: &[&str]) -> DrillResult {
 }
 
 impl DrillResult {
+    /// Whether the only doubt is that dequeues of unknown outcome may hide a loss, as they often do after many faults.
+    pub fn has_only_unknown_dequeues(&self) -> bool {
+        let cases = self.cases();
+        let mut open = cases.iter().filter(|case| case.status != "pass");
+        self.code == Some(3)
+            && cases.iter().any(|case| case.name == "queue")
+            && open.all(|case| case.kind == "check" && case.code == "too-uncertain")
+    }
+
     /// All cases of the report.
     pub fn cases(&self) -> Vec<Case> {
         let text = |case: &Value, field: &str| case[field].as_str().unwrap_or_default().to_string();

@@ -95,13 +95,15 @@ mod sample {
     #[test]
     fn laws_hold_for_rare_drills() {
         for seed in [
-            3_571, 4_561, 5_191, 8_696, 8_755, 8_900, 12_382, 12_827, 12_881, 21_505, 23_336,
-            23_454, 24_468, 26_872, 28_171, 29_308, 29_402, 29_436,
+            3_571, 4_561, 5_191, 5_622, 8_696, 8_755, 8_900, 12_382, 12_827, 12_881, 17_789,
+            21_505, 23_336, 23_454, 24_468, 26_872, 28_171, 29_308, 29_402, 29_436,
         ] {
             super::simulate::<store::Setup>(seed..seed + 1).assert_laws_hold();
         }
         super::simulate::<monitoring::Setup>(1_125..1_126).assert_laws_hold();
-        super::simulate::<backups::Setup>(612..613).assert_laws_hold();
+        for seed in [296, 612] {
+            super::simulate::<backups::Setup>(seed..seed + 1).assert_laws_hold();
+        }
     }
 
     #[test]

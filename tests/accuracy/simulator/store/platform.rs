@@ -125,6 +125,7 @@ impl Platform {
             request.result = RequestResult::Cached;
             return outcome;
         }
+        let mut was_executed = false;
         let (result, delay) = loop {
             let next_transition = {
                 let mut cluster = self.cluster();
@@ -148,6 +149,7 @@ impl Platform {
                     && (sent_at as u64).is_multiple_of(2)
                 {
                     cluster.execute(call, access());
+                    was_executed = true;
                 }
                 match (cluster.leader(), cluster.system.gateway) {
                     (None, Gateway::Refuses) => {
@@ -164,7 +166,8 @@ impl Platform {
         };
         request.result = result;
         sleep(duration(delay)).await;
-        Outcome::Fail("no leader".into())
+        // A client in a stall can outlast the delay.
+        if was_executed { timed_out(self.0.timeout) } else { Outcome::Fail("no leader".into()) }
     }
 
     /// Lets the process of another member crash, if that is the system's defect.

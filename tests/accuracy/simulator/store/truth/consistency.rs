@@ -119,6 +119,8 @@ impl Facts<'_> {
         let mut earlier = read.missed.iter().filter(|c| c.access.at < read.access.sent_at);
         match self.setup.scenario.model {
             Model::Register if self.is_explained_mismatch(read) => false,
+            // A write that timed out is concurrent with all later operations.
+            Model::Register if read.is_mismatch && self.has_unknown_outcome() => false,
             Model::Register => earlier.any(|change| {
                 read.last_seen.is_none_or(|seen| seen.access.at < change.access.sent_at)
             }),
