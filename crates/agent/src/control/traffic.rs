@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::{NetworkNode, Topology};
+use super::{Agent, NetworkNode, Topology};
 use crate::network::protocol::{Done, NodeFlow, NodeTraffic, Order};
 use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
 use firedrill_record::inventory::NodeId;
@@ -27,12 +28,19 @@ pub struct TrafficMeter(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    nodes: BTreeMap<NodeId, NetworkNode>,
+    nodes: BTreeMap<NodeId, KnownNode>,
     /// The last known owner of each address.
     parties: BTreeMap<IpAddr, Party>,
     hosts: BTreeSet<IpAddr>,
     /// The routes on which a server has seen data. Others have had only tests of its port.
     used: BTreeSet<Route>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct KnownNode {
+    is_running: bool,
+    /// Weak, because an agent exits when its target drops it.
+    agent: Weak<Agent>,
 }
 
 impl TrafficMeter {
@@ -41,13 +49,13 @@ impl TrafficMeter {
         let read_node = |id: NodeId| async move {
             let current = timeout(STATE_TIMEOUT, topology.network_node(&id)).await.ok().flatten();
             let node = self.0.lock().update(&id, current);
-            let agent = node.agent.filter(|agent| agent.hello.counts_traffic);
+            let agent = node.agent.upgrade().filter(|agent| agent.hello.counts_traffic);
             let traffic = match agent.filter(|agent| !agent.gone.is_cancelled()) {
                 Some(agent) => match timeout(ANSWER_TIMEOUT, agent.request(Order::Traffic)).await {
                     Ok(Ok(Done::Traffic(traffic))) => traffic,
                     _ => NodeTraffic::default(),
                 },
-                None => NodeTraffic { is_complete: !node.place.running, ..NodeTraffic::default() },
+                None => NodeTraffic { is_complete: !node.is_running, ..NodeTraffic::default() },
             };
             (id, traffic)
         };
@@ -58,13 +66,14 @@ impl TrafficMeter {
 
 impl State {
     /// Notes the current state of a node, if it is known, and returns the latest one.
-    fn update(&mut self, id: &NodeId, current: Option<NetworkNode>) -> NetworkNode {
+    fn update(&mut self, id: &NodeId, current: Option<NetworkNode>) -> KnownNode {
         if let Some(node) = current {
             let clients = node.place.clients.iter().map(|address| (*address, Party::Clients));
             let own = node.place.addresses.iter().map(|at| (*at, Party::Node(id.clone())));
             let named = node.outside.iter().map(|(at, host)| (*at, Party::Outside(host.clone())));
             self.parties.extend(clients.chain(named).chain(own));
-            self.nodes.insert(id.clone(), node);
+            let agent = node.agent.as_ref().map(Arc::downgrade).unwrap_or_default();
+            self.nodes.insert(id.clone(), KnownNode { is_running: node.place.running, agent });
         }
         self.nodes.get(id).cloned().unwrap_or_default()
     }
@@ -87,7 +96,7 @@ impl State {
 
     fn combine(&mut self, all: Vec<(NodeId, NodeTraffic)>) -> Reading {
         let mut reading = Reading::default();
-        let stopped = self.nodes.iter().filter(|(_, node)| !node.place.running);
+        let stopped = self.nodes.iter().filter(|(_, node)| !node.is_running);
         reading.stopped = stopped.map(|(id, _)| id.clone()).collect();
         // Both ends count a connection between two nodes.
         let mut views = BTreeMap::<Route, [Volume; 2]>::new();
