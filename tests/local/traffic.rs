@@ -6,6 +6,23 @@ use std::process::Command;
 use firedrill_testkit::{Home, eventually};
 
 const SERVER: &str = include_str!("../fixtures/tiers.py");
+/// An `exec` client that sends each call to a server of its own.
+const CLIENT_OF_OWN_SERVER: &str = r#"
+import collections, json, socket, sys
+listener = socket.create_server(("127.0.0.1", 0))
+caller = socket.create_connection(listener.getsockname())
+server = listener.accept()[0]
+totals = collections.Counter()
+sys.stdin.readline()
+for request in map(json.loads, sys.stdin):
+    answer = {"ok": "done"} if "prepare" in request else {"fail": "unsupported"}
+    if call := request.get("call"):
+        caller.send(b"x")
+        server.recv(1)
+        totals[call["key"]] += call.get("delta", 0)
+        answer = {"ok": {"value": totals[call["key"]]} if call["f"] == "total" else "done"}
+    print(json.dumps({"id": request["id"], **answer}), flush=True)
+"#;
 
 /// Writes a drill of an API that finds its database at `upstream`, next to a node that nothing uses.
 fn home(upstream: &str, client: &str, faults: &str) -> Home {
@@ -69,6 +86,14 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
     other.wait().unwrap();
     output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
     assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/0"));
+}
+
+#[test]
+fn exec_client_of_another_system_gives_no_pass() {
+    let client = "{exec: {command: [python3, client.py]}}, model: counter, workers: 1";
+    let home = home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
+    home.write("client.py", CLIENT_OF_OWN_SERVER);
+    home.run_with_retries("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
 }
 
 mod long {

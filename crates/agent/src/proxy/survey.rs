@@ -74,7 +74,9 @@ impl Survey {
     }
 
     fn direct_flows(&mut self) -> io::Result<BTreeMap<Route, Volume>> {
-        let (members, listed_at) = (self.roster.members(), Instant::now());
+        let (mut members, listed_at) = (self.roster.members(), Instant::now());
+        // The roster also has the other processes of the drill, such as an `exec` client.
+        members.retain(|member| self.nodes.contains(&member.node));
         let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
         let mut owners = owners(&members);
         for socket in &listeners {

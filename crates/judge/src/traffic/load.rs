@@ -20,12 +20,17 @@ const BACKGROUND_RATE: f64 = 8.0;
 /// The routes that have more than health checks: more messages than these cause, or one for every two operations.
 /// Without a load, all routes with traffic.
 pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
-    let Some((first, last)) = period.0.first().zip(period.0.last()) else { return vec![] };
-    let before = |time| run.record.operations.partition_point(|o| o.invoked < time);
-    let operations = before(last.to).saturating_sub(before(first.from));
-    let limit = (BACKGROUND_RATE * period.length().as_secs_f64()).min(operations as f64 / 2.0);
+    let operations = operations(run, period) as f64;
+    let limit = (BACKGROUND_RATE * period.length().as_secs_f64()).min(operations / 2.0);
     let busy = period.flows().into_iter().filter(|(_, volume)| volume.messages as f64 >= limit);
     busy.map(|(route, _)| route).collect()
+}
+
+/// How many operations began in a period.
+pub(super) fn operations(run: &Run, period: Period) -> u64 {
+    let Some((first, last)) = period.0.first().zip(period.0.last()) else { return 0 };
+    let before = |time| run.record.operations.partition_point(|o| o.invoked < time);
+    before(last.to).saturating_sub(before(first.from)) as u64
 }
 
 /// What the traffic shows of the load.
@@ -65,7 +70,7 @@ pub(crate) fn reach(run: &Run) -> Reach {
     let probes = record.probe_samples().filter(|sample| (first.from..last.to).contains(&sample.at));
     let idle = Period(std::slice::from_ref(idle));
     let (before, scale) = (idle.flows(), steady.length().div_duration_f64(idle.length()));
-    let is_external = |route: &Route| route.caller.node().and(route.server.node()).is_none();
+    let is_external = |route: &Route| route.caller.node().xor(route.server.node()).is_some();
     let (mut on_new_routes, mut added) = (0.0, 0.0);
     for (route, volume) in steady.flows().into_iter().filter(|(route, _)| is_external(route)) {
         let usual = before.get(route).map_or(0, |volume| volume.messages);

@@ -105,8 +105,19 @@ impl<'a> NetworkFault<'a> {
         flows.into_keys().find(|route| route.bypasses)
     }
 
+    /// Whether a route had a message for each operation just before it, and its own links had fewer. Frequent health
+    /// checks keep a link busy, but do not make it the path of the load.
+    fn carries_less_than(&self, route: &Route) -> bool {
+        let at = self.window.injected.issued;
+        let before = self.run.traffic.around(at - LEAD, at);
+        let own: Volume = self.flows(before).into_values().sum();
+        let other = before.flows().get(route).map_or(0, |volume| volume.messages);
+        let operations = load::operations(self.run, before);
+        own.messages < operations && operations <= other
+    }
+
     /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of that
-    /// node, or for a link that was idle, although its other end had the load, too.
+    /// node, or for a link that did not carry the load, although its other end had the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
         let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
         busy.iter().copied().find(|route| {
@@ -117,9 +128,11 @@ impl<'a> NetworkFault<'a> {
                 is_from(&other.caller) && other.server == route.caller
                     || is_from(&other.server) && other.caller == Party::Clients
             };
+            let is_replaced =
+                || busy.iter().any(is_relayed) && (is_idle || self.carries_less_than(route));
             matches!(route.caller, Party::Outside(_))
                 && !self.names(route)
-                && (is_from(&Party::Clients) || is_idle && busy.iter().any(is_relayed))
+                && (is_from(&Party::Clients) || is_replaced())
         })
     }
 

@@ -106,10 +106,15 @@ fn caller_that_is_no_node_must_not_carry_the_load_past_a_fault() {
 
 #[test]
 fn health_check_on_a_link_is_no_witness() {
-    let health_check = (route("n1", "n2"), 2);
-    assert_outcome(&run(&["n2"], std::slice::from_ref(&health_check)), "idle-link", "");
-    let relayed = [health_check, (route("n1", "10.0.0.9"), 200), (route("10.0.0.9", "n2"), 200)];
-    assert_outcome(&run(&["n2"], &relayed), "fault-bypassed", "n2 was busy with calls of 10.0.0.9");
+    assert_outcome(&run(&["n2"], &[(route("n1", "n2"), 2)]), "idle-link", "");
+    let relayed = |direct| {
+        let relay = [(route("n1", "10.0.0.9"), 200), (route("10.0.0.9", "n2"), 200)];
+        run(&["n2"], &[&relay[..], &[(route("n1", "n2"), direct)]].concat())
+    };
+    for direct in [2, 20] {
+        assert_outcome(&relayed(direct), "fault-bypassed", "n2 was busy with calls of 10.0.0.9");
+    }
+    assert_eq!(outcome(&relayed(200)), "");
 }
 
 #[test]

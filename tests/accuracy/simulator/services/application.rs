@@ -83,7 +83,11 @@ impl Behavior for Application {
         let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
         let to_database = Route::new(node("api"), node("db"), 5432);
         let routes = match setup.defect {
-            Some(Defect::LoadMissesNodes) => return true,
+            Some(Defect::LoadMissesNodes) => {
+                let to_copy = Route::new(Party::Clients, Party::Outside("10.0.0.7".into()), 80);
+                *state.flows.entry(to_copy).or_default() += Volume::new(1, 2, 100, 100);
+                return true;
+            }
             Some(Defect::HiddenPath) => vec![],
             Some(Defect::BypassesProxy) if setup.seed.is_multiple_of(2) => {
                 vec![to_database.clone(), to_database.bypassing()]
@@ -109,11 +113,15 @@ impl Behavior for Application {
     fn traffic(&self, now: Millis) -> Option<Reading> {
         let state = &mut *self.1.lock().unwrap();
         let scraper = Party::Outside("10.0.0.9".into());
-        let has_relay = self.0.defect == Some(Defect::UsesRelay);
+        let health_checks = match self.0.defect {
+            Some(Defect::UsesRelay) if self.0.seed.is_multiple_of(2) => 200.0,
+            Some(Defect::UsesRelay) => 1_000.0,
+            _ => NEVER,
+        };
         for (route, period, messages) in [
             (Route::new(Party::Clients, node("spare"), 5432), 450.0, 2),
             (Route::new(scraper, node("api"), 80), 3_000.0, 20),
-            (Route::new(node("api"), node("db"), 5432), if has_relay { 1_000.0 } else { NEVER }, 2),
+            (Route::new(node("api"), node("db"), 5432), health_checks, 2),
         ] {
             let count = ((now / period).floor() - (state.read_at / period).floor()) as u64;
             if count > 0 {
