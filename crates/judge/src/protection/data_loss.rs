@@ -143,8 +143,8 @@ fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Findin
         .with_figure("lost_writes", loss.missing.len() as f64)
 }
 
-/// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore had
-/// data that no backup can have.
+/// The loss if the fault had come just before the end of a backup. `None`: the drill has no schedule, or the restore
+/// had data that no backup can have.
 fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> {
     let interval =
         spec.backup_interval.filter(|_| loss.fault.is_disaster() || loss.fault.is_copy())?.0;

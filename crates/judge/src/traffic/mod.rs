@@ -116,8 +116,8 @@ impl<'a> NetworkFault<'a> {
         own.messages < operations && operations <= other
     }
 
-    /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of that
-    /// node, or for a link that did not carry the load, although its other end had the load, too.
+    /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of
+    /// that node, or for a link that did not carry the load, although its other end had the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
         let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
         busy.iter().copied().find(|route| {

@@ -66,7 +66,7 @@ pub(super) struct Arrow {
     curve: Curve,
 }
 
-/// What has happened to a link, from the least to the most important.
+/// The state of a link, from the least to the most important.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Kind {
