@@ -244,7 +244,7 @@ mod tests {
             (Link::CUT, late(20), "expected none"),
             (delivery(Delivery::Reset), fine, "no reset within"),
             (late(100), fine, "expected 100.0 ms"),
-            (late(100), late(50), "expected 100.0 ms"),
+            (late(600), late(300), "expected 600.0 ms"),
             (slow(1_000_000), fine, "limit 1mbit"),
             (slow(1_000_000), slow(2_000_000), "limit 1mbit"),
         ] {
