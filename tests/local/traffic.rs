@@ -16,7 +16,8 @@ totals = collections.Counter()
 sys.stdin.readline()
 for request in map(json.loads, sys.stdin):
     answer = {"ok": "done"} if "prepare" in request else {"fail": "unsupported"}
-    if call := request.get("call"):
+    call = request.get("call")
+    if call:
         caller.send(b"x")
         server.recv(1)
         totals[call["key"]] += call.get("delta", 0)
@@ -55,7 +56,7 @@ fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
     let faults = format!("{PARTITION}, {{at: 8s, for: 1s, inject: {{kill: {{nodes: spare}}}}}}");
     let home = home("{nodes.db.sql}", REQUESTS, &faults);
     let output = home.run_with_retries("run s.yaml --json j.json");
-    output.expect(0, &["spare had little or no measured traffic before the fault (unused-node)"]);
+    output.expect(0, &["spare got little or none of the load before the fault (unused-node)"]);
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     let traffic = cases.iter().find(|case| case["name"] == "traffic").unwrap();
@@ -66,6 +67,23 @@ fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
 fn connection_past_the_proxy_makes_a_partition_inconclusive() {
     let home = home("found", REQUESTS, PARTITION);
     home.run_with_retries("run s.yaml").expect(3, &["api reached db directly at its port"]);
+}
+
+#[test]
+fn unix_socket_between_the_sides_makes_a_partition_inconclusive() {
+    let home = home("{nodes.db.sql}", REQUESTS, PARTITION);
+    let connect = "import socket, sys, time
+link = socket.socket(socket.AF_UNIX)
+if len(sys.argv) == 2:
+    link.bind('db.socket')
+    link.listen()
+    link = link.accept()
+elif sys.argv[2] != 'none':
+    while link.connect_ex('db.socket'):
+        time.sleep(0.05)
+";
+    home.write("tiers.py", &format!("{connect}{SERVER}"));
+    home.run_with_retries("run s.yaml").expect(3, &["api reached db directly at a Unix socket"]);
 }
 
 #[test]
@@ -89,10 +107,14 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
 }
 
 #[test]
-fn exec_client_of_another_system_gives_no_pass() {
+fn exec_client_of_another_system_ends_the_drill_before_the_load() {
     let client = "{exec: {command: [python3, client.py]}}, model: counter, workers: 1";
     let home = home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
     home.write("client.py", CLIENT_OF_OWN_SERVER);
+    home.run_with_retries("run s.yaml").expect(3, &["answered reads, and no node got them"]);
+    // Without an answer to that read, the record decides.
+    let refusal = "if call and (totals or call['f'] == 'add'):";
+    home.write("client.py", &CLIENT_OF_OWN_SERVER.replace("if call:", refusal));
     home.run_with_retries("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
 }
 

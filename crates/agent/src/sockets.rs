@@ -1,4 +1,4 @@
-//! Lists the TCP sockets of this network namespace (sock_diag(7)), and finds the processes that hold them.
+//! Lists the TCP and Unix sockets of this network namespace (sock_diag(7)), and finds the processes that hold them.
 
 use std::fs;
 use std::io;
@@ -20,6 +20,11 @@ const HEADER: usize = 16;
 const FIXED: usize = 72;
 /// The attribute with `tcp_info`.
 const INFO: u16 = 2;
+/// The length of `unix_diag_msg`, its attributes with the name and the peer, and the flags that ask for them.
+const UNIX_FIXED: usize = 16;
+const NAME: u16 = 0;
+const PEER: u16 = 2;
+const SHOW_NAME_AND_PEER: u32 = 1 | 4;
 
 /// Sets of TCP states.
 const LISTEN: u32 = 1 << 10;
@@ -94,34 +99,51 @@ pub fn describe_listener(address: SocketAddr) -> Option<String> {
     Some(format!("process {pid} ({})", name.trim_end()))
 }
 
+/// The open connections to Unix sockets that have a name: the inodes of the caller's end, and of the server's.
+pub fn unix_connections() -> io::Result<Vec<[u64; 2]>> {
+    let mut request = vec![AddressFamily::UNIX.as_raw() as u8, 0, 0, 0];
+    request.extend([OPEN, 0, SHOW_NAME_AND_PEER, 0, 0].into_iter().flat_map(u32::to_ne_bytes));
+    dump(&request, |message| {
+        let attributes = message.get(UNIX_FIXED..)?;
+        attribute(attributes, NAME)?;
+        let ends = [bytes(attribute(attributes, PEER)?, 0)?, bytes(message, 4)?];
+        Some(ends.map(|inode| u32::from_ne_bytes(inode).into()))
+    })
+}
+
 fn list(states: u32, filter: &[u8]) -> io::Result<Vec<Socket>> {
-    let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
-    let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
-    let (mut all, mut buffer) = (vec![], vec![0; 64 << 10]);
+    let mut all = vec![];
     for family in [AddressFamily::INET, AddressFamily::INET6] {
-        let mut request = (72 + filter.len() as u32).to_ne_bytes().to_vec();
-        request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
-        request.extend([0; 8]);
-        request.extend([family.as_raw() as u8, TCP, 1 << (INFO - 1), 0]);
+        let mut request = vec![family.as_raw() as u8, TCP, 1 << (INFO - 1), 0];
         request.extend(states.to_ne_bytes().into_iter().chain([0; 48]));
         request.extend(filter);
-        sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
-        'listing: loop {
-            // The kernel prepares each part when the one before is read, so there is nothing to wait for.
-            let (length, _) = recv(&netlink, &mut buffer[..], RecvFlags::DONTWAIT)?;
-            let mut rest = buffer.get(..length).unwrap_or_default();
-            while let Some(message) = bytes(rest, 0).map(u32::from_ne_bytes) {
-                let message = rest.get(..(message as usize).max(HEADER)).unwrap_or_default();
-                match bytes(message, 4).map(u16::from_ne_bytes) {
-                    Some(DONE) => break 'listing,
-                    Some(ERROR) | None => return Err(io::ErrorKind::Unsupported.into()),
-                    Some(_) => all.extend(parse(&message[HEADER..])),
-                }
-                rest = rest.get(message.len().next_multiple_of(4)..).unwrap_or_default();
-            }
-        }
+        all.extend(dump(&request, parse)?);
     }
     Ok(all)
+}
+
+fn dump<T>(body: &[u8], parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
+    let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+    let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
+    let mut request = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
+    request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
+    request.extend([0; 8].iter().chain(body));
+    sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
+    let (mut all, mut buffer) = (vec![], vec![0; 64 << 10]);
+    loop {
+        // The kernel prepares each part when the one before is read, so there is nothing to wait for.
+        let (length, _) = recv(&netlink, &mut buffer[..], RecvFlags::DONTWAIT)?;
+        let mut rest = buffer.get(..length).unwrap_or_default();
+        while let Some(message) = bytes(rest, 0).map(u32::from_ne_bytes) {
+            let message = rest.get(..(message as usize).max(HEADER)).unwrap_or_default();
+            match bytes(message, 4).map(u16::from_ne_bytes) {
+                Some(DONE) => return Ok(all),
+                Some(ERROR) | None => return Err(io::ErrorKind::Unsupported.into()),
+                Some(_) => all.extend(parse(&message[HEADER..])),
+            }
+            rest = rest.get(message.len().next_multiple_of(4)..).unwrap_or_default();
+        }
+    }
 }
 
 fn bytes<const N: usize>(all: &[u8], at: usize) -> Option<[u8; N]> {
@@ -142,14 +164,20 @@ fn parse(message: &[u8]) -> Option<Socket> {
     Some(Socket { local: address(4, 8)?, remote: address(6, 24)?, inode, counts })
 }
 
-fn counts(mut attributes: &[u8]) -> Option<[u64; 3]> {
-    while u16::from_ne_bytes(bytes(attributes, 2)?) != INFO {
-        let length = usize::from(u16::from_ne_bytes(bytes(attributes, 0)?)).max(4);
-        attributes = attributes.get(length.next_multiple_of(4)..)?;
+/// The bytes from the start of an attribute's value.
+fn attribute(mut all: &[u8], kind: u16) -> Option<&[u8]> {
+    while u16::from_ne_bytes(bytes(all, 2)?) != kind {
+        let length = usize::from(u16::from_ne_bytes(bytes(all, 0)?)).max(4);
+        all = all.get(length.next_multiple_of(4)..)?;
     }
+    all.get(4..)
+}
+
+fn counts(attributes: &[u8]) -> Option<[u64; 3]> {
+    let info = attribute(attributes, INFO)?;
     // The offsets of `bytes_acked`, `bytes_received`, `data_segs_in` and `data_segs_out` in `tcp_info`.
-    let long = |at: usize| bytes(attributes, 4 + at).map(u64::from_ne_bytes);
-    let short = |at: usize| bytes(attributes, 4 + at).map(u32::from_ne_bytes).map(u64::from);
+    let long = |at: usize| bytes(info, at).map(u64::from_ne_bytes);
+    let short = |at: usize| bytes(info, at).map(u32::from_ne_bytes).map(u64::from);
     Some([long(120)?, long(128)?, short(152)? + short(156)?])
 }
 

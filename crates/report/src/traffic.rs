@@ -7,7 +7,7 @@ use crate::layout::{number, table};
 use crate::plain::one_line;
 use firedrill_core::secret::scrub;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::traffic::{Party, Period, Volume};
+use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 use firedrill_record::inventory::NodeId;
 
 /// The cells of a table, with the header in the first row.
@@ -40,7 +40,11 @@ pub(crate) fn routes(period: Period) -> Rows {
         party => party.to_string(),
     };
     let rows = flows.into_iter().map(|(route, volume)| {
-        let route = [name(&route.caller), name(&route.server), route.port.to_string()];
+        let port = match route.port {
+            Route::UNIX_SOCKET => "Unix socket".into(),
+            port => port.to_string(),
+        };
+        let route = [name(&route.caller), name(&route.server), port];
         route.into_iter().chain(rates(volume, period)).collect()
     });
     let header = ["caller", "server", "port", "connections", "to server", "to caller"];

@@ -197,6 +197,11 @@ pub(crate) enum Abort {
         owner.as_ref().map(|owner| format!(", which belongs to {owner}")).unwrap_or_default()
     )]
     UrlMissesNodes { address: String, owner: Option<String>, status: u16 },
+    #[error(
+        "the `exec` client answered reads, and no node got them, so it uses another system; the \
+         load was not started; let the client use the addresses that it gets from firedrill"
+    )]
+    ProgramMissesNodes,
     #[error("after the last heal, {0}")]
     StillDegraded(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.

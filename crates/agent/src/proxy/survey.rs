@@ -63,7 +63,11 @@ impl Survey {
     pub fn read(&mut self) -> Reading {
         let mut reading = Reading::default();
         reading.flows = self.meter.take();
-        match self.direct_flows() {
+        let mut members = self.roster.members();
+        // The roster also has the other processes of the drill, such as an `exec` client.
+        members.retain(|member| self.nodes.contains(&member.node));
+        add_unix_connections(&mut reading, &members);
+        match self.direct_flows(&members) {
             Ok(flows) => reading.flows.extend(flows),
             Err(error) => {
                 tracing::debug!("cannot list the sockets: {error}");
@@ -73,12 +77,10 @@ impl Survey {
         reading
     }
 
-    fn direct_flows(&mut self) -> io::Result<BTreeMap<Route, Volume>> {
-        let (mut members, listed_at) = (self.roster.members(), Instant::now());
-        // The roster also has the other processes of the drill, such as an `exec` client.
-        members.retain(|member| self.nodes.contains(&member.node));
+    fn direct_flows(&mut self, members: &[Member]) -> io::Result<BTreeMap<Route, Volume>> {
+        let listed_at = Instant::now();
         let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
-        let mut owners = owners(&members);
+        let mut owners = owners(members);
         for socket in &listeners {
             if let Some(Party::Node(node)) = owners.get(&socket.inode).cloned() {
                 let new = Listener { node, socket: *socket, callers: BTreeSet::new(), catches: 0 };
@@ -98,7 +100,7 @@ impl Survey {
         let before = self.known.take();
         let is_new = |ends: &Ends| before.as_ref().is_some_and(|known| !known.contains_key(ends));
         let closed = all.iter().filter(|(ends, connection)| connection.inode == 0 && is_new(ends));
-        self.catch_callers(closed.map(|([_, server], _)| *server).collect(), &members)?;
+        self.catch_callers(closed.map(|([_, server], _)| *server).collect(), members)?;
         let (mut flows, mut known) = (BTreeMap::<_, Volume>::new(), HashMap::new());
         for (ends, Connection { inode, counts }) in all {
             let earlier = before.as_ref().and_then(|known| known.get(&ends)).copied();
@@ -203,6 +205,28 @@ struct Connection {
     /// The caller's socket. 0: it is closed, or on another machine.
     inode: u64,
     counts: Option<[u64; 3]>,
+}
+
+/// Adds the routes between nodes that use Unix sockets. Their traffic is unknown, so a node that has other callers there
+/// is not measured.
+fn add_unix_connections(reading: &mut Reading, members: &[Member]) {
+    // A kernel may lack this listing.
+    let all = sockets::unix_connections().unwrap_or_default();
+    let owners = if all.is_empty() { HashMap::new() } else { owners(members) };
+    let mut routes = BTreeSet::new();
+    for ends in all {
+        match ends.map(|inode| owners.get(&inode).cloned()) {
+            [Some(caller), Some(server)] if caller != server => {
+                routes.insert(Route::new(caller, server, Route::UNIX_SOCKET).bypassing());
+            }
+            // The inode 0 is a caller that has closed its end.
+            [None, Some(Party::Node(server))] if ends[0] != 0 => {
+                reading.unmeasured.insert(server);
+            }
+            _ => {}
+        }
+    }
+    reading.flows.extend(routes.into_iter().map(|route| (route, Volume::default())));
 }
 
 /// The node of each socket that one holds.

@@ -64,7 +64,10 @@ fn faults(all: &[&FaultSpan]) -> String {
 }
 
 pub fn idle_links(all: &[&FaultSpan]) -> String {
-    format!("a fault of a link in use: little or no traffic of the system met {}", faults(all))
+    let faults = faults(all);
+    format!(
+        "a fault of a link in use: the load caused little or no traffic on the links of {faults}"
+    )
 }
 
 pub fn no_dns_queries(all: &[&FaultSpan]) -> String {
@@ -73,14 +76,15 @@ pub fn no_dns_queries(all: &[&FaultSpan]) -> String {
 
 pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
     format!(
-        "whether {question}: the traffic of {} was not measured, which needs a current agent there",
+        "whether {question}: the traffic of {} was not measured; that needs a current agent \
+         there, and callers that use no Unix socket",
         names(nodes)
     )
 }
 
 pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = [
-        (before, "the loss of a node in use", "had little or no measured traffic before the fault"),
+        (before, "the loss of a node in use", "got little or none of the load before the fault"),
         (after, "a node after its return", "served little or nothing after the heal"),
     ];
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());

@@ -17,6 +17,8 @@ use firedrill_record::inventory::NodeId;
 const RETURN_TIME: Duration = Duration::from_secs(2);
 /// The traffic of this time before a fault shows whether its nodes were in use.
 const RECENT: Duration = Duration::from_secs(10);
+/// Fewer samples than this do not tell a light load from health checks.
+const BUSY_SAMPLES: usize = 4;
 
 pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
     let faults = |is_selected: fn(&NetworkFault) -> bool| {
@@ -62,10 +64,9 @@ fn unused_nodes(run: &Run) -> Option<String> {
         if nodes.is_empty() {
             continue;
         }
-        let was_busy = busy_routes(run, earlier);
+        let was_busy = busy_at_times(run, earlier);
         // A load balancer may use the node again only after some time.
-        let is_busy =
-            Vec::from_iter(later.0.windows(2).flat_map(|two| busy_routes(run, Period(two))));
+        let is_busy = busy_at_times(run, later);
         for node in nodes {
             let answered = |time: Range<Time>| {
                 let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
@@ -73,7 +74,8 @@ fn unused_nodes(run: &Run) -> Option<String> {
                     o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node)
                 })
             };
-            let serves = |all: &[&Route]| all.iter().any(|route| route.server.node() == Some(node));
+            let serves =
+                |all: &BTreeSet<&Route>| all.iter().any(|route| route.server.node() == Some(node));
             let has_answered = answered(Time::ZERO..issued);
             if !has_answered && !was_busy.iter().any(|route| route.peer_of(node).is_some()) {
                 before.insert(node.as_str());
@@ -88,6 +90,12 @@ fn unused_nodes(run: &Run) -> Option<String> {
         }
     }
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
+}
+
+/// The routes that were busy in some seconds of a period.
+fn busy_at_times<'a>(run: &Run, period: Period<'a>) -> BTreeSet<&'a Route> {
+    let parts = period.0.windows(BUSY_SAMPLES.min(period.0.len()).max(1));
+    parts.flat_map(|part| busy_routes(run, Period(part))).collect()
 }
 
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {

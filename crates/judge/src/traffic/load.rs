@@ -5,7 +5,7 @@ use crate::load::Load;
 use crate::window::first_injection;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::traffic::{Period, Route};
+use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 
 /// The messages for each operation that routes must have which were unused before. A cache may answer the others.
 const MESSAGES_MIN: f64 = 0.1;
@@ -14,16 +14,52 @@ const PROBE_MESSAGES: f64 = 4.0;
 
 /// The share of the samples in which such a route must have traffic. A scrape may have missed the idle second.
 const REGULAR_SHARE: f64 = 0.75;
-/// The messages per second that health checks and scrapes may cause on one route.
-const BACKGROUND_RATE: f64 = 8.0;
+/// The messages per second of a health check that the idle second has missed, and of scrapes.
+const MISSED_CHECK_RATE: f64 = 3.0;
+const SCRAPE_RATE: f64 = 8.0;
+/// The factor by which health checks may exceed those of the idle second, in number and in size.
+const COUNT_SPREAD: f64 = 1.25;
+const SIZE_SPREAD: f64 = 1.5;
+/// More messages per second on one route are not health checks, but another load.
+const CHECK_RATE_MAX: f64 = 100.0;
 
-/// The routes that have more than health checks: more messages than these cause, or one for every two operations.
-/// Without a load, all routes with traffic.
+/// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
+/// travel with heartbeats. In a drill without a load, all routes with traffic.
 pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
-    let operations = operations(run, period) as f64;
-    let limit = (BACKGROUND_RATE * period.length().as_secs_f64()).min(operations / 2.0);
-    let busy = period.flows().into_iter().filter(|(_, volume)| volume.messages as f64 >= limit);
+    let (seconds, operations) = (period.length().as_secs_f64(), operations(run, period) as f64);
+    let idle = Period(run.traffic.idle.as_slice());
+    let (before, idle_seconds) = (idle.flows(), idle.length().as_secs_f64().max(1.0));
+    let of_probes = PROBE_MESSAGES * probe_samples(run, period) as f64;
+    let is_busy = |(route, volume): &(&Route, Volume)| {
+        let usual = before.get(route).copied().unwrap_or_default();
+        let rate = (COUNT_SPREAD * usual.messages as f64 / idle_seconds).min(CHECK_RATE_MAX);
+        let probes = if route.caller == Party::Clients { of_probes } else { 0.0 };
+        let added = volume.messages as f64 - rate * seconds - probes;
+        let size = |volume: Volume| volume.bytes() as f64 / volume.messages as f64;
+        let is_larger = |volume| usual.bytes() > 0 && size(volume) > SIZE_SPREAD * size(usual);
+        added >= SCRAPE_RATE * seconds
+            || added > 0.0
+                && added >= (MISSED_CHECK_RATE * seconds).min(operations / 2.0)
+                && is_regular(period, route, |_| true)
+            || probes == 0.0 && is_regular(period, route, is_larger)
+    };
+    let all = period.flows().into_iter();
+    let busy = all.filter(|flow| run.record.operations.is_empty() || is_busy(flow));
     busy.map(|(route, _)| route).collect()
+}
+
+/// Whether a route has messages with this property in nearly each sample.
+fn is_regular(period: Period, route: &Route, is_selected: impl Fn(Volume) -> bool) -> bool {
+    let uses = period.0.iter().filter(|sample| {
+        let mut flows = sample.reading.flows.iter();
+        flows.any(|(other, volume)| other == route && volume.messages > 0 && is_selected(*volume))
+    });
+    uses.count() as f64 > REGULAR_SHARE * period.0.len() as f64
+}
+
+fn probe_samples(run: &Run, period: Period) -> usize {
+    let Some((first, last)) = period.0.first().zip(period.0.last()) else { return 0 };
+    run.record.probe_samples().filter(|sample| (first.from..last.to).contains(&sample.at)).count()
 }
 
 /// How many operations began in a period.
@@ -62,27 +98,22 @@ pub(crate) fn reach(run: &Run) -> Reach {
         Load::from_record(record),
         steady.0.first(),
         steady.0.last(),
-        has_node_fault,
+        has_node_fault && run.traffic.is_indirect,
     ) else {
         return Reach::Reached;
     };
     let operations = load.between(first.from, last.to).iter().filter(|p| p.is_ok()).count() as f64;
-    let probes = record.probe_samples().filter(|sample| (first.from..last.to).contains(&sample.at));
     let idle = Period(std::slice::from_ref(idle));
     let (before, scale) = (idle.flows(), steady.length().div_duration_f64(idle.length()));
     let is_external = |route: &Route| route.caller.node().xor(route.server.node()).is_some();
     let (mut on_new_routes, mut added) = (0.0, 0.0);
     for (route, volume) in steady.flows().into_iter().filter(|(route, _)| is_external(route)) {
         let usual = before.get(route).map_or(0, |volume| volume.messages);
-        let uses = steady
-            .0
-            .iter()
-            .filter(|s| s.reading.flows.iter().any(|(r, v)| r == route && v.messages > 0));
-        let is_regular = uses.count() as f64 > REGULAR_SHARE * steady.0.len() as f64;
-        on_new_routes += if usual == 0 && is_regular { volume.messages as f64 } else { 0.0 };
+        let is_new = usual == 0 && is_regular(steady, route, |_| true);
+        on_new_routes += if is_new { volume.messages as f64 } else { 0.0 };
         added += volume.messages as f64 - usual as f64 * scale;
     }
-    let of_probes = PROBE_MESSAGES * probes.count() as f64;
+    let of_probes = PROBE_MESSAGES * probe_samples(run, steady) as f64;
     // A route that is in use anyway varies, so it needs a whole message for each operation.
     if on_new_routes - of_probes >= MESSAGES_MIN * operations || added >= operations {
         Reach::Reached

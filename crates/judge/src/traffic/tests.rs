@@ -5,6 +5,7 @@ use crate::fixtures::ms;
 use crate::judge_tests::passing_record;
 use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, not_tested, spec};
 use firedrill_record::history::run::{NodeChange, NodeState};
+use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Reading, TrafficSample};
 use firedrill_record::quantity::Ratio;
 
@@ -73,7 +74,7 @@ fn fault_needs_traffic_on_its_links() {
     let mut silent = run(&both, &elsewhere);
     assert_outcome(&silent, "no-traffic", "the group b had no traffic with others");
     silent.groups.pop();
-    assert_outcome(&silent, "idle-link", "no traffic of the system met fault 1");
+    assert_outcome(&silent, "idle-link", "no traffic on the links of fault 1");
     let mut partial = run(&["n3"], &elsewhere);
     partial.groups.push(GroupRecord::new("n3".into(), vec!["n3".into()], None));
     assert_outcome(&partial, "idle-link", "");
@@ -101,7 +102,7 @@ fn caller_that_is_no_node_must_not_carry_the_load_past_a_fault() {
     };
     assert_outcome(&with(200), "fault-bypassed", "n1 was busy with calls of 10.0.0.9");
     assert_outcome(&with(30), "fault-bypassed", "");
-    assert_eq!(outcome(&with(4)), "");
+    assert_eq!(outcome(&with(2)), "");
 }
 
 #[test]
@@ -118,17 +119,31 @@ fn health_check_on_a_link_is_no_witness() {
 }
 
 #[test]
+fn link_is_in_use_only_if_the_load_adds_to_its_traffic() {
+    let with = |idle: u64, messages: u64, bytes: u64| {
+        let mut run = run(&["n2"], &[(route("n1", "n2"), messages)]);
+        run.traffic.add(Background(sample(0, &[(route("n1", "n2"), idle)])));
+        run.traffic.samples.iter_mut().for_each(|s| s.reading.flows[0].1.sent = bytes);
+        outcome(&run)
+    };
+    for [idle, messages] in [[12, 15], [40, 44], [0, 2]] {
+        assert!(with(idle, messages, 9).starts_with("idle-link"), "{idle} {messages}");
+    }
+    assert_eq!([with(0, 4, 9), with(10, 20, 9), with(40, 40, 90), with(900, 900, 9)], [""; 4]);
+}
+
+#[test]
 fn load_must_add_traffic_to_that_of_an_idle_system() {
     let with = |idle: u64, polls: u64, others: u64| {
         let flows = [(route("clients", "n2"), polls), (route("10.0.0.9", "n3"), others)];
         let mut run = run(&["n2"], &[&flows[..], &[(route("n1", "n2"), 900)]].concat());
-        run.traffic.idle = Some(sample(0, &[(route("clients", "n2"), idle)]));
+        run.traffic.add(Idle(sample(0, &[(route("clients", "n2"), idle)])));
         outcome(&run)
     };
     assert!(with(60, 80, 2).starts_with("load-missed-nodes"));
     assert_eq!([with(60, 260, 0), with(60, 60, 20)], ["", ""]);
     let mut scraped = run(&["n2"], &[]);
-    scraped.traffic.idle = Some(sample(0, &[]));
+    scraped.traffic.add(Idle(sample(0, &[])));
     scraped.traffic.samples[1] = sample(1, &[(route("10.0.0.9", "n3"), 60)]);
     assert_outcome(&scraped, "load-missed-nodes", "");
 }
@@ -159,7 +174,7 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
 /// One finding of each kind.
 pub(crate) fn all() -> Vec<Finding> {
     let mut missed = run(&["n2"], &[(route("n1", "n2"), 50)]);
-    missed.traffic.idle = Some(sample(0, &[]));
+    missed.traffic.add(Idle(sample(0, &[])));
     let elsewhere =
         [(route("n1", "10.0.0.9"), 5), (route("clients", "n2"), 5), (route("n2", "n3"), 5)];
     let runs = [

@@ -35,7 +35,10 @@ pub fn bytes(bytes: u64) -> String {
 
 fn volume(volume: Volume) -> String {
     let connections = count(volume.connections as usize, "new connection");
-    format!("{} and {connections}", bytes(volume.bytes()))
+    match volume.bytes() {
+        0 if volume.connections > 0 => format!("{connections} of unknown size"),
+        total => format!("{} and {connections}", bytes(total)),
+    }
 }
 
 pub(super) fn total<'a>(all: Period, faults: impl Iterator<Item = NetworkFault<'a>>) -> String {
@@ -76,8 +79,12 @@ pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &R
         ),
         _ => "use a port of `ports`, without `url`".into(),
     };
+    let place = match *port {
+        Route::UNIX_SOCKET => "a Unix socket".into(),
+        port => format!("its port {port}"),
+    };
     format!(
-        "{}: {caller} reached {server} directly at its port {port}, and not through the proxy that \
+        "{}: {caller} reached {server} directly at {place}, and not through the proxy that \
          has the fault; {remedy}",
         describe::fault(fault)
     )

@@ -50,7 +50,7 @@ pub struct Route {
     pub caller: Party,
     /// The end that listens.
     pub server: Party,
-    /// The server's port.
+    /// The server's port, or [`Route::UNIX_SOCKET`].
     pub port: u16,
     /// Whether they avoid the place where firedrill applies the faults of their link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -58,6 +58,9 @@ pub struct Route {
 }
 
 impl Route {
+    /// The port of connections to a Unix socket. They have no counts of bytes and messages.
+    pub const UNIX_SOCKET: u16 = 0;
+
     /// Creates a route that faults affect.
     pub fn new(caller: Party, server: Party, port: u16) -> Route {
         Route { caller, server, port, bypasses: false }
@@ -216,6 +219,8 @@ pub struct FaultScope {
 pub enum TrafficObservation {
     /// The traffic just before a load that does not use the nodes' addresses.
     Idle(TrafficSample),
+    /// The traffic just before any other load.
+    Background(TrafficSample),
     /// The traffic during the load.
     Sample(TrafficSample),
     /// The scope of a network fault that was injected.
@@ -226,8 +231,10 @@ pub enum TrafficObservation {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Traffic {
-    /// See [`TrafficObservation::Idle`].
+    /// The traffic just before the load.
     pub idle: Option<TrafficSample>,
+    /// Whether the clients may use other addresses than those of the nodes.
+    pub is_indirect: bool,
     /// The samples of the load, in order.
     pub samples: Vec<TrafficSample>,
     /// The scopes of the network faults.
@@ -238,7 +245,10 @@ impl Traffic {
     /// Adds a fact.
     pub fn add(&mut self, observation: TrafficObservation) {
         match observation {
-            TrafficObservation::Idle(sample) => self.idle = Some(sample),
+            TrafficObservation::Idle(sample) => {
+                (self.idle, self.is_indirect) = (Some(sample), true)
+            }
+            TrafficObservation::Background(sample) => self.idle = Some(sample),
             TrafficObservation::Sample(sample) => self.samples.push(sample),
             TrafficObservation::Fault(scope) => self.faults.push(scope),
         }

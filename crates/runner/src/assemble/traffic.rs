@@ -6,8 +6,10 @@ use reqwest::redirect::Policy;
 
 use crate::drill::traffic::{Options, Url};
 use firedrill_core::condition::Condition;
+use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_record::history::{Call, Step};
 use firedrill_scenario::{ClientSpec, HttpClient, Target, split_url};
 use firedrill_target::provider::Prepared;
 
@@ -26,12 +28,29 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     let is_of_node =
         |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();
     let has_node_fault = prepared.plan.upcoming().into_values().any(is_of_node);
+    let is_exec = matches!(client, Some(ClientSpec::Exec(_)));
+    let is_tested = starts_system && has_node_fault;
     Options {
-        is_indirect: http.is_some() || matches!(client, Some(ClientSpec::Exec(_))),
-        url: http.filter(|_| starts_system && has_node_fault).and_then(url),
+        is_indirect: http.is_some() || is_exec,
+        url: http.filter(|_| is_tested).and_then(url),
+        program_read: read(prepared).filter(|_| is_tested && is_exec),
+        has_node_fault,
         is_trial: prepared.is_trial,
         ..Options::default()
     }
+}
+
+/// A call of the workload's model that changes nothing.
+fn read(prepared: &Prepared) -> Option<Call> {
+    Some(match prepared.scenario.workload.as_ref()?.model {
+        Model::Register => Call::Read { key: 0 },
+        Model::Counter => Call::Total { key: 0 },
+        Model::Set => Call::Elements { key: 0 },
+        Model::Log => Call::ReadLog { key: 0, from: 0 },
+        Model::Bank => Call::Balances,
+        Model::ListAppend => Call::Txn { steps: [Step::Read { key: 0 }].into() },
+        _ => return None,
+    })
 }
 
 /// A gateway may forward only some requests, so this one has the headers and the path of the workload.

@@ -85,9 +85,14 @@ impl Drill {
         let credentials = self.prepare_protection(&systems).await?;
         self.initialize(&systems).await?;
         self.announce_data(&systems).await;
-        if let Err(abort) = self.unless_stopped(systems.prepare()).await.flatten() {
+        let prepare = async {
+            systems.prepare().await?;
+            self.test_program(systems.workload.driver.as_ref()).await
+        };
+        if let Err(abort) = self.unless_stopped(prepare).await.flatten() {
             self.remove_credentials(&systems, credentials).await;
-            if systems.workload.driver.is_partly_prepared() {
+            let is_prepared = matches!(abort, Abort::ProgramMissesNodes);
+            if is_prepared || systems.workload.driver.is_partly_prepared() {
                 self.clean_up(systems.workload.driver.as_ref(), Some(&abort)).await;
             }
             return Err(abort);

@@ -1,5 +1,5 @@
 //! Records the traffic of the nodes during the load, and the links of each fault. Before the first write, it finds out
-//! whether the workload's `url` leads to another system.
+//! whether the workload's `url` or program leads to another system.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,17 +12,20 @@ use crate::error::Abort;
 use firedrill_agent::sockets;
 use firedrill_core::condition::{Condition, Peer, Port};
 use firedrill_core::event::EventKind;
-use firedrill_record::history::Time;
 use firedrill_record::history::traffic::{
-    FaultScope, FaultedLink, Party, Reading, TrafficObservation, TrafficSample,
+    FaultScope, FaultedLink, Party, TrafficObservation, TrafficSample,
 };
+use firedrill_record::history::{Call, Process, Time};
 use firedrill_record::inventory::NodeId;
+use firedrill_workload::client::Driver;
 
 /// The length of a sample.
 const PERIOD: Duration = Duration::from_secs(1);
-/// How often a request to the `url` may miss the nodes, and the pause before the next one.
-const URL_TRIES: u32 = 4;
-const URL_PAUSE: Duration = Duration::from_millis(300);
+/// How often the first request may miss the nodes, and the pause before the next one.
+const TRIES: u32 = 4;
+const PAUSE: Duration = Duration::from_millis(300);
+/// The process that sends the first request of an `exec` client. The load does not use this number.
+const TEST_PROCESS: Process = 1_000_000;
 
 /// What to find out about the load.
 #[derive(Debug, Clone, Default)]
@@ -31,6 +34,10 @@ pub struct Options {
     pub is_indirect: bool,
     /// The workload's `url`, if the drill starts the system and has faults of nodes.
     pub url: Option<Url>,
+    /// A read for an `exec` client, under the same conditions.
+    pub program_read: Option<Call>,
+    /// Whether the plan has faults of nodes.
+    pub has_node_fault: bool,
     /// Whether a search has chosen the faults.
     pub is_trial: bool,
     /// See [`crate::RunOptions::agents_for`].
@@ -55,20 +62,12 @@ impl Drill {
         let Some(Url { client, address, url }) = &self.options.traffic.url else { return Ok(()) };
         self.target.traffic().await;
         let mut status = 0;
-        for _ in 0..URL_TRIES {
+        for _ in 0..TRIES {
             status = client.get(url).send().await.map_or(500, |answer| answer.status().as_u16());
-            if status >= 500 {
+            if status >= 500 || self.may_have_reached_node().await {
                 return Ok(());
             }
-            let is_untouched = |reading: Reading| {
-                let mut used = reading.flows.iter().filter(|(_, volume)| volume.messages > 0);
-                reading.unmeasured.is_empty()
-                    && used.all(|(route, _)| route.caller.node().and(route.server.node()).is_some())
-            };
-            if !self.target.traffic().await.is_some_and(is_untouched) {
-                return Ok(());
-            }
-            sleep(URL_PAUSE).await;
+            sleep(PAUSE).await;
         }
         let (address, owner) = (address.clone(), self.owner(address).await);
         Err(Abort::UrlMissesNodes { address, owner, status })
@@ -84,14 +83,39 @@ impl Drill {
         container.or_else(|| all.into_iter().find_map(sockets::describe_listener))
     }
 
-    /// Starts to count, and returns whether the target does that. If the load may miss the nodes, first records the
-    /// traffic that they have without it.
+    /// Fails if an `exec` client answers reads, and no node notices.
+    pub(super) async fn test_program(&self, driver: &dyn Driver) -> Result<(), Abort> {
+        let Some(read) = &self.options.traffic.program_read else { return Ok(()) };
+        let Ok(mut client) = driver.client(TEST_PROCESS) else { return Ok(()) };
+        self.target.traffic().await;
+        for _ in 0..TRIES {
+            if !client.invoke(read).await.is_ok() || self.may_have_reached_node().await {
+                return Ok(());
+            }
+            sleep(PAUSE).await;
+        }
+        Err(Abort::ProgramMissesNodes)
+    }
+
+    async fn may_have_reached_node(&self) -> bool {
+        self.target.traffic().await.is_none_or(|reading| {
+            let mut used = reading.flows.iter().filter(|(_, volume)| volume.messages > 0);
+            !reading.unmeasured.is_empty()
+                || used.any(|(route, _)| route.caller.node().and(route.server.node()).is_none())
+        })
+    }
+
+    /// Starts to count, and returns whether the target does that. First records the traffic that the nodes have without
+    /// the load.
     pub(super) async fn start_counting(&self) -> bool {
         let is_measured = self.target.traffic().await.is_some();
-        if is_measured && self.options.traffic.is_indirect {
+        let Options { is_indirect, has_node_fault, .. } = self.options.traffic;
+        if is_measured && (is_indirect || has_node_fault && self.options.workload.is_some()) {
             let from = self.clock.now();
             sleep(PERIOD).await;
-            self.record_traffic(from, TrafficObservation::Idle).await;
+            let observation =
+                if is_indirect { TrafficObservation::Idle } else { TrafficObservation::Background };
+            self.record_traffic(from, observation).await;
         }
         is_measured
     }

@@ -10,6 +10,7 @@ use firedrill::drill::Options;
 use firedrill::history::run::Run;
 use firedrill::history::traffic::{Party, Reading, Route, Volume};
 use firedrill::inventory::NodeId;
+use firedrill_judge::not_tested;
 
 use super::platform::{Behavior, Platform};
 use super::{stricter, truth_of_time};
@@ -25,7 +26,7 @@ const FAULT_AT: Millis = 4_000.0;
 pub enum Defect {
     /// The API has found the database's own address, for all requests or for some.
     BypassesProxy,
-    /// The API reaches the database in a way that is not measured, such as a Unix socket.
+    /// The API reaches the database in a way that is not measured, such as UDP. It may check its health directly.
     HiddenPath,
     /// The API calls the database through a relay that is not a node, and only checks its health directly.
     UsesRelay,
@@ -114,6 +115,8 @@ impl Behavior for Application {
         let state = &mut *self.1.lock().unwrap();
         let scraper = Party::Outside("10.0.0.9".into());
         let health_checks = match self.0.defect {
+            Some(Defect::HiddenPath) if self.0.seed.is_multiple_of(3) => NEVER,
+            Some(Defect::HiddenPath) => 40.0 + (self.0.seed % 40 * 50) as f64,
             Some(Defect::UsesRelay) if self.0.seed.is_multiple_of(2) => 200.0,
             Some(Defect::UsesRelay) => 1_000.0,
             _ => NEVER,
@@ -213,6 +216,15 @@ impl Simulation for Setup {
             // An outage that begins after the pause looks exactly like one that it has caused.
             if self.from_heal && self.grace > after - 100.0 {
                 truth.best = 0.0;
+            }
+        }
+        // A link that has only health checks gives a pass, which must say that it has not tested the link.
+        let untested =
+            not_tested::list(&drill.run, &drill.checks, &drill::judge(&drill.run, &drill.checks));
+        if untested.iter().any(|entry| entry.code.name() == "idle-link") {
+            assert!(self.defect.is_some(), "a link in use is called idle: {self:?}");
+            if self.defect == Some(Defect::HiddenPath) {
+                (truth.best, truth.worst) = (0.0, NEVER);
             }
         }
         let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);

@@ -311,6 +311,10 @@ impl Link {
 fn port_list(ports: &BTreeSet<u16>) -> String {
     match ports.len() {
         count if count > PORTS_MAX => format!("{count} ports"),
-        _ => Vec::from_iter(ports.iter().map(|port| format!(":{port}"))).join(" "),
+        _ => Vec::from_iter(ports.iter().map(|port| match *port {
+            Route::UNIX_SOCKET => "Unix socket".into(),
+            port => format!(":{port}"),
+        }))
+        .join(" "),
     }
 }
