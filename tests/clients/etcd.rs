@@ -388,6 +388,7 @@ async fn all_members_return_the_same_data_after_the_load() {
         assert_eq!(load.started + load.dropped, 100, "{load:?}");
         assert!(load.ok > 0, "{load:?}"); // the number depends on the load of the machine
         let reads = final_reads::Options {
+            interval: Duration::ZERO,
             nodes: cluster.inventory.ids().cloned().collect(),
             calls: load.final_calls.clone(),
             process: load.next_process,

@@ -7,6 +7,7 @@ mod exec_multiplexed;
 mod http;
 mod http_operations;
 mod http_requests;
+mod message_users;
 mod messages;
 #[cfg(feature = "mysql")]
 mod mysql;

@@ -8,19 +8,19 @@ use serde_json::Value;
 
 const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/rooms.py");
 
-const WEBSOCKET: &str = "websocket: {url: 'ws://{address}/socket', login: {post: /login}, \
+pub(super) const WEBSOCKET: &str = "websocket: {url: 'ws://{address}/socket', login: {post: /login}, \
     send: [{join: '{key}', after: '{cursor}', as: '{subscriber}'}], confirm: $.joined, \
     replies: [{to: $.challenge, send: {proof: 1}}], gap: {path: $.recovered, equals: false}, \
     publish: {frame: {say: '{value}', ref: '{id}'}, ack: {path: $.ack, equals: '{id}'}, \
     refused: $.error}, receive: {value: $.text, cursor: $.id}}";
-const EVENTS: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
+pub(super) const EVENTS: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
     subscribe: {get: '/events/{key}'}, gap: {event: reset}}";
-const POLL: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
+pub(super) const POLL: &str = "http: {login: {post: /login}, publish: {post: '/say/{key}', body: '{value}'}, \
     subscribe: {get: '/poll/{key}'}, gap: $.limited, \
     receive: {value: \"$.rooms['{key}'][*].text\", cursor: $.next, query: since}}";
 
 /// A drill that restarts the server. Subscribers come back later than publishers, so they have to resume.
-fn scenario(behaviour: &str, client: &str, checks: &str) -> String {
+pub(super) fn scenario(behaviour: &str, client: &str, checks: &str) -> String {
     format!(
         "name: rooms\ntarget: {{local: {{nodes: {{a: dc1}}, command: [python3, '{SERVER}', \
          '{{listen.client.host}}', '{{listen.client.port}}', '{{data}}', {behaviour}]}}}}\n\
@@ -32,7 +32,7 @@ fn scenario(behaviour: &str, client: &str, checks: &str) -> String {
 }
 
 /// Returns the output, and the first check of the report.
-fn drill(home: &Home, scenario: &str) -> (RunOutput, Value) {
+pub(super) fn drill(home: &Home, scenario: &str) -> (RunOutput, Value) {
     home.write("s.yaml", scenario);
     let output = home.run_until_conclusive(|| home.command("run s.yaml --json report.json"));
     let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();

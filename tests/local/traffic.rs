@@ -111,7 +111,7 @@ fn exec_client_of_another_system_ends_the_drill_before_the_load() {
     let client = "{exec: {command: [python3, client.py]}}, model: counter, workers: 1";
     let home = home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
     home.write("client.py", CLIENT_OF_OWN_SERVER);
-    home.run_with_retries("run s.yaml").expect(3, &["answered reads, and no node got them"]);
+    home.run_with_retries("run s.yaml").expect(3, &["got answers, and no node got a request"]);
     // Without an answer to that read, the record decides.
     let refusal = "if call and (totals or call['f'] == 'add'):";
     home.write("client.py", &CLIENT_OF_OWN_SERVER.replace("if call:", refusal));

@@ -133,6 +133,8 @@ codes! {
         NothingRestored "nothing-restored",
         /// The subscribers of a channel received its messages in different orders.
         OrdersDiffer "orders-differ",
+        /// After a fault, a cursor named another message than before it.
+        CursorReused "cursor-reused",
         /// Elements or messages came in another order than they were sent.
         OutOfOrder "out-of-order",
         /// An alert that does not belong to the fault fired.
@@ -271,6 +273,10 @@ codes! {
         NodeDied "node-died",
         /// The record ends while missing messages might still arrive.
         NotDrained "not-drained",
+        /// Subscribers were disconnected, but no message tested how they resume.
+        ResumeUntested "resume-untested",
+        /// The messages that the server has stored could not be read completely.
+        HistoryUnread "history-unread",
         /// The clients did too little in some phase.
         NotEnoughWork "not-enough-work",
         /// A place could not be searched for clear text, or was empty.

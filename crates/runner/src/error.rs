@@ -198,7 +198,7 @@ pub(crate) enum Abort {
     )]
     UrlMissesNodes { address: String, owner: Option<String>, status: u16 },
     #[error(
-        "the `exec` client answered reads, and no node got them, so it uses another system; the \
+        "the `exec` client got answers, and no node got a request, so it uses another system; the \
          load was not started; let the client use the addresses that it gets from firedrill"
     )]
     ProgramMissesNodes,

@@ -29,6 +29,9 @@ pub struct MqttClient {
     pub persistent: bool,
     /// The signal that announces a gap. Default: none, so that all gaps are silent.
     pub gap: Option<MqttGap>,
+    /// Connect over a WebSocket with this path, such as `/mqtt`. Default: over TCP.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub websocket: Option<At<String>>,
     /// The user name. Default: no login.
     pub username: Option<String>,
     /// The password of the user.
@@ -45,6 +48,7 @@ impl Default for MqttClient {
             topic: At::without_place("firedrill/{run}/{key}".into()),
             persistent: true,
             gap: None,
+            websocket: None,
             username: None,
             password: None,
             tls: None,

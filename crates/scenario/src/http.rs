@@ -1,5 +1,6 @@
 //! The options of the `http` client: where the service is, and which requests to send.
 
+mod for_each;
 mod messages;
 mod operations;
 mod results;
@@ -18,6 +19,7 @@ use crate::fault::{At, Place};
 use firedrill_core::secret::Secret;
 use firedrill_record::quantity::Span;
 
+pub use for_each::ForEach;
 pub use messages::{Condition, Frames, JsonPath, Receive, Reply, WebsocketClient};
 pub(crate) use operations::is_only_placeholder;
 pub use operations::operation_names;
@@ -46,9 +48,17 @@ pub struct HttpClient {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, At<Secret>>,
     /// The request with which each worker logs in before its first request, and again after a status 401 or a redirect
-    /// to the path of this request. Each worker keeps its own cookies.
+    /// to the path of this request. Each worker keeps its own cookies, and the values that it captures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<Box<At<HttpRequest>>>,
+    /// The number of users. Each worker and subscriber is one of them, and `{user}` is its number from 0. 1 to 10000.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "bounds::optional_integer::<_, 1, 10000>"
+    )]
+    #[schemars(range(min = 1, max = 10000))]
+    pub users: Option<u32>,
     /// The requests to send, instead of a GET of `path` or `url`. Their paths are appended to `url`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<At<HttpRequest>>,
@@ -59,10 +69,13 @@ pub struct HttpClient {
     /// For the model `messages`: the request that publishes `{value}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub publish: Option<Box<At<HttpRequest>>>,
-    /// For the model `messages`: the request that subscribes. Its answer is a stream of server-sent events, or else it
-    /// is repeated as a long poll. `{cursor}` is that of the last message, and empty at first.
+    /// For the model `messages`: the request that subscribes. Its answer is a stream of server-sent events or JSON
+    /// lines, or else it is repeated as a poll. `{cursor}` is that of the last message, and empty at first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subscribe: Option<Box<At<HttpRequest>>>,
+    /// For the model `messages`: the request that reads the stored messages of a channel, at the end and after a gap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<Box<At<HttpRequest>>>,
     /// For the model `messages`: where an event or an answer has messages. Default: anywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receive: Option<At<Receive>>,
@@ -158,16 +171,16 @@ pub struct HttpRequest {
     /// A text that the answer must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<At<String>>,
-    /// In `prepare`: values of the answer, by the names of the placeholders that stand for them in later requests.
+    /// In `prepare` and `login`: values of the answer, by the names of their placeholders in later requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capture: BTreeMap<String, At<Selector>>,
-    /// In `prepare` and `cleanup`: send the request for each key. Default: once.
+    /// In `prepare` and `cleanup`: send the request for each `key`, each `user`, or `[key, user]`. Default: once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_each: Option<ForEach>,
     /// In `read`, `total` and `dequeue`: where the answer has the value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Selector>,
-    /// In `elements` and `read-log`: where the answer has the values.
+    /// In `elements`, `read-log` and `history`: where the answer has the values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values: Option<Selector>,
     /// In `append`: where the answer has the id of the message, a number that grows within a log.
@@ -176,9 +189,12 @@ pub struct HttpRequest {
     /// In `cas`: where the answer says `true` or `false`. Default: the status decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub swapped: Option<Selector>,
-    /// In `elements` and `read-log`: how to get the next page. Default: there is only one.
+    /// In `elements`, `read-log` and `history`: how to get the next page. Default: there is only one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<NextPage>,
+    /// In `subscribe`: the time from the start of one poll to the next. Default: at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval: Option<Span>,
     /// In reads and `dequeue`: the status codes that mean that there is no value. Default: 204 and 404.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_found: Option<StatusCodes>,
@@ -188,10 +204,11 @@ pub struct HttpRequest {
     /// In `use`: the status codes that mean that the credential is refused. Default: 302, 303, 307, 401 and 403.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied: Option<StatusCodes>,
-    /// In `operations`: the status codes that mean that the operation did not happen, in addition to 4xx.
+    /// In `operations`: the status codes that mean that the operation did not happen, in addition to 4xx except
+    /// 408 and 499.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fail: Option<StatusCodes>,
-    /// In writes: the status codes that leave the outcome unknown, in addition to all unexpected ones except 4xx.
+    /// In writes: the status codes that leave the outcome unknown, in addition to all that are not in `fail`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<StatusCodes>,
     /// In `publish` of the client `websocket`: the frame to send instead of a request; a text, or a value as JSON.
@@ -203,14 +220,6 @@ pub struct HttpRequest {
     /// With `frame`: the answers after which the message must never arrive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<At<Condition>>,
-}
-
-/// What a request is repeated for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum ForEach {
-    /// Each of the workload's `keys`.
-    Key,
 }
 
 /// How clients reach the nodes of a service.

@@ -43,6 +43,7 @@ mod lines;
 mod lookalikes;
 mod node_commands;
 mod notify;
+mod offline;
 mod outline;
 mod overrides;
 mod place;
@@ -90,6 +91,7 @@ pub use json::Json;
 pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use node_commands::NodeCommands;
 pub use notify::{ConfluenceSpec, JiraSpec, NotifySpec};
+pub use offline::{Offline, OfflineUsers};
 pub use outline::Outline;
 pub use placeholders::{Part, Piece, Template, Variable};
 pub use probes::{

@@ -174,16 +174,28 @@ type NamedSecrets<'a> = Vec<(String, &'a mut At<Secret>)>;
 fn collect_http<'a>(client: &'a mut HttpClient, path: &str, found: &mut NamedSecrets<'a>) {
     found.extend(client.url.iter_mut().map(|secret| (format!("{path}.url"), secret)));
     collect_fields(&mut client.headers, &format!("{path}.headers"), found);
-    let HttpClient { prepare, requests, cleanup, operations, login, publish, subscribe, .. } =
-        client;
-    for (name, request) in [("login", login), ("publish", publish), ("subscribe", subscribe)] {
+    let HttpClient {
+        prepare,
+        requests,
+        cleanup,
+        operations,
+        login,
+        publish,
+        subscribe,
+        history,
+        ..
+    } = client;
+    for (name, request) in
+        [("login", login), ("publish", publish), ("subscribe", subscribe), ("history", history)]
+    {
         request.iter_mut().for_each(|r| collect_request(r, &format!("{path}.{name}"), found));
     }
     if let Some(Frames { send, ping, replies, .. }) = &mut client.frames {
         let send = send.iter_mut().enumerate().map(|(i, frame)| (format!("send.{i}"), frame));
         let ping = ping.as_mut().map(|frame| ("ping".into(), frame));
         let replies = replies.iter_mut().enumerate();
-        let replies = replies.map(|(i, reply)| (format!("replies.{i}.send"), &mut reply.send));
+        let replies = replies
+            .filter_map(|(i, reply)| Some((format!("replies.{i}.send"), reply.send.as_mut()?)));
         for (name, frame) in send.chain(ping).chain(replies) {
             frame.value.secrets(format!("{path}.{name}"), found);
         }

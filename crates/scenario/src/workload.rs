@@ -36,7 +36,7 @@ pub struct Workload {
     /// file.
     pub rate: crate::RatePlan,
     /// How clients repeat an operation that did not succeed. Default: not at all.
-    pub retries: Option<crate::Retries>,
+    pub retries: Option<At<crate::Retries>>,
     /// Number of keys (counters, sets, queues, logs, channels, or accounts of a bank). 1 to 1000000; at least 2 for a
     /// bank. Default: 10.
     #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
@@ -48,6 +48,9 @@ pub struct Workload {
     pub subscribers: Option<At<u32>>,
     /// For the model `messages`: how subscribers notice a dead connection, and connect again.
     pub reconnect: Option<At<Reconnect>>,
+    /// For the model `messages`: the further subscribers that go offline before each fault, or `none`. Default: one
+    /// for each channel, if the client can resume.
+    pub offline: Option<At<crate::Offline>>,
     /// The zone of the clients. Faults that affect the links of all nodes in this zone to a node outside also affect
     /// the clients. Default: outside all zones.
     pub clients_in: Option<At<String>>,
@@ -114,6 +117,22 @@ impl Workload {
     /// The number of subscribers of each channel.
     pub fn subscribers(&self) -> u32 {
         self.subscribers.map_or(5, |count| count.value)
+    }
+
+    /// The number of further subscribers of each channel that go offline.
+    pub fn offline_subscribers(&self) -> u32 {
+        match self.offline.as_deref() {
+            Some(crate::Offline::None) => 0,
+            Some(crate::Offline::Some(crate::OfflineUsers { share: Some(share), .. })) => {
+                (share.fraction() * f64::from(self.subscribers())).round().max(1.0) as u32
+            }
+            _ => 1,
+        }
+    }
+
+    /// Whether clients send a write again with the same ID.
+    pub fn resends(&self) -> bool {
+        self.retries.is_some_and(|retries| retries.resend)
     }
 
     /// How long reads may miss an acknowledged write.

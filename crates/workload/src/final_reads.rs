@@ -40,6 +40,9 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before each such repetition.
 const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long all reads keep to the interval.
+pub const PACED_TIME: Duration = Duration::from_secs(15);
+
 /// The reads to carry out, and their limits.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Options {
@@ -51,6 +54,9 @@ pub struct Options {
     pub process: Process,
     /// The timeout of one attempt.
     pub timeout: Duration,
+    /// The time between two reads by the system's normal path. After [`PACED_TIME`], it applies only to those that
+    /// follow a failure, so that many keys or a long queue do not outlast the deadline.
+    pub interval: Duration,
     /// No attempt starts after this time, plus the time that the driver takes to prepare.
     pub deadline: Time,
 }
@@ -92,7 +98,7 @@ pub async fn run_expecting(
     sink: Arc<dyn Sink>,
     clock: Clock,
 ) -> Summary {
-    let Options { nodes, calls, process, timeout, deadline } = options;
+    let Options { nodes, calls, process, timeout, interval, deadline } = options;
     let started_at = clock.now();
     let flaw = driver.prepare_final_reads().await.err().map(|error| error.to_string());
     let deadline = deadline + clock.now().since(started_at);
@@ -101,6 +107,9 @@ pub async fn run_expecting(
         sink,
         clock,
         deadline,
+        interval,
+        paced_until: clock.now() + PACED_TIME,
+        next_start: Mutex::default(),
         jobs: Mutex::new(calls.into_iter().map(Job::Final).collect()),
         results: Mutex::default(),
         summary: Mutex::new(Summary { flaw, ..Summary::default() }),
@@ -140,6 +149,9 @@ struct Reader {
     sink: Arc<dyn Sink>,
     clock: Clock,
     deadline: Time,
+    interval: Duration,
+    paced_until: Time,
+    next_start: Mutex<Time>,
     jobs: Mutex<VecDeque<Job>>,
     /// The system's answers. That of a queue has all elements that were taken.
     results: Mutex<Vec<(Call, Option<Outcome>)>>,
@@ -155,6 +167,22 @@ impl Reader {
     }
     fn has_time_left(&self) -> bool {
         self.clock.now() < self.deadline
+    }
+
+    /// Waits for the turn of a read. Returns whether there is time left.
+    async fn wait_for_turn(&self, follows_failure: bool) -> bool {
+        let now = self.clock.now();
+        if follows_failure || now < self.paced_until {
+            let start = {
+                let mut next = self.next_start.lock();
+                let start = now.max(*next);
+                *next = start + self.interval;
+                start
+            };
+            let limit = if follows_failure { self.deadline } else { self.paced_until };
+            self.clock.sleep_until(start.min(limit)).await;
+        }
+        self.has_time_left()
     }
 
     async fn run_jobs(self: Arc<Self>, open: fn(&Arc<Sessions>) -> Session) {
@@ -222,7 +250,7 @@ impl Reader {
     }
 
     async fn repeat(&self, session: &mut Session, position: usize, call: &Call) {
-        while self.has_time_left() {
+        while self.wait_for_turn(false).await {
             let outcome = self.attempt(session, call).await;
             session.renew(&outcome);
             match (call, outcome, &mut self.results.lock()[position].1) {
@@ -239,9 +267,10 @@ impl Reader {
     }
 
     async fn read(&self, session: &mut Session, call: Call) {
-        let mut taken = vec![];
-        while self.has_time_left() {
+        let (mut taken, mut has_failed) = (vec![], false);
+        while self.wait_for_turn(has_failed).await {
             let outcome = self.attempt(session, &call).await;
+            has_failed = !outcome.is_ok();
             session.renew(&outcome);
             match (&call, outcome) {
                 // The queue may have more elements.

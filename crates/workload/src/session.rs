@@ -203,6 +203,13 @@ impl Session {
         }
     }
 
+    /// Prepares for another attempt of the last call.
+    pub(super) fn prepare_resend(&mut self, last: &Outcome) {
+        if !self.client.as_mut().is_ok_and(|client| client.prepare_resend()) {
+            self.renew(last);
+        }
+    }
+
     /// Prepares for the next call. After an unknown outcome, switches to a new process number and a new client. If
     /// there was no client, tries to create one again. Returns whether the process number was retired.
     pub(super) fn renew(&mut self, last: &Outcome) -> bool {

@@ -1,6 +1,7 @@
 //! Drills the delivery of messages on real servers.
 
 mod options;
+mod users;
 mod witnessed;
 
 use std::process::Command;
@@ -30,9 +31,10 @@ struct Drill {
 impl Drill {
     /// `None`: this program is not installed.
     fn new(server: &str) -> Option<Drill> {
-        let [python, synapse] = ["python", "synapse"]
+        let [python, synapse, ntfy] = ["python", "synapse", "ntfy"]
             .map(|name| repository().join("target").join(name).join("bin").display().to_string());
-        let path = format!("{python}:{synapse}:{}:/usr/sbin", std::env::var("PATH").unwrap());
+        let path =
+            format!("{python}:{synapse}:{ntfy}:{}:/usr/sbin", std::env::var("PATH").unwrap());
         if !std::env::split_paths(&path).any(|folder| folder.join(server).exists()) {
             assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have {server}");
             println!("skipped: {server} is not installed");

@@ -104,7 +104,7 @@ fn each_retry_is_an_operation_with_a_value_of_its_own() {
         with_rates(
             &[(0, 100.0)],
             OUTAGE,
-            Retries { max, backoff: Duration::from_millis(100) },
+            Retries { resend: false, max, backoff: Duration::from_millis(100) },
             |_| {},
         )
     });

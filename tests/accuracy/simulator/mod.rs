@@ -113,7 +113,7 @@ mod sample {
 
     #[test]
     fn laws_hold_for_brokers() {
-        laws_hold::<broker::Setup>(0..100);
+        laws_hold::<broker::Setup>(0..200);
     }
 
     #[test]

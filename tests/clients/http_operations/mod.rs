@@ -4,6 +4,7 @@
 mod application;
 mod planted;
 mod protocol;
+mod sessions;
 
 use firedrill_testkit::mock::MockServer;
 use firedrill_testkit::{Home, RunOutput};

@@ -16,8 +16,6 @@ use crate::sockets::{self, Socket};
 use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
 use firedrill_record::inventory::NodeId;
 
-/// The name of callers on this machine that are not known to be nodes.
-const OTHER_PROCESS: &str = "other processes";
 /// How long a reading may try to catch callers, and how many readings do that for one listener.
 const CATCH_TIME: Duration = Duration::from_millis(100);
 const CATCHES_MAX: u32 = 20;
@@ -157,7 +155,7 @@ impl Survey {
             return Some(Route::new(owner?, Party::Outside(to.ip().to_string()), to.port()));
         };
         let other = match from.ip().is_loopback() {
-            true => Party::Outside(OTHER_PROCESS.into()),
+            true => Party::Outside(Party::OTHER_PROCESSES.into()),
             false => Party::Outside(from.ip().to_string()),
         };
         let caller = match (inode, listener.callers.len()) {

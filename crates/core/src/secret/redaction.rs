@@ -70,16 +70,18 @@ static REGISTRY: RwLock<Registry> = RwLock::new(Registry {
 
 /// Adds a value to the known secrets for the lifetime of the process.
 pub fn remember(value: &str) {
-    update(|registry| {
-        registry.secrets.insert(value.to_string());
-        registry.secrets.extend(url::quotable_parts(value));
-        // For the header `Authorization: Bearer TOKEN`, also remember the token alone.
-        let token =
-            ["Bearer ", "Basic ", "Token "].iter().find_map(|scheme| value.strip_prefix(scheme));
-        registry.secrets.extend(token.map(String::from));
-        // A server may quote one field of a body or a frame.
-        registry.secrets.extend(json_secrets(value).map(String::from));
-    });
+    let mut values = vec![value.to_string()];
+    values.extend(url::quotable_parts(value));
+    // For the header `Authorization: Bearer TOKEN`, also remember the token alone.
+    let token =
+        ["Bearer ", "Basic ", "Token "].iter().find_map(|scheme| value.strip_prefix(scheme));
+    values.extend(token.map(String::from));
+    // A server may quote one field of a body or a frame.
+    values.extend(json_secrets(value).map(String::from));
+    // A drill may have a token for each of thousands of users, so the other forms are not computed again.
+    let mut registry = REGISTRY.write();
+    values.retain(|value| registry.secrets.insert(value.clone()));
+    add_forms(&mut registry, &values);
 }
 
 /// The strings that have a secret's name in a text with JSON, such as `42["auth",{"token":"..."}]`.
@@ -122,7 +124,13 @@ pub fn exempt(terms: impl IntoIterator<Item = String>) {
 fn update(change: impl FnOnce(&mut Registry)) {
     let mut registry = REGISTRY.write();
     change(&mut registry);
-    let searched = registry.secrets.iter().filter(|value| {
+    registry.forms.clear();
+    let values = Vec::from_iter(registry.secrets.iter().cloned());
+    add_forms(&mut registry, &values);
+}
+
+fn add_forms(registry: &mut Registry, values: &[String]) {
+    let searched = values.iter().filter(|value| {
         let min_length = match value.bytes().all(|b| b.is_ascii_digit()) {
             true => NUMBER_LENGTH_MIN,
             false => LENGTH_MIN,
@@ -131,10 +139,13 @@ fn update(change: impl FnOnce(&mut Registry)) {
             registry.ordinary.contains(*value) || RESERVED_WORDS.contains(&value.as_str());
         value.len() >= min_length && !is_word && *value != REDACTED
     });
-    let mut forms: Vec<(String, bool)> = searched.flat_map(|value| forms(value)).collect();
-    forms.sort_by(|a, b| b.0.len().cmp(&a.0.len()).then_with(|| a.cmp(b)));
-    forms.dedup();
-    registry.forms = forms;
+    for form in Vec::from_iter(searched.flat_map(|value| forms(value))) {
+        let order =
+            |other: &(String, bool)| form.0.len().cmp(&other.0.len()).then(other.cmp(&form));
+        if let Err(position) = registry.forms.binary_search_by(order) {
+            registry.forms.insert(position, form);
+        }
+    }
 }
 
 /// Returns the texts to search for: the value itself and its encoded forms.

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use foldhash::HashMap;
+use foldhash::{HashMap, HashSet};
 
 use super::connections::Connections;
 use super::interruptions::UNINTERRUPTED;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
-use firedrill_record::history::deliveries::{Delivery, Subscriber};
+use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
 
 /// The kinds of problems, the worst first.
@@ -23,10 +23,22 @@ pub enum Kind {
     Disconnected,
     /// The subscriber received none of the messages after the last fault, or none for `within` at the end.
     Silent,
+    /// No late joiner of the channel got a subscription that works.
+    LockedOut,
     /// No subscriber received the message.
     Lost,
+    /// The server's history lacks the message at the end.
+    Unstored,
+    /// The message is missing within a gap, and the history lacked it, too.
+    Unfilled,
     /// Other subscribers received the message.
     Missed,
+    /// An offline subscriber did not receive the message.
+    MissedOffline,
+    /// The message has the cursor of an earlier one.
+    CursorReused,
+    /// A message of unknown outcome reached only other subscribers.
+    Partial,
     Duplicate,
     OutOfOrder,
     Late,
@@ -51,7 +63,8 @@ pub struct Problem {
     pub message: Option<(Key, Message)>,
     /// The arrival of the message; if it is missing, when it was sent.
     pub at: Time,
-    /// For [`Kind::OutOfOrder`]: the later message that had arrived before.
+    /// For [`Kind::OutOfOrder`]: the later message that had arrived before. For [`Kind::CursorReused`]: the earlier
+    /// one.
     pub other: Option<Message>,
     /// Whether the runner or the client program may be the cause.
     pub is_local: bool,
@@ -80,6 +93,10 @@ impl Inspection<'_> {
         let has_failed = self.connections.local_failure.is_some();
         let is_local = has_failed && (Kind::Disconnected..=Kind::Late).contains(&kind);
         Problem { kind, subscriber: self.number, message, at, other: None, is_local }
+    }
+
+    pub fn is_offline(&self) -> bool {
+        self.connections.role == Role::Offline
     }
 
     pub fn channel(&self) -> &[Publication<'_>] {
@@ -129,7 +146,7 @@ impl Inspection<'_> {
                 let (late, excess) = (problem(Kind::Late), waited - self.spec.within.0);
                 let is_local = late.is_local || self.facts.stalled(acknowledged, at) >= excess;
                 report(Problem { is_local, ..late });
-            } else if at.since(acknowledged) > self.spec.within.0 {
+            } else if at.since(acknowledged) > self.spec.within.0 && !self.is_offline() {
                 report(problem(Kind::AfterReconnection));
             }
         }
@@ -170,22 +187,35 @@ impl Inspection<'_> {
         faults.filter_map(|f| Some(f.injected.as_ref()?.issued)).min().unwrap_or(Time(u64::MAX))
     }
 
-    /// Reports the acknowledged messages that have not arrived. `is_received`: whether any subscriber has a message.
+    /// Reports the messages that have not arrived. `received`: when any subscriber first had each message.
     pub fn check_losses(
         &self,
         arrivals: &Arrivals,
-        is_received: &[bool],
+        received: &[Option<Time>],
         report: &mut impl FnMut(Problem),
     ) {
         let Some(first) = self.connections.all.first() else { return };
         let (channel, gaps) = (self.channel(), &self.connections.gaps);
         let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
-        let is_newcomer = self.connections.is_newcomer;
+        let (is_newcomer, fills) = (self.connections.is_newcomer, &self.connections.fills);
+        let filled: HashSet<&Message> = fills.iter().flat_map(|(_, messages)| *messages).collect();
+        // A subscriber that has a history to read has filled its gaps when it has read it after the last one.
+        let has_history = !is_newcomer && !self.facts.subscriptions.stored.is_empty();
+        let has_filled = fills.last().map(|(from, _)| from) >= gaps.last().map(|(at, _)| at);
+        let is_cut = matches!(
+            self.facts.subscriptions.stored.get(&self.subscriber.key),
+            Some(Stored::Cut(_))
+        );
         // A message that was already on its way may have been distributed before the subscription.
         let due_from = if is_newcomer { self.newcomer_due_from(arrivals) } else { first.from };
         for (position, publication) in channel.iter().enumerate() {
             let is_due = publication.sent >= due_from && arrivals.times[position].is_none();
-            let Some(acknowledged) = publication.acknowledged.filter(|_| is_due) else { continue };
+            // A message of unknown outcome is due when it has reached another subscriber.
+            let is_unknown = matches!(publication.operation.outcome, Outcome::Unknown(_));
+            let reached = received[position].filter(|_| is_unknown && !is_newcomer);
+            let Some(acknowledged) = publication.acknowledged.or(reached).filter(|_| is_due) else {
+                continue;
+            };
             let is_over = |end: Time| {
                 let is_gone = self.connections.all.last().is_some_and(|last| last.end.is_some());
                 let waited = if is_gone && !is_newcomer {
@@ -195,16 +225,37 @@ impl Inspection<'_> {
                 };
                 waited >= self.spec.within.0
             };
+            let is_in_gap = explained.as_ref().is_some_and(|all| all[position]);
             let kind = match self.facts.subscriptions.drained {
-                end if is_newcomer && !end.is_some_and(is_over) => continue,
-                _ if explained.as_ref().is_some_and(|all| all[position]) => Kind::InGap,
-                Some(end) if is_over(end) && is_received[position] => Kind::Missed,
+                end if (is_newcomer || is_unknown) && !end.is_some_and(is_over) => continue,
+                _ if is_in_gap && is_unknown => continue,
+                _ if is_in_gap
+                    && has_history
+                    && !is_cut
+                    && !filled.contains(&publication.message) =>
+                {
+                    if has_filled {
+                        Kind::Unfilled
+                    } else {
+                        Kind::Pending
+                    }
+                }
+                _ if is_in_gap && !self.counts_gaps() => continue,
+                _ if is_in_gap => Kind::InGap,
+                _ if is_unknown => Kind::Partial,
+                Some(end) if is_over(end) && self.is_offline() => Kind::MissedOffline,
+                Some(end) if is_over(end) && received[position].is_some() => Kind::Missed,
                 Some(end) if is_over(end) => Kind::Lost,
                 _ => Kind::Pending,
             };
             let message = Some((publication.key, publication.message));
             report(self.problem(kind, message, publication.sent));
         }
+    }
+
+    /// Whether its announced gaps count. Those of offline subscribers and late joiners are to be expected.
+    pub fn counts_gaps(&self) -> bool {
+        matches!(self.connections.role, Role::Regular | Role::Newcomer)
     }
 
     /// Reports a subscriber without evidence that it received messages both before and after the faults.
@@ -217,7 +268,9 @@ impl Inspection<'_> {
         let first_fault = faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
         let first_arrival = arrivals.order.first().and_then(|position| arrivals.times[*position]);
         if first_arrival.is_none_or(|at| first_fault.is_some_and(|fault| at > fault)) {
-            return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
+            // A system may know only the numbers of the regular subscribers.
+            return problem(Kind::NeverReceived, first_fault.unwrap_or_default())
+                .filter(|_| !self.is_offline());
         }
         let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
         if let Some((at, _)) = self.connections.all.last()?.end
@@ -232,6 +285,10 @@ impl Inspection<'_> {
             Some(length) if length >= within => return problem(Kind::Silent, last_start),
             Some(length) if length > UNINTERRUPTED => return problem(Kind::Untested, last_start),
             _ => {}
+        }
+        // It may have returned after the load, to an announced gap.
+        if self.is_offline() {
+            return None;
         }
         // If the load ends with the last fault, the messages during that fault have to suffice.
         let healed = |fault: &FaultSpan| Some(fault.healed.as_ref()?.effective);
@@ -259,7 +316,7 @@ impl Inspection<'_> {
     }
 
     /// The time from the first to the last acknowledged message that was sent after `start`, if there is one.
-    fn offered(&self, start: Time) -> Option<Duration> {
+    pub fn offered(&self, start: Time) -> Option<Duration> {
         let later = self.facts.publications.since(self.subscriber.key, start).iter();
         let mut times =
             later.filter(|p| p.acknowledged.is_some() && p.sent > start).map(|p| p.sent);
@@ -269,11 +326,13 @@ impl Inspection<'_> {
 }
 
 impl Kind {
-    /// Whether this problem violates the guarantee.
-    pub fn violates(self, guarantee: DeliveryGuarantee) -> bool {
+    /// Whether this problem violates the check.
+    pub fn violates(self, spec: &DeliveryCheck) -> bool {
+        let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
         match self {
-            Kind::Lost | Kind::Missed => guarantee != DeliveryGuarantee::AtMostOnce,
-            Kind::Duplicate => guarantee != DeliveryGuarantee::AtLeastOnce,
+            Kind::Partial => !may_lose && spec.order == Order::Total,
+            Kind::Duplicate => spec.guarantee != DeliveryGuarantee::AtLeastOnce,
+            kind if (Kind::Lost..=Kind::MissedOffline).contains(&kind) => !may_lose,
             kind => kind <= Kind::Late,
         }
     }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use firedrill_record::history::Time;
-use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent};
+use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
+use firedrill_record::history::{Message, Time};
 
 /// A subscription, from its confirmation.
 #[derive(Debug, Clone, Copy)]
@@ -18,7 +18,13 @@ pub struct Connection<'a> {
 #[derive(Debug, Default)]
 pub struct Connections<'a> {
     pub all: Vec<Connection<'a>>,
+    pub role: Role,
+    /// Whether it has at most one subscription, as a newcomer or a late joiner.
     pub is_newcomer: bool,
+    /// When it went offline.
+    pub departures: Vec<Time>,
+    /// Its reads of the history, each with its start.
+    pub fills: Vec<(Time, &'a [Message])>,
     /// The announced gaps, each with its signal.
     pub gaps: Vec<(Time, &'a str)>,
     /// Why the last connection or attempt has ended.
@@ -29,14 +35,23 @@ pub struct Connections<'a> {
 
 impl<'a> Connections<'a> {
     pub fn of(subscriber: &'a Subscriber) -> Connections<'a> {
-        let mut found =
-            Connections { is_newcomer: subscriber.server.is_some(), ..Connections::default() };
+        let (role, is_newcomer) =
+            (subscriber.role, matches!(subscriber.role, Role::Newcomer | Role::LateJoiner));
+        let mut found = Connections { role, is_newcomer, ..Connections::default() };
         for (at, event) in &subscriber.events {
             match event {
                 SubscriberEvent::Subscribed { node } => {
                     found.all.push(Connection { from: *at, end: None, node: node.as_deref() });
                 }
                 SubscriberEvent::Gap(signal) => found.gaps.push((*at, signal)),
+                SubscriberEvent::Filled { from, messages } => found.fills.push((*from, messages)),
+                SubscriberEvent::Left => {
+                    found.departures.push(*at);
+                    found
+                        .all
+                        .last_mut()
+                        .map(|last| last.end.get_or_insert((*at, "it went offline")));
+                }
                 SubscriberEvent::Disconnected { reason, is_local } => {
                     found.last_error = Some(reason);
                     let Some(last) = found.all.last_mut() else { continue };

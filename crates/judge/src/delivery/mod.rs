@@ -9,7 +9,10 @@
 //! | `publications` | the messages of the history, by channel |
 //! | `connections` | when a subscriber was subscribed, and where |
 //! | `arrivals` | the problems of one subscriber |
-//! | `newcomers` | what the subscribers at restored and added nodes must receive |
+//! | `newcomers` | what late joiners and the subscribers at restored and added nodes must receive |
+//! | `resuming` | which messages have tested the way back |
+//! | `stored` | the messages that the server's history lacks |
+//! | `cursors` | the cursors that name two messages |
 //! | `gaps` | the losses that an announced gap explains |
 //! | `total_order` | whether the subscribers of a channel agree |
 //! | `totals` | the problems of all subscribers, and the lag |
@@ -20,11 +23,14 @@
 
 mod arrivals;
 mod connections;
+mod cursors;
 mod gaps;
 mod interruptions;
 mod newcomers;
 mod publications;
 mod reconnect;
+pub(crate) mod resuming;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -200,7 +206,10 @@ const CLIENT_STALL: Duration = Duration::from_millis(400);
 
 /// The restored and added nodes at which no new subscriber has received a message.
 pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
-    let all = run.subscriptions.iter().filter(|all| !all.newcomers.is_empty());
+    let all = run
+        .subscriptions
+        .iter()
+        .filter(|all| all.additional.iter().any(|one| one.server.is_some()));
     all.flat_map(|all| newcomers::untested(&Facts::new(&run.record, all)).into_keys()).collect()
 }
 
@@ -221,14 +230,14 @@ impl<'a> Facts<'a> {
         Facts { record, subscriptions, publications: Publications::new(record), stalls }
     }
 
-    /// All subscribers with their numbers, including the newcomers.
+    /// All subscribers with their numbers, including the additional ones.
     fn subscribers(&self) -> impl Iterator<Item = (usize, &'a Subscriber)> + use<'a> {
-        self.subscriptions.subscribers.iter().chain(&self.subscriptions.newcomers).enumerate()
+        self.subscriptions.subscribers.iter().chain(&self.subscriptions.additional).enumerate()
     }
 
     fn subscriber(&self, number: usize) -> &'a Subscriber {
-        let Subscriptions { subscribers, newcomers, .. } = self.subscriptions;
-        subscribers.get(number).unwrap_or_else(|| &newcomers[number - subscribers.len()])
+        let Subscriptions { subscribers, additional, .. } = self.subscriptions;
+        subscribers.get(number).unwrap_or_else(|| &additional[number - subscribers.len()])
     }
 
     /// Whether the runner or the client program was slow for more than a fifth of the load.

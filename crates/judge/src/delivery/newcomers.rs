@@ -1,4 +1,4 @@
-//! Judges the subscribers that joined a restored or added node.
+//! Judges the subscribers that joined a restored or added node, and the late joiners.
 //!
 //! A newcomer has one subscription, and does not resume. Earlier messages that the server replays to it are ignored. A
 //! node that accepts no newcomer may be a standby, so the result only names it.
@@ -11,7 +11,7 @@ use super::interruptions::UNINTERRUPTED;
 use super::{DeliveryCheck, Facts, ReconnectCheck, text};
 use crate::{Code, Finding, Verdict};
 use firedrill_record::history::Time;
-use firedrill_record::history::deliveries::{NEWCOMER_GRACE, Subscriber};
+use firedrill_record::history::deliveries::{NEWCOMER_GRACE, Role, Subscriber};
 
 /// The time from which messages count for a newcomer.
 fn start(connections: &Connections) -> Time {
@@ -52,16 +52,47 @@ impl Inspection<'_> {
     }
 }
 
-/// Fails a finding of `reconnect` if a restored or added node kept a newcomer without messages.
+/// Reports the channels whose late joiners after the last heal got no subscription that lasted or delivered.
+pub fn locked_out(facts: &Facts, spec: &DeliveryCheck) -> Vec<Problem> {
+    let healed =
+        facts.record.faults.iter().filter_map(|f| Some(f.healed.as_ref()?.effective)).max();
+    let mut channels = BTreeMap::<_, Vec<_>>::new();
+    for (number, subscriber) in facts.subscribers().filter(|(_, one)| one.role == Role::LateJoiner)
+    {
+        let started_at = subscriber.events.first().map(|(at, _)| *at);
+        if let Some(at) = started_at.filter(|at| healed.is_some_and(|healed| *at >= healed)) {
+            let connections = Connections::of(subscriber);
+            let inspection = Inspection { facts, spec, number, subscriber, connections };
+            channels.entry(subscriber.key).or_default().push((at, inspection));
+        }
+    }
+    let is_served = |(_, one): &(Time, Inspection)| {
+        one.connections.all.last().is_some_and(|last| last.end.is_none())
+            || !one.check_deliveries(&mut |_| {}).order.is_empty()
+    };
+    let all = channels
+        .values()
+        .filter(|all| facts.subscriptions.drained.is_some() && !all.iter().any(is_served));
+    let problem = |all: &Vec<(Time, Inspection)>| {
+        let (at, first) = all.first()?;
+        (first.offered(*at)? >= spec.within.0).then(|| first.problem(Kind::LockedOut, None, *at))
+    };
+    all.filter_map(problem).collect()
+}
+
+/// Fails a finding of `reconnect` if a newcomer or a late joiner stayed without messages.
 pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, finding: Finding) -> Finding {
     let spec = &DeliveryCheck { within: spec.within, ..DeliveryCheck::default() };
-    let mut newcomers = facts.subscribers().skip(facts.subscriptions.subscribers.len());
+    let mut newcomers = facts
+        .subscribers()
+        .filter(|(_, one)| matches!(one.role, Role::Newcomer | Role::LateJoiner));
     let silent = newcomers.find_map(|(number, subscriber)| {
         let connections = Connections::of(subscriber);
         let inspection = Inspection { facts, spec, number, subscriber, connections };
         let problem = inspection.check_newcomer(&inspection.check_deliveries(&mut |_| {}));
         problem.filter(|problem| problem.kind == Kind::Silent)
     });
+    let silent = silent.or_else(|| locked_out(facts, spec).pop());
     let Some(silent) = silent.filter(|_| finding.verdict != Verdict::Fail) else { return finding };
     let summary = text::problem(facts, spec, &silent);
     let mut failed = match silent.is_local || facts.is_overloaded() {
@@ -74,7 +105,7 @@ pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, finding: Finding) ->
 
 /// The nodes at which no newcomer received a message after their last return, each with the last error.
 pub fn untested<'a>(facts: &Facts<'a>) -> BTreeMap<&'a str, Option<&'a str>> {
-    let newcomers = facts.subscriptions.newcomers.iter();
+    let newcomers = facts.subscriptions.additional.iter();
     let latest: BTreeMap<_, &Subscriber> =
         newcomers.filter_map(|one| Some(((one.server.as_deref()?, one.key), one))).collect();
     let mut untested: BTreeMap<_, _> = latest

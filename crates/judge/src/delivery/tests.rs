@@ -36,7 +36,7 @@ fn correct_run(random: &mut ChaCha8Rng) -> Run {
     all.add(Entry::Subscribers { keys, each });
     all.drained = Some(ms(LOAD_MS + 3000.0));
     for subscriber in &mut all.subscribers {
-        let (lost, back) = (ms(2005.0), ms(f64::from(random.random_range(21..45)) * 100.0 + 5.0));
+        let (lost, back) = (ms(2005.0), ms(f64::from(random.random_range(28..45)) * 100.0 + 5.0));
         let subscribed = SubscriberEvent::Subscribed { node: None };
         let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
         subscriber.events = vec![(ms(1.0), subscribed.clone()), (lost, closed), (back, subscribed)];
@@ -44,8 +44,8 @@ fn correct_run(random: &mut ChaCha8Rng) -> Run {
             let (key, message) = published(operation);
             let at = operation.invoked + Duration::from_millis(random.random_range(10..60));
             let at = if (lost..back).contains(&at) { back } else { at };
-            let arrives =
-                operation.outcome.is_ok() || operation.outcome == unknown() && random.random();
+            let arrives = operation.outcome.is_ok()
+                || operation.outcome == unknown() && message.sequence % 2 == 0;
             if key == subscriber.key && arrives {
                 subscriber.deliveries.push(Delivery::new(at, key, message));
             }
@@ -151,13 +151,25 @@ fn naive(run: &Run, spec: &DeliveryCheck) -> BTreeSet<Code> {
                     Some(at) if b.invoked < a.invoked => is_sibling(b) && at > gap,
                     Some(at) => {
                         at < gap
-                            && (is_sibling(b) || b.invoked > acknowledged + Duration::from_secs(1))
+                            && (is_sibling(b)
+                                || a.outcome.is_ok()
+                                    && b.invoked > acknowledged + Duration::from_secs(1))
                     }
                     None => false,
                 };
                 a.invoked <= gap && !operations.iter().any(contradicts)
             };
             match arrival(a) {
+                None if a.outcome == unknown()
+                    && !times(|e| matches!(e, SubscriberEvent::Gap(_))).any(is_explained) =>
+                {
+                    let is_strict = spec.order == Order::Total
+                        && spec.guarantee != DeliveryGuarantee::AtMostOnce;
+                    found(
+                        Code::OrdersDiffer,
+                        is_strict && subscribers.iter().any(|other| position(other, a).is_some()),
+                    );
+                }
                 _ if !a.outcome.is_ok() => {}
                 Some(at) => {
                     let starts = times(|e| matches!(e, SubscriberEvent::Subscribed { .. }));
@@ -222,7 +234,7 @@ fn with_newcomer(receives: std::ops::Range<f64>, end: Option<f64>, spec: Message
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
     let all = run.subscriptions.as_mut().unwrap();
     all.add(Entry::Newcomer { key: 0, server: "n1".into() });
-    let newcomer = &mut all.newcomers[0];
+    let newcomer = &mut all.additional[0];
     let closed = SubscriberEvent::Disconnected { reason: "closed".into(), is_local: false };
     newcomer.events.push((ms(3000.0), SubscriberEvent::Subscribed { node: Some("n1".into()) }));
     newcomer.events.extend(end.map(|at| (ms(at), closed)));

@@ -8,11 +8,11 @@ use super::connections::Connections;
 use super::interruptions::{Interruption, Recovery};
 use super::total_order::Edge;
 use super::totals::{EXAMPLES, PHASES, Tally, Totals};
-use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectCheck};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectCheck, resuming};
 use crate::describe::{self, count};
 use crate::spec::{Since, When};
 use crate::timeline::phase_name;
-use firedrill_record::history::deliveries::DAMAGED;
+use firedrill_record::history::deliveries::{DAMAGED, Role, Stored};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Record, Time};
 
 pub const NO_SUBSCRIBERS: &str = "the record has no subscribers";
@@ -25,8 +25,9 @@ pub const TOO_FEW_MESSAGES: &str =
     "; too few messages were sent to tell: raise `rate`, or use fewer `keys`";
 pub const NOT_INTERRUPTED: &str = "no fault disconnected a subscriber or stopped its messages, so \
      nothing shows that they can reconnect; inject a fault into the nodes that serve them";
-const NO_REPLAY: &str = "; resuming is untested, because no message was acknowledged while a \
-     subscriber was away: raise `rate` or `reconnect.backoff`";
+pub const NO_REPLAY: &str = "subscribers were disconnected, but no message was acknowledged while \
+     one was away, so nothing shows that they can resume; raise `rate` or `reconnect.backoff`, set \
+     `offline`, or allow losses with `guarantee: at-most-once`";
 
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
 const IN_FLIGHT: Duration = Duration::from_millis(250);
@@ -86,7 +87,11 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
 
 /// Describes a subscriber at a time: `subscriber 3 (at n1)`.
 fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
-    let name = format!("{}subscriber {number}", if connections.is_newcomer { "new " } else { "" });
+    let name = match connections.role {
+        Role::Regular => format!("subscriber {number}"),
+        Role::Offline => format!("offline subscriber {number}"),
+        _ => format!("new subscriber {number}"),
+    };
     let Some(connection) = connections.latest(at) else { return name };
     let next = connections.all.iter().find(|next| next.from > at);
     let node = |word, node: Option<&str>| node.map(|n| format!(" {word} {n}")).unwrap_or_default();
@@ -96,7 +101,9 @@ fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
         Some((end, _)) => {
             let back = next.map(|next| format!(", back{} at {}", node("on", next.node), next.from));
             let (lost, back) = (node("from", connection.node), back.unwrap_or_default());
-            format!("{name} (disconnected{lost} at {end}{back})")
+            let verb =
+                if connections.departures.contains(&end) { "went away" } else { "disconnected" };
+            format!("{name} ({verb}{lost} at {end}{back})")
         }
     }
 }
@@ -123,6 +130,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
             );
         }
         Kind::Disconnected => format!("never got back{last_error}"),
+        Kind::LockedOut => format!("could not join {own} after {at}{last_error}"),
         Kind::Silent => format!("received none of the messages of {own} after {at}"),
         Kind::Phantom if problem.message == Some(DAMAGED) => {
             format!("received a damaged text at {at}; firedrill.log has the first one")
@@ -131,7 +139,19 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         Kind::WrongChannel => format!("of {own} received {name} of another channel at {at}"),
         Kind::Refused => format!("received the refused {name} at {at}"),
         Kind::Lost => format!("and all others never received {name}"),
-        Kind::Missed => format!("never received {name}"),
+        Kind::Missed | Kind::MissedOffline => format!("never received {name}"),
+        Kind::Unstored => format!("lacks {name}"),
+        Kind::Unfilled => format!("missed {name} in an announced gap, and the history lacked it"),
+        Kind::Partial => format!("never received {name}, which others did"),
+        Kind::CursorReused => {
+            let mut cursors = facts.subscriptions.cursors.iter().filter(|cursor| cursor.at == at);
+            let cursor =
+                cursors.find(|cursor| Some(cursor.message) == problem.message.map(|m| m.1));
+            let text =
+                cursor.map(|cursor| cursor.text.escape_debug().to_string()).unwrap_or_default();
+            let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
+            format!("received {name} with the cursor {text}, which had named {other}")
+        }
         Kind::InGap => format!("missed {name} in an announced gap"),
         Kind::Pending => {
             format!("had not received {name} at the end, but its {} were not over", spec.within)
@@ -157,7 +177,8 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
     });
     let when = publication.map_or(at, |publication| publication.sent);
     let fault = relative_to(fault_of(facts, problem), when);
-    format!("{subscriber} {what}{} ({fault})", origin.unwrap_or_default())
+    let subject = if kind == Kind::Unstored { format!("the history of {own}") } else { subscriber };
+    format!("{subject} {what}{} ({fault})", origin.unwrap_or_default())
 }
 
 /// Counts one kind of problem.
@@ -171,6 +192,16 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
         Kind::Disconnected => format!("{subscribers} never got back"),
         Kind::Silent => format!("{subscribers} stopped receiving"),
         Kind::Lost => format!("{messages} lost for all subscribers"),
+        Kind::LockedOut => {
+            format!("new subscribers could not join {}", count(tally.count, "channel"))
+        }
+        Kind::Unstored => format!("{messages} missing from the server's history"),
+        Kind::Unfilled => format!("{messages} in gaps that the history did not fill"),
+        Kind::MissedOffline => {
+            format!("{messages} missed by {}", count(tally.subscribers, "offline subscriber"))
+        }
+        Kind::CursorReused => format!("{messages} with the cursor of an earlier one"),
+        Kind::Partial => format!("{messages} of unknown outcome received by only some subscribers"),
         Kind::Missed => {
             format!("{messages} missed by some: {} to {subscribers}", deliveries(tally.count))
         }
@@ -199,7 +230,7 @@ fn promise(spec: &DeliveryCheck) -> String {
 /// The violations first, and then the losses and duplicates that the check allows.
 pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
     let [mut violations, mut allowed] = [true, false].map(|violates| {
-        let kinds = totals.problems.iter().filter(|(k, _)| k.violates(spec.guarantee) == violates);
+        let kinds = totals.problems.iter().filter(|(k, _)| k.violates(spec) == violates);
         kinds.filter_map(|(kind, found)| tally(spec, *kind, found)).collect::<Vec<_>>()
     });
     if !totals.cycles.is_empty() {
@@ -208,11 +239,19 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
     }
     if !totals.gaps.is_empty() {
         let missing = deliveries(totals.problems.get(&Kind::InGap).map_or(0, |tally| tally.count));
-        let gaps = format!("{} with {missing} missing", count(totals.gaps.len(), "announced gap"));
+        let state =
+            if facts.subscriptions.stored.is_empty() { "missing" } else { "left to the history" };
+        let gaps = format!("{} with {missing} {state}", count(totals.gaps.len(), "announced gap"));
         match spec.announced_gaps.filter(|max| totals.gaps.len() as u64 > *max) {
             Some(max) => violations.push(format!("{gaps}, limit {max}")),
             None => allowed.push(gaps),
         }
+    }
+    if totals.expected_gaps > 0 {
+        allowed.push(format!(
+            "{} for offline or new subscribers",
+            count(totals.expected_gaps, "announced gap")
+        ));
     }
     let messages = count(facts.publications.acknowledged(), "acknowledged message");
     let subscribers = count(facts.subscriptions.subscribers.len(), "subscriber");
@@ -229,7 +268,7 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
 
 /// Examples of each violation, and of the announced gaps.
 pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<String> {
-    let kinds = totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
+    let kinds = totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
     let examples = kinds.flat_map(|(_, tally)| &tally.examples);
     let mut lines: Vec<_> = examples.map(|example| problem(facts, spec, example)).collect();
     for (key, cycle) in totals.cycles.iter().take(1) {
@@ -267,22 +306,25 @@ pub fn highest_lags(totals: &Totals) -> String {
     format!("; lag p99: {}", lags.collect::<Vec<_>>().join(", "))
 }
 
-/// Says if the drill has not tested how subscribers resume.
+/// Says if the faults have not disconnected the regular subscribers.
 pub fn undisturbed(facts: &Facts) -> &'static str {
-    let needs_replay = facts.subscriptions.subscribers.iter().filter_map(|subscriber| {
-        let all = Connections::of(subscriber).all;
-        let has_message = all.windows(2).filter_map(|two| {
-            let later = facts.publications.since(subscriber.key, two[0].end?.0).iter();
-            let mut times = later.take_while(|p| p.sent < two[1].from).flat_map(|p| p.acknowledged);
-            Some(times.any(|at| at < two[1].from))
-        });
-        has_message.max()
-    });
-    match needs_replay.max() {
-        _ if facts.record.faults.is_empty() => "",
-        None => "; no subscriber was disconnected",
-        Some(false) => NO_REPLAY,
-        Some(true) => "",
+    match facts.record.faults.is_empty() || resuming::has_reconnection(facts) {
+        true => "",
+        false => "; no subscriber was disconnected",
+    }
+}
+
+pub fn incomplete_history(key: Key, stored: &Stored) -> String {
+    match stored {
+        Stored::Unreadable(error) => {
+            format!("the history of {} could not be read: {error}", channel(key))
+        }
+        _ => format!(
+            "the history of {} lacks messages, but it seems cut at {}, because a further one does not \
+             make it longer; add or correct `next`, or raise the limit in the request",
+            channel(key),
+            stored.messages().len()
+        ),
     }
 }
 

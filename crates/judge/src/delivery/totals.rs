@@ -8,9 +8,10 @@ use hdrhistogram::Histogram;
 use super::arrivals::{Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::total_order::{Edge, Graph};
-use super::{DeliveryCheck, Facts, Order};
+use super::{DeliveryCheck, Facts, Order, cursors, newcomers, stored};
 use crate::spec::When;
 use crate::timeline::Timeline;
+use firedrill_record::history::deliveries::Role;
 use firedrill_record::history::{Key, Message, Time};
 
 /// The maximum number of examples of each kind of problem.
@@ -52,6 +53,8 @@ impl Tally {
 pub struct Totals {
     pub problems: BTreeMap<Kind, Tally>,
     pub deliveries: usize,
+    /// The number of gaps that were announced to offline subscribers and late joiners.
+    pub expected_gaps: usize,
     /// The announced gaps, each with its subscriber and its signal.
     pub gaps: Vec<(usize, Time, String)>,
     /// A contradiction between the orders of each channel that has one.
@@ -71,25 +74,32 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
         let channel = facts.publications.channel(key);
         let phase = |sent| PHASES.iter().position(|phase| *phase == timeline.phase(sent));
         let phases: Vec<_> = channel.iter().map(|p| phase(p.sent).unwrap_or_default()).collect();
-        let (mut is_received, mut graph) = (vec![false; channel.len()], Graph::default());
-        let deliveries = subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries);
-        for position in deliveries.filter_map(|d| facts.publications.position(key, d.message)) {
-            is_received[position] = true;
+        let (mut received, mut graph) = (vec![None::<Time>; channel.len()], Graph::default());
+        for delivery in subscribers.iter().flat_map(|(_, subscriber)| &subscriber.deliveries) {
+            if let Some(position) = facts.publications.position(key, delivery.message) {
+                received[position] =
+                    Some(received[position].map_or(delivery.at, |at| at.min(delivery.at)));
+            }
         }
         for &(number, subscriber) in subscribers {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
             let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
             let arrivals = inspection.check_deliveries(&mut report);
-            inspection.check_losses(&arrivals, &is_received, &mut report);
+            inspection.check_losses(&arrivals, &received, &mut report);
             inspection.check_presence(&arrivals).into_iter().for_each(report);
             if spec.order == Order::Total {
                 graph.add(number, &arrivals.order);
             }
             let gaps = inspection.connections.gaps.iter();
-            totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())));
+            match inspection.counts_gaps() {
+                true => {
+                    totals.gaps.extend(gaps.map(|(at, signal)| (number, *at, signal.to_string())))
+                }
+                false => totals.expected_gaps += gaps.len(),
+            }
             // The figures stay comparable between drills whose faults restore different nodes.
-            if inspection.connections.is_newcomer {
+            if subscriber.role != Role::Regular {
                 continue;
             }
             for ((at, publication), phase) in arrivals.times.iter().zip(channel).zip(&phases) {
@@ -101,5 +111,9 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
         }
         totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
     }
+    let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
+    stored::check(facts, &mut report);
+    cursors::check(facts, &mut report);
+    newcomers::locked_out(facts, spec).into_iter().for_each(report);
     totals
 }

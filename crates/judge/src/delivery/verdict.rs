@@ -1,8 +1,10 @@
 //! The check `delivery`: decides which problems are violations, and whether the evidence suffices for a pass.
 
+use foldhash::HashSet;
+
 use super::arrivals::{Kind, Problem};
 use super::totals::{PHASES, Tally, Totals, count};
-use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, text};
+use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, resuming, stored, text};
 use crate::claim::Claim;
 use crate::timeline::phase_name;
 use crate::{Code, Finding, describe};
@@ -10,11 +12,13 @@ use crate::{Code, Finding, describe};
 /// Judges a run.
 pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
     let totals = count(facts, spec);
-    let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec.guarantee));
+    let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
     let is_overloaded = facts.is_overloaded();
     let is_certain = |(kind, tally): &(&Kind, &Tally)| {
         // Servers disconnect slow subscribers, and discard their messages.
-        tally.certain > 0 && !(is_overloaded && (Kind::Disconnected..=Kind::Missed).contains(kind))
+        let may_be_slow = (Kind::Disconnected..=Kind::Partial).contains(kind)
+            && !matches!(kind, Kind::Unstored | Kind::CursorReused);
+        tally.certain > 0 && !(is_overloaded && may_be_slow)
     };
     let has_too_many_gaps = spec.announced_gaps.is_some_and(|max| totals.gaps.len() as u64 > max);
     let summary = || text::summary(facts, spec, &totals);
@@ -38,6 +42,10 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
         Finding::new(Code::NotDrained, text::problem(facts, spec, problem))
     } else if let Some(problem) = unsure(Kind::Untested) {
         Finding::new(Code::TooShort, text::problem(facts, spec, problem))
+    } else if let Some((key, stored)) = stored::incomplete(facts).filter(|_| !may_lose) {
+        Finding::new(Code::HistoryUnread, text::incomplete_history(key, stored))
+    } else if !may_lose && resuming::is_untested(facts) {
+        Finding::new(Code::ResumeUntested, text::NO_REPLAY)
     } else {
         let summary = summary() + &text::highest_lags(&totals) + text::undisturbed(facts);
         let summary = summary + &text::untested_nodes(newcomers::untested(facts));
@@ -51,9 +59,11 @@ fn code(kind: Kind) -> Code {
         Kind::Phantom => Code::Phantom,
         Kind::WrongChannel => Code::WrongChannel,
         Kind::Refused => Code::AbortedRead,
-        Kind::Disconnected | Kind::Silent => Code::NotReconnected,
-        Kind::Lost => Code::LostMessage,
-        Kind::Missed => Code::MissedMessage,
+        Kind::Disconnected | Kind::Silent | Kind::LockedOut => Code::NotReconnected,
+        Kind::Lost | Kind::Unstored | Kind::Unfilled => Code::LostMessage,
+        Kind::Missed | Kind::MissedOffline => Code::MissedMessage,
+        Kind::CursorReused => Code::CursorReused,
+        Kind::Partial => Code::OrdersDiffer,
         Kind::Duplicate => Code::Duplicate,
         Kind::OutOfOrder => Code::OutOfOrder,
         Kind::Late => Code::LateMessage,
@@ -80,12 +90,22 @@ fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals) -> Finding
     let tally = |kind| totals.problems.get(&kind);
     let count = |kind| tally(kind).map_or(0, |tally| tally.count);
     let messages = |kind| tally(kind).map_or(0, |tally| tally.messages.len());
+    // Each message counts once, for its worst kind of loss.
+    let union = |kinds: &[Kind]| {
+        HashSet::from_iter(kinds.iter().filter_map(|kind| tally(*kind)).flat_map(|t| &t.messages))
+            .len()
+    };
+    let lost = [Kind::Lost, Kind::Unstored, Kind::Unfilled];
+    let missing = [&lost[..], &[Kind::Missed, Kind::MissedOffline]].concat();
     for (name, value) in [
         ("subscribers", facts.subscriptions.subscribers.len()),
         ("acknowledged_messages", facts.publications.acknowledged()),
         ("deliveries", totals.deliveries),
-        ("lost_messages", messages(Kind::Lost)),
-        ("missed_messages", messages(Kind::Missed)),
+        ("lost_messages", union(&lost)),
+        ("missed_messages", union(&missing) - union(&lost)),
+        ("missed_offline_messages", messages(Kind::MissedOffline)),
+        ("unstored_messages", messages(Kind::Unstored)),
+        ("partly_delivered_messages", messages(Kind::Partial)),
         ("missing_deliveries", count(Kind::Lost) + count(Kind::Missed)),
         ("late_deliveries", count(Kind::Late)),
         ("duplicate_deliveries", count(Kind::Duplicate)),

@@ -3,6 +3,7 @@
 //! Invariant: an entry never replaces a verdict. If the record would look the same for a system that misses a
 //! requirement, the check is inconclusive instead.
 
+mod messages;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -46,6 +47,10 @@ pub enum NotTestedCode {
     UnmeasuredTraffic,
     /// firedrill imitated a Kubernetes Service, so the cluster did not route the clients.
     ServicePath,
+    /// No message waited for an offline subscriber when a fault began.
+    OfflineUsers,
+    /// Subscribers tried again after an answer at which a browser's `EventSource` gives up.
+    EventSource,
 }
 
 impl NotTestedCode {
@@ -62,6 +67,8 @@ impl NotTestedCode {
             NotTestedCode::UnusedNode => "unused-node",
             NotTestedCode::UnmeasuredTraffic => "unmeasured-traffic",
             NotTestedCode::ServicePath => "service-path",
+            NotTestedCode::OfflineUsers => "offline-users",
+            NotTestedCode::EventSource => "event-source",
         }
     }
 }
@@ -94,7 +101,8 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
-    let all = all.into_iter().chain(traffic::not_tested(run));
+    let all =
+        all.into_iter().chain(traffic::not_tested(run)).chain(messages::not_tested(run, &passed));
     all.filter_map(|(code, text)| Some(NotTested { code, summary: text? })).collect()
 }
 

@@ -11,6 +11,24 @@ use firedrill_record::inventory::NodeId;
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
                                    data loss holds only for the age of that backup";
 
+pub const NO_OFFLINE_SUBSCRIBERS: &str = "the drill had no such subscribers";
+pub const OFFLINE_SUBSCRIBERS_REFUSED: &str = "the further subscribers received nothing; let the \
+                                               system accept their numbers in `{subscriber}`";
+pub const NO_CURSOR: &str = "the subscribers have no cursor or session to resume with; set \
+                             `receive.cursor`, or `offline: {}` if the server remembers them";
+
+pub fn no_backlog(all: &[&FaultSpan]) -> String {
+    format!("no message waited for one at the start of {}", faults(all))
+}
+
+pub fn event_source(count: usize, all: usize, status: u16) -> String {
+    format!(
+        "browsers: {count} of {} tried again after an answer such as status {status}, at which \
+         `EventSource` gives up for good",
+        count_of(all, "subscriber")
+    )
+}
+
 pub fn too_few_operations(all: &[Shortfall]) -> String {
     let all = all.iter().map(|Shortfall { check, limit, operations, required }| {
         format!("{check} needs {required} operations for {limit}, and had {operations}")
@@ -85,7 +103,7 @@ pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
 pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = [
         (before, "the loss of a node in use", "got little or none of the load before the fault"),
-        (after, "a node after its return", "served little or nothing after the heal"),
+        (after, "a node after its return", "got little or none of the load after the heal"),
     ];
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
     let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));

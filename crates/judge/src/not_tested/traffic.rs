@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::{NotTestedCode, text};
 use crate::delivery::untested_nodes;
 use crate::traffic::{NetworkFault, Reach, busy_routes, reach};
-use crate::window::{Window, next_injection};
+use crate::window::Window;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::traffic::{Period, Route};
 use firedrill_record::history::{FaultSpan, Stage, Time};
@@ -16,7 +16,7 @@ use firedrill_record::inventory::NodeId;
 /// A load balancer may need this long to use a node again.
 const RETURN_TIME: Duration = Duration::from_secs(2);
 /// The traffic of this time before a fault shows whether its nodes were in use.
-const RECENT: Duration = Duration::from_secs(10);
+const RECENT: Duration = Duration::from_secs(4);
 /// Fewer samples than this do not tell a light load from health checks.
 const BUSY_SAMPLES: usize = 4;
 
@@ -57,17 +57,19 @@ fn unused_nodes(run: &Run) -> Option<String> {
     let is_balanced = run.record.header.workload.client == "http";
     for window in Window::all(&run.record) {
         let (issued, healed) = (window.injected.issued, window.end());
-        let next = next_injection(&run.record, issued).unwrap_or(Time(u64::MAX));
         let earlier = run.traffic.around(issued - RECENT, issued);
-        let later = run.traffic.within(healed, next);
         let nodes = Vec::from_iter(stopped(run, window.fault).filter(|n| earlier.measures(n)));
         if nodes.is_empty() {
             continue;
         }
         let was_busy = busy_at_times(run, earlier);
-        // A load balancer may use the node again only after some time.
-        let is_busy = busy_at_times(run, later);
         for node in nodes {
+            // A load balancer may use the node again only after some time, and after further faults.
+            let stops = Window::all(&run.record)
+                .filter(|w| stopped(run, w.fault).any(|other| other == node));
+            let next = stops.map(|w| w.injected.issued).filter(|at| *at > issued).min();
+            let next = next.unwrap_or(Time(u64::MAX));
+            let later = run.traffic.within(healed, next);
             let answered = |time: Range<Time>| {
                 let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
                 all.any(|o| {
@@ -76,15 +78,19 @@ fn unused_nodes(run: &Run) -> Option<String> {
             };
             let serves =
                 |all: &BTreeSet<&Route>| all.iter().any(|route| route.server.node() == Some(node));
+            let talks =
+                |all: &BTreeSet<&Route>| all.iter().any(|route| route.peer_of(node).is_some());
             let has_answered = answered(Time::ZERO..issued);
-            if !has_answered && !was_busy.iter().any(|route| route.peer_of(node).is_some()) {
+            if !has_answered && !talks(&was_busy) {
                 before.insert(node.as_str());
             } else if later.length() > RETURN_TIME
                 && later.measures(node)
                 && !answered(healed..next)
             {
-                let is_unused =
-                    is_balanced && has_answered || serves(&was_busy) && !serves(&is_busy);
+                let is_busy = busy_at_times(run, later);
+                let is_unused = is_balanced && has_answered
+                    || serves(&was_busy) && !serves(&is_busy)
+                    || talks(&was_busy) && !talks(&is_busy);
                 after.extend(is_unused.then_some(node.as_str()));
             }
         }

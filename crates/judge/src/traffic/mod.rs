@@ -9,6 +9,7 @@ pub(crate) mod tests;
 pub(crate) mod text;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use super::claim::{Claim, Doubt};
@@ -117,7 +118,8 @@ impl<'a> NetworkFault<'a> {
     }
 
     /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of
-    /// that node, or for a link that did not carry the load, although its other end had the load, too.
+    /// that node, for a node that called that host, or for a link that did not carry the load, although its other end had
+    /// the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
         let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
         busy.iter().copied().find(|route| {
@@ -125,14 +127,15 @@ impl<'a> NetworkFault<'a> {
                 self.names(&Route::new(caller.clone(), route.server.clone(), route.port))
             };
             let is_relayed = |other: &&Route| {
-                is_from(&other.caller) && other.server == route.caller
-                    || is_from(&other.server) && other.caller == Party::Clients
+                is_from(&other.caller) && is_same_host(&other.server, &route.caller)
             };
+            let has_load =
+                |other: &&Route| is_from(&other.server) && other.caller == Party::Clients;
             let is_replaced =
-                || busy.iter().any(is_relayed) && (is_idle || self.carries_less_than(route));
+                || busy.iter().any(has_load) && (is_idle || self.carries_less_than(route));
             matches!(route.caller, Party::Outside(_))
                 && !self.names(route)
-                && (is_from(&Party::Clients) || is_replaced())
+                && (is_from(&Party::Clients) || busy.iter().any(is_relayed) || is_replaced())
         })
     }
 
@@ -176,6 +179,13 @@ impl<'a> NetworkFault<'a> {
         let group = self.silent_group().filter(|_| is_planned && self.unmeasured().is_empty())?;
         Some((Code::NoTraffic, text::silent(self.span(), group, self.run.traffic.all())))
     }
+}
+
+/// Whether a server may also be this caller. Local processes that are not nodes have no name of their own.
+fn is_same_host(server: &Party, caller: &Party) -> bool {
+    let is_local = |host: &str| host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+    server == caller
+        || caller.is_other_process() && matches!(server, Party::Outside(host) if is_local(host))
 }
 
 /// The groups that have run, and are not a part of another one, as each service of a Compose project can be.

@@ -115,7 +115,7 @@ fn health_check_on_a_link_is_no_witness() {
     for direct in [2, 20] {
         assert_outcome(&relayed(direct), "fault-bypassed", "n2 was busy with calls of 10.0.0.9");
     }
-    assert_eq!(outcome(&relayed(200)), "");
+    assert_outcome(&relayed(200), "fault-bypassed", "");
 }
 
 #[test]
@@ -162,13 +162,16 @@ fn dns_fault_without_queries_is_not_tested() {
 
 #[test]
 fn node_that_gets_no_request_after_its_return_is_not_tested() {
-    let mut run = run(&[], &[(route("n2", "n1"), 200)]);
-    run.changes[0].state = Some(NodeState::Down);
-    assert_eq!(outcome(&run), "");
-    let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
-    let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
-    later.for_each(|sample| sample.reading.flows.clear());
-    assert_outcome(&run, "unused-node", "n1 served little or nothing after the heal");
+    // A replica calls its primary.
+    for route in [route("n2", "n1"), route("n1", "n2")] {
+        let mut run = run(&[], &[(route, 200)]);
+        run.changes[0].state = Some(NodeState::Down);
+        assert_eq!(outcome(&run), "");
+        let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
+        let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
+        later.for_each(|sample| sample.reading.flows.clear());
+        assert_outcome(&run, "unused-node", "n1 got little or none of the load after the heal");
+    }
 }
 
 /// One finding of each kind.

@@ -91,9 +91,11 @@ pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &R
 }
 
 pub(super) fn spared(fault: &FaultSpan, Route { caller, server, port, .. }: &Route) -> String {
+    let of_node = format!(", or if it is one, give it the address `{{nodes.{server}.PORT}}`");
+    let of_node = if caller.is_other_process() { of_node.as_str() } else { "" };
     format!(
         "{}: {server} was busy with calls of {caller} at its port {port}, which this fault does \
-         not affect; make that caller a node",
+         not affect; make that caller a node{of_node}",
         describe::fault(fault)
     )
 }

@@ -59,14 +59,14 @@ fn recorded(name: &str) -> Run {
 }
 
 #[test]
-fn pass_says_if_no_message_needed_a_replay() {
+fn reconnection_without_a_replay_is_no_pass() {
     let mut run = recorded("ok--resumed-after-a-kill");
     // The subscribers are away from 2 s to 2.5 s.
     for operation in &mut run.record.operations[8..10] {
         operation.outcome = unknown();
     }
-    let summary = MessageCheck::Delivery(Default::default()).check(&run).summary;
-    assert!(summary.contains("resuming is untested"), "{summary}");
+    assert_eq!(code(&run, r#"{"delivery": {}}"#), Code::ResumeUntested);
+    assert_eq!(code(&run, r#"{"delivery": {"guarantee": "at-most-once"}}"#), Code::Ok);
 }
 
 fn code(run: &Run, check: &str) -> Code {

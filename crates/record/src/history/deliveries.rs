@@ -5,6 +5,7 @@
 //! Invariant: [`Subscriptions::drained`] is set only if the file is complete. A missing line could hide a duplicate, or
 //! look like a loss.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -34,9 +35,12 @@ pub const DAMAGED: (Key, Message) = (Key::MAX, Message { sender: u32::MAX, seque
 pub struct Subscriptions {
     /// The subscribers, by number.
     pub subscribers: Vec<Subscriber>,
-    /// The subscribers that joined a server after it was restored or added. Each has at most one subscription. Their
-    /// numbers follow those of the others.
-    pub newcomers: Vec<Subscriber>,
+    /// The subscribers that firedrill has added, each with its [`Role`]. Their numbers follow those of the others.
+    pub additional: Vec<Subscriber>,
+    /// The cursors that came with messages: for each message the first one, and one that differs.
+    pub cursors: Vec<Cursor>,
+    /// What the server had stored at the end, by channel. Empty if the client cannot read that.
+    pub stored: BTreeMap<Key, Stored>,
     /// The intervals in which the runner was too busy to receive at once, in order.
     pub stalls: Vec<(Time, Time)>,
     /// The end of the drain. `None`: the drill ended early, so missing messages might still have arrived.
@@ -51,12 +55,76 @@ pub struct Subscriptions {
 pub struct Subscriber {
     /// Its channel.
     pub key: Key,
-    /// The only server that it uses, if it is a newcomer.
+    /// How it behaves.
+    pub role: Role,
+    /// The only server that it uses, if it is a [`Role::Newcomer`].
     pub server: Option<String>,
     /// The changes of its subscription, in order.
     pub events: Vec<(Time, SubscriberEvent)>,
     /// The messages that it has received, in order.
     pub deliveries: Vec<Delivery>,
+}
+
+/// How a subscriber behaves.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Role {
+    /// It stays subscribed during the whole drill.
+    #[default]
+    Regular,
+    /// It joins a server that was restored or added, and has at most one subscription.
+    Newcomer,
+    /// It joins at any server when the others have recovered, and has at most one subscription.
+    LateJoiner,
+    /// It goes offline before each fault, and resumes after it.
+    Offline,
+}
+
+/// The cursor with which a subscriber has received a message.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Cursor {
+    /// The number of the subscriber.
+    pub subscriber: u32,
+    /// The arrival.
+    pub at: Time,
+    /// The message.
+    pub message: Message,
+    /// The cursor, or the hash of a long one.
+    pub text: String,
+}
+
+impl Cursor {
+    /// Creates a cursor.
+    pub fn new(subscriber: u32, at: Time, message: Message, text: String) -> Cursor {
+        Cursor { subscriber, at, message, text }
+    }
+}
+
+/// The result of reading a channel's stored messages.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Stored {
+    /// All of them.
+    All(Vec<Message>),
+    /// All of them, from a server that is configured to remove the oldest.
+    Newest(Vec<Message>),
+    /// A list that did not grow with a further message, so the server may have more.
+    Cut(Vec<Message>),
+    /// Why they could not be read.
+    Unreadable(String),
+}
+
+impl Stored {
+    /// The messages that were read.
+    pub fn messages(&self) -> &[Message] {
+        match self {
+            Stored::All(all) | Stored::Newest(all) | Stored::Cut(all) => all,
+            Stored::Unreadable(_) => &[],
+        }
+    }
 }
 
 /// A change of a subscription.
@@ -73,6 +141,17 @@ pub enum SubscriberEvent {
     },
     /// The server has announced with this signal that the subscriber misses messages.
     Gap(String),
+    /// The subscriber has read the channel's history, to fill its gaps.
+    Filled {
+        /// When it began to read.
+        from: Time,
+        /// The messages of that history.
+        messages: Vec<Message>,
+    },
+    /// The server has answered a request for events with this status, after which a browser does not try again.
+    Rejected(u16),
+    /// The subscriber has closed its connection, to go offline.
+    Left,
     /// The connection or the attempt has ended.
     Disconnected {
         /// The cause.
@@ -117,13 +196,24 @@ pub enum Entry {
         /// The number of subscribers of each.
         each: u32,
     },
-    /// The next of the [`Subscriptions::newcomers`].
+    /// The next of the [`Subscriptions::additional`], with the role [`Role::Newcomer`].
     Newcomer {
         /// Its channel.
         key: Key,
         /// Its server.
         server: String,
     },
+    /// The next of them, with another role.
+    Additional {
+        /// Its channel.
+        key: Key,
+        /// Its role.
+        role: Role,
+    },
+    /// Cursors.
+    Cursors(Vec<Cursor>),
+    /// The stored messages of a channel, at the end.
+    Stored(Key, Stored),
     /// Changes of subscriptions, each with its subscriber.
     Events(Vec<(u32, Time, SubscriberEvent)>),
     /// Deliveries.
@@ -161,7 +251,7 @@ impl Subscriptions {
     fn subscriber_mut(&mut self, number: u32) -> Option<&mut Subscriber> {
         match (number as usize).checked_sub(self.subscribers.len()) {
             None => self.subscribers.get_mut(number as usize),
-            Some(index) => self.newcomers.get_mut(index),
+            Some(index) => self.additional.get_mut(index),
         }
     }
 
@@ -174,12 +264,14 @@ impl Subscriptions {
                 self.subscribers = numbers.map(create).collect();
             }
             Entry::Newcomer { key, server } => {
-                self.newcomers.push(Subscriber {
-                    key,
-                    server: Some(server),
-                    ..Subscriber::default()
-                });
+                let (role, server) = (Role::Newcomer, Some(server));
+                self.additional.push(Subscriber { key, role, server, ..Subscriber::default() });
             }
+            Entry::Additional { key, role } => {
+                self.additional.push(Subscriber { key, role, ..Subscriber::default() });
+            }
+            Entry::Cursors(cursors) => self.cursors.extend(cursors),
+            Entry::Stored(key, stored) => _ = self.stored.insert(key, stored),
             Entry::Events(events) => {
                 for (number, at, event) in events {
                     if let Some(subscriber) = self.subscriber_mut(number) {

@@ -23,6 +23,14 @@ pub enum Party {
 }
 
 impl Party {
+    /// The name of callers on the runner's machine that are not known to be nodes.
+    pub const OTHER_PROCESSES: &str = "other processes";
+
+    /// Whether it is such a caller.
+    pub fn is_other_process(&self) -> bool {
+        matches!(self, Party::Outside(name) if name == Party::OTHER_PROCESSES)
+    }
+
     /// The node, if it is one.
     pub fn node(&self) -> Option<&NodeId> {
         match self {

@@ -13,7 +13,7 @@ use firedrill_scenario::{self as scenario, AnswerSelector, HttpClient, HttpReque
 use firedrill_workload::Error;
 use firedrill_workload::client::http::{
     Api, Capture, NextPage, Operation, Operations, Options, Purpose, Request, Routing, Selector,
-    Step, Template,
+    Step, TIMEOUTS, Template,
 };
 use templates::{Templates, text};
 
@@ -25,7 +25,8 @@ pub(super) fn options(
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
     variables.extend(["run", "value", "from", "after"].iter().filter(|_| client.has_run()));
-    variables.extend(client.write_captures());
+    variables.extend(client.write_captures().chain(client.session_values()));
+    variables.extend(client.has_run().then_some("attempt"));
     variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
     variables.extend(["cursor", "subscriber"].iter().filter(|_| client.publish.is_some()));
     let converter = Converter { client, prefix, templates: Templates { variables } };
@@ -86,8 +87,12 @@ impl Converter<'_> {
         // With HTTP/2, servers take the host from the URL.
         let own = client.all_requests().flat_map(|(_, request)| request.headers.keys());
         let sets_host = client.headers.keys().chain(own).any(|h| h.eq_ignore_ascii_case("host"));
+        let login = client.login.as_deref().map(|login| self.step(login)).transpose()?;
         Ok(Api {
             keys: workload.keys.value,
+            users: client.users,
+            login_captures: login.map(|step| step.captures).unwrap_or_default(),
+            resends: workload.resends(),
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,
             operations: self.operations(workload.model)?,
@@ -97,19 +102,25 @@ impl Converter<'_> {
     }
 
     fn step(&self, request: &HttpRequest) -> Result<Step, Error> {
-        let is_for_each_key = request.for_each.is_some();
+        let scenario::ForEach { key: is_for_each_key, user: is_for_each_user } =
+            request.for_each.unwrap_or_default();
         let capture = |(name, source): (&String, &At<AnswerSelector>)| {
-            // Each secret slows down all output, and the values of keys are mostly ids.
+            // Each secret slows down all output, and the values of keys and users are mostly ids.
             let is_credential = is_secret(name)
                 || self.client.is_in_header(name)
                 || matches!(&source.value, AnswerSelector::Json(path) if is_secret(path));
-            let is_secret = !is_for_each_key || is_credential;
+            let is_secret = request.for_each.is_none() || is_credential;
             Ok(Capture { name: name.clone(), selector: selector(source)?, is_secret })
         };
         let captures = request.capture.iter().map(capture).collect::<Result<_, Error>>()?;
         let request = self.request(request)?;
         let purpose = if request.method.is_safe() { Purpose::Read } else { Purpose::Write };
-        Ok(Step { request: Request { purpose, ..request }, is_for_each_key, captures })
+        Ok(Step {
+            request: Request { purpose, ..request },
+            is_for_each_key,
+            is_for_each_user,
+            captures,
+        })
     }
 
     fn operations(&self, model: Model) -> Result<Option<Operations>, Error> {
@@ -139,7 +150,7 @@ impl Converter<'_> {
 
     fn operation(&self, name: &str, source: &HttpRequest) -> Result<Operation, Error> {
         let (purpose, negative, default): (_, _, &[u16]) = match name {
-            "read" | "total" | "elements" | "read-log" => {
+            "read" | "total" | "elements" | "read-log" | "history" => {
                 (Purpose::Read, &source.not_found, &[204, 404])
             }
             "dequeue" => (Purpose::Write, &source.not_found, &[204, 404]),
@@ -156,7 +167,8 @@ impl Converter<'_> {
             Some(_) => has(negative, status),
             None => default.contains(&status) && !is_listed(status),
         };
-        let is_failure = |status| status / 100 == 4 || has(&source.fail, status);
+        let is_failure =
+            |status| status / 100 == 4 && !TIMEOUTS.contains(&status) || has(&source.fail, status);
         let mut request = self.request(source)?;
         let success = std::mem::take(&mut request.status);
         request.status = codes(|s| success.iter().any(|range| range.contains(&s)) && !is_listed(s));
@@ -228,10 +240,12 @@ fn selector(source: &AnswerSelector) -> Result<Selector, Error> {
 }
 
 fn next_page(source: &scenario::NextPage) -> Result<NextPage, Error> {
-    use scenario::NextPage::{Json, Query, Url};
+    use scenario::NextPage::{Json, Offset, Page, Query, Url};
     Ok(match source {
         Url(url) => NextPage::Url(selector(url)?),
         Query { token, query } => NextPage::Query(selector(token)?, query.clone()),
         Json { token, json } => NextPage::Json(selector(token)?, json.clone()),
+        Page { page } => NextPage::Number(page.clone()),
+        Offset { offset } => NextPage::Offset(offset.clone()),
     })
 }

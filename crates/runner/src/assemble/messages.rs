@@ -24,6 +24,7 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         timeout: reconnect.timeout.0,
         heartbeat: reconnect.heartbeat.0,
         seed,
+        offline: offline(workload),
     };
     let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
         || workload.http().is_some_and(|client| client.node_access().is_none());
@@ -36,6 +37,24 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
     })
 }
 
+/// How long before a fault subscribers go offline: long enough for this many messages to their channel, within limits.
+const LEAD_MESSAGES: f64 = 3.0;
+const LEAD_SECONDS: (f64, f64) = (1.0, 30.0);
+
+fn offline(workload: &scenario::Workload) -> messages::Offline {
+    let declared = match workload.offline.as_deref() {
+        Some(scenario::Offline::Some(users)) => Some(users),
+        _ => None,
+    };
+    let lead = LEAD_MESSAGES * f64::from(workload.keys.value) / workload.rate.peak();
+    messages::Offline {
+        each: workload.offline_subscribers(),
+        lead: Duration::from_secs_f64(lead.clamp(LEAD_SECONDS.0, LEAD_SECONDS.1)),
+        length: declared.and_then(|users| Some(users.length?.0)),
+        is_declared: declared.is_some(),
+    }
+}
+
 #[cfg(feature = "mqtt")]
 pub(super) fn mqtt(client: scenario::MqttClient) -> firedrill_workload::client::mqtt::Options {
     firedrill_workload::client::mqtt::Options {
@@ -44,18 +63,23 @@ pub(super) fn mqtt(client: scenario::MqttClient) -> firedrill_workload::client::
         topic: client.topic.value,
         keeps_session: client.persistent,
         announces_gaps: client.gap.is_some(),
+        websocket: client.websocket.map(|path| path.value),
         login: client.username.map(|user| (user, client.password.map(|password| password.value))),
         tls: client.tls.map(super::tls_config),
     }
 }
 
 #[cfg(feature = "nats")]
-pub(super) fn nats(client: scenario::NatsClient) -> firedrill_workload::client::nats::Options {
+pub(super) fn nats(
+    client: scenario::NatsClient,
+    resends: bool,
+) -> firedrill_workload::client::nats::Options {
     use firedrill_workload::client::nats::{JetStream, Login, Options};
     let [password, token, credentials] =
         [client.password, client.token, client.credentials].map(|secret| Some(secret?.value));
     Options {
         subject: client.subject.value,
+        sends_ids: resends,
         jetstream: client.jetstream.map(|at| at.value).map(|jetstream| JetStream {
             stream: jetstream.stream.map(|name| name.value),
             replicas: jetstream.replicas,

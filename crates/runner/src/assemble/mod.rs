@@ -94,7 +94,8 @@ fn workload_driver(
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
-    make_driver(workload.client.value, DriverOptions { model, keys, timeout, run: run.into() })
+    let (resends, run) = (workload.resends(), run.into());
+    make_driver(workload.client.value, DriverOptions { model, keys, timeout, resends, run })
 }
 
 /// The options that all drivers have.
@@ -103,6 +104,9 @@ struct DriverOptions {
     model: Model,
     keys: u32,
     timeout: Duration,
+    /// Whether writes are sent again.
+    #[cfg_attr(not(feature = "nats"), expect(dead_code))]
+    resends: bool,
     /// The name that separates its data from that of other runs and clients.
     run: String,
 }
@@ -111,7 +115,7 @@ struct DriverOptions {
 fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
     let salt = rand::random(); // distinguishes the writes of different runs
     Box::new(move |book: &AddressBook| {
-        let DriverOptions { model, keys, timeout, run } = options.clone();
+        let DriverOptions { model, keys, timeout, run, .. } = options.clone();
         let driver: Arc<dyn Driver> = match client.clone() {
             ClientSpec::Store => {
                 let opening = (model == Model::Bank).then_some((keys, Model::OPENING_BALANCE));
@@ -122,7 +126,7 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
             ClientSpec::Mqtt(client) => Arc::new(Mqtt::new(book, messages::mqtt(client), timeout)?),
             #[cfg(feature = "nats")]
             ClientSpec::Nats(client) => {
-                Arc::new(Nats::new(book, messages::nats(*client), keys, timeout)?)
+                Arc::new(Nats::new(book, messages::nats(*client, options.resends), keys, timeout)?)
             }
             #[cfg(feature = "etcd")]
             ClientSpec::Etcd(client) => {
@@ -320,7 +324,11 @@ fn has_outside_data(workload: &scenario::Workload) -> bool {
 }
 
 fn pace(workload: &scenario::Workload, has_surge: bool) -> Option<drill::pace::Options> {
-    let retries = workload.retries.map(|r| engine::Retries { max: r.max, backoff: r.backoff.0 });
+    let retries = workload.retries.map(|r| engine::Retries {
+        max: r.max,
+        backoff: r.backoff.0,
+        resend: r.resend,
+    });
     let is_paced = has_surge || retries.is_some() || !workload.rate.length().is_zero();
     is_paced.then(|| drill::pace::Options {
         corners: workload.rate.corners().collect(),

@@ -34,22 +34,25 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         is_indirect: http.is_some() || is_exec,
         url: http.filter(|_| is_tested).and_then(url),
         program_read: read(prepared).filter(|_| is_tested && is_exec),
+        has_tested_program: is_tested && is_exec,
         has_node_fault,
         is_trial: prepared.is_trial,
         ..Options::default()
     }
 }
 
-/// A call of the workload's model that changes nothing.
+/// A call of the workload's model that adds nothing.
 fn read(prepared: &Prepared) -> Option<Call> {
     Some(match prepared.scenario.workload.as_ref()?.model {
-        Model::Register => Call::Read { key: 0 },
+        Model::Register | Model::Requests => Call::Read { key: 0 },
         Model::Counter => Call::Total { key: 0 },
         Model::Set => Call::Elements { key: 0 },
         Model::Log => Call::ReadLog { key: 0, from: 0 },
         Model::Bank => Call::Balances,
         Model::ListAppend => Call::Txn { steps: [Step::Read { key: 0 }].into() },
-        _ => return None,
+        // The run has not filled the queue yet.
+        Model::Queue => Call::Dequeue { key: 0 },
+        Model::Messages | Model::Access => return None,
     })
 }
 

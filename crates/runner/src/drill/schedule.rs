@@ -149,6 +149,7 @@ impl Drill {
                 }
                 _ = tick.tick() => {
                     ticks += 1;
+                    self.steer_subscribers(timeline);
                     self.tick(load_start, timeline.counts_from, ticks)?;
                     if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
                         self.emit(EventKind::Status(Box::new(self.status(timeline))));

@@ -258,6 +258,14 @@ impl Drill {
         {
             self.emit(EventKind::Note(note));
         }
+        let resends = self.options.pace.as_ref().is_some_and(|pace| pace.retries.resend);
+        if let (Ok(Some(summary)), true) = (&ended, resends) {
+            self.emit(EventKind::Note(match summary.resent {
+                0 => "no write of unknown outcome was sent again, so the system got no copy to drop; \
+                      `pause` or `latency` causes such writes".into(),
+                count => format!("writes of unknown outcome that were sent again: {count}"),
+            }));
+        }
         scheduled.and(ended)
     }
 
@@ -285,6 +293,8 @@ impl Drill {
                 calls: summary.final_calls,
                 process: summary.next_process,
                 timeout: self.options.header.workload.timeout.0,
+                interval: Duration::from_secs(1)
+                    .div_f64(self.options.header.workload.rate.per_second()),
                 deadline: self.clock.now() + FINAL_READS_LIMIT,
             };
             let reads = options.calls.len() * (1 + options.nodes.len());

@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::Drill;
+use super::timeline::Timeline;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::run::Stage;
@@ -40,7 +41,8 @@ impl Drill {
         };
         let publishers = self.options.header.workload.workers.max(subscribers.keys * 3);
         let newcomers = self.options.plan.inventory.nodes().len() as u32 * NEWCOMERS_PER_SERVER;
-        let connections = u64::from(subscribers.subscribers() + publishers + newcomers);
+        let additional = newcomers + subscribers.keys * (subscribers.offline.each + 1);
+        let connections = u64::from(subscribers.subscribers() + publishers + additional);
         let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let limit = maximum.unwrap_or(MAX_FILES).min(MAX_FILES);
@@ -69,7 +71,7 @@ impl Drill {
         let started =
             Subscribers::start(&messaging.subscribers, driver, self.monitor.clone(), self.clock);
         let subscribers = started.map_err(Abort::failed)?;
-        self.unless_stopped(subscribers.wait_until_subscribed()).await?;
+        self.unless_stopped(self.test_subscriptions(subscribers.wait_until_subscribed())).await??;
         Ok(self.subscribers.lock().insert(subscribers).publishers())
     }
 
@@ -83,16 +85,22 @@ impl Drill {
         self.subscribers.lock().iter().for_each(|subscribers| subscribers.test_restored(nodes));
     }
 
-    /// Returns how much longer the load may have to continue, because a subscriber is not back after the last heal, or
-    /// because a restored node is not tested yet.
+    /// Lets subscribers go offline before the next fault, and return or join after the recovery.
+    pub(super) fn steer_subscribers(&self, timeline: &Timeline) {
+        if let Some(subscribers) = &*self.subscribers.lock() {
+            subscribers.follow(messages::Faults {
+                next_at: timeline.next_fault().map(|(at, _)| at),
+                is_any_active: timeline.active().next().is_some(),
+                healed_at: *self.healed.lock(),
+            });
+        }
+    }
+
+    /// Returns how much longer the load may have to continue after the last heal, for the subscribers.
     pub(super) fn time_to_reconnect(&self) -> Option<Duration> {
-        let (messaging, healed) = (self.options.messaging.as_ref()?, (*self.healed.lock())?);
-        let limit = healed + messaging.extension? + messaging.subscribers.longest_reconnection();
-        let left = limit.since(self.clock.now());
-        let subscribers = self.subscribers.lock();
-        let (subscribers, within) = (subscribers.as_ref()?, messaging.extension?);
-        let is_done = subscribers.are_back(healed) && subscribers.have_tested_nodes(within);
-        (!left.is_zero() && !is_done).then_some(left)
+        let (within, healed) =
+            (self.options.messaging.as_ref()?.extension?, (*self.healed.lock())?);
+        self.subscribers.lock().as_ref()?.time_to_recover(healed, within)
     }
 
     /// Disconnects the subscribers. After a complete load, they first receive the last messages.

@@ -15,7 +15,7 @@ use firedrill_core::event::EventKind;
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, TrafficObservation, TrafficSample,
 };
-use firedrill_record::history::{Call, Process, Time};
+use firedrill_record::history::{Call, Outcome, Process, Reply, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 
@@ -34,7 +34,9 @@ pub struct Options {
     pub is_indirect: bool,
     /// The workload's `url`, if the drill starts the system and has faults of nodes.
     pub url: Option<Url>,
-    /// A read for an `exec` client, under the same conditions.
+    /// Whether the workload has an `exec` client, under the same conditions.
+    pub has_tested_program: bool,
+    /// The read that tests it.
     pub program_read: Option<Call>,
     /// Whether the plan has faults of nodes.
     pub has_node_fault: bool,
@@ -89,12 +91,30 @@ impl Drill {
         let Ok(mut client) = driver.client(TEST_PROCESS) else { return Ok(()) };
         self.target.traffic().await;
         for _ in 0..TRIES {
-            if !client.invoke(read).await.is_ok() || self.may_have_reached_node().await {
+            let outcome = client.invoke(read).await;
+            if !outcome.is_ok() || self.may_have_reached_node().await {
                 return Ok(());
+            } else if !read.is_read() && outcome != Outcome::Ok(Reply::Value(None)) {
+                break; // it has taken an element of another system
             }
             sleep(PAUSE).await;
         }
         Err(Abort::ProgramMissesNodes)
+    }
+
+    /// Fails if an `exec` client gets subscriptions, and no node notices. `subscribe` returns whether it has any.
+    pub(super) async fn test_subscriptions(
+        &self,
+        subscribe: impl Future<Output = bool>,
+    ) -> Result<(), Abort> {
+        let is_tested = self.options.traffic.has_tested_program;
+        if is_tested {
+            self.target.traffic().await;
+        }
+        match subscribe.await && is_tested && !self.may_have_reached_node().await {
+            true => Err(Abort::ProgramMissesNodes),
+            false => Ok(()),
+        }
     }
 
     async fn may_have_reached_node(&self) -> bool {

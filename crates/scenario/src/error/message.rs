@@ -52,6 +52,18 @@ pub enum MessageError {
     ExistingStream,
     #[error("`password` needs `username`")]
     PasswordWithoutUser,
+    #[error("`resend` works with the models `messages`, `set` and `log`, not with `{0}`")]
+    ResendWithModel(Model),
+    #[error("client `{0}` sends no id by which the server could drop a copy")]
+    ResendWithoutIds(&'static str),
+    #[error("expected the path of the broker's WebSocket, such as `/mqtt`")]
+    InvalidWebsocketPath,
+    #[error("the reply has neither `send` nor `capture`")]
+    EmptyReply,
+    #[error("a value of a frame needs a JSONPath, such as `$.id`")]
+    CaptureWithoutPath,
+    #[error("`{0}` is for `users`, which is not set")]
+    WithoutUsers(&'static str),
 }
 
 impl MessageError {
@@ -61,6 +73,8 @@ impl MessageError {
             Self::OtherModel { model: Model::Messages, .. } | Self::AckWithoutFrame => {
                 "leave it out"
             }
+            Self::ResendWithModel(_) | Self::ResendWithoutIds(_) => "leave out `resend`",
+            Self::WithoutUsers(_) => "add their number to the client, such as `users: 50`",
             Self::OtherModel { .. } => "leave it out, or set `model: messages`",
             Self::CheckWithoutModel(_) => "set `workload.model: messages` (docs/messages.md)",
             Self::TooManySubscribers { .. } => "`subscribers` counts for each of the `keys`",

@@ -15,8 +15,9 @@ pub enum OperationError {
     )]
     InvalidJsonPath(String),
     #[error(
-        "expected the JSONPath of a URL, `{{header: NAME}}`, or `token` with either `query` or \
-         `json`, such as `{{token: $.end, query: from}}`"
+        "expected the JSONPath of a URL, `{{header: NAME}}`, `{{page: NAME}}`, \
+         `{{offset: NAME}}`, or `token` with either `query` or `json`, \
+         such as `{{token: $.end, query: from}}`"
     )]
     InvalidNext,
     #[error("`next` sends the token in `json`, but the request has no JSON object as its body")]

@@ -119,8 +119,12 @@ impl fmt::Display for Condition {
 pub struct Reply {
     /// The frames that need an answer.
     pub to: At<Condition>,
-    /// The answer.
-    pub send: At<Json>,
+    /// The answer. Default: none.
+    pub send: Option<At<Json>>,
+    /// Values of the frame, by the names of their placeholders in later frames and in the URL. They outlast the
+    /// connection, and are empty at first.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub capture: BTreeMap<String, At<Selector>>,
 }
 
 /// The frames of a WebSocket that are no messages.
@@ -163,8 +167,15 @@ pub struct WebsocketFields {
     /// The headers of all requests, including the one that opens the WebSocket.
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
-    /// The request with which each publisher and subscriber logs in. Each keeps its own cookies.
+    /// The request with which each publisher and subscriber logs in. Each keeps its own cookies and captured values.
     pub login: Option<Box<At<HttpRequest>>>,
+    /// The number of users. Each publisher and subscriber is one of them, and `{user}` is its number from 0. 1 to
+    /// 10000.
+    #[serde(default, deserialize_with = "bounds::optional_integer::<_, 1, 10000>")]
+    #[schemars(range(min = 1, max = 10000))]
+    pub users: Option<u32>,
+    /// The request that reads the stored messages of a channel, at the end and after a gap.
+    pub history: Option<Box<At<HttpRequest>>>,
     /// The requests to send before the load, in order. They can `capture` values for later requests and frames.
     #[serde(default)]
     pub prepare: Vec<At<HttpRequest>>,
@@ -187,6 +198,8 @@ impl From<WebsocketFields> for WebsocketClient {
             url: Some(fields.url),
             headers: fields.headers,
             login: fields.login,
+            users: fields.users,
+            history: fields.history,
             prepare: fields.prepare,
             cleanup: fields.cleanup,
             publish: Some(fields.publish),
@@ -218,7 +231,7 @@ impl HttpClient {
             self.websocket_path().iter().for_each(|path| add(path, url.place, true));
         }
         let frames = self.frames.iter().flat_map(|f| {
-            f.send.iter().chain(&f.ping).chain(f.replies.iter().map(|reply| &reply.send))
+            f.send.iter().chain(&f.ping).chain(f.replies.iter().flat_map(|reply| &reply.send))
         });
         for frame in frames {
             let mut texts = vec![];
@@ -252,6 +265,7 @@ impl HttpClient {
         let of_messages = [
             ("publish", self.publish.as_ref().map(|at| at.place)),
             ("subscribe", self.subscribe.as_ref().map(|at| at.place)),
+            ("history", self.history.as_ref().map(|at| at.place)),
             ("receive", self.receive.as_ref().map(|at| at.place)),
             ("gap", self.gap.as_ref().map(|at| at.place)),
             ("poll_timeout", self.poll_timeout.map(|at| at.place)),
@@ -296,13 +310,23 @@ impl HttpClient {
         {
             path_error(path).into_iter().for_each(|error| refuse(url.place, error));
         }
-        let captures = self.prepare.iter().flat_map(|request| &request.capture);
+        for reply in self.frames.iter().flat_map(|frames| &frames.replies) {
+            if reply.send.is_none() && reply.capture.is_empty() {
+                refuse(reply.to.place, Invalid::EmptyReply.into());
+            }
+            for source in reply.capture.values().filter(|s| !matches!(s.value, Selector::Json(_))) {
+                refuse(source.place, Invalid::CaptureWithoutPath.into());
+            }
+        }
+        let captures =
+            self.prepare.iter().flat_map(|request| &request.capture).chain(self.session_captures());
         for (name, selector) in captures.filter(|(name, _)| OF_SUBSCRIBERS.contains(&name.as_str()))
         {
             refuse(selector.place, Invalid::ReservedCapture(name.clone()).into());
         }
         let mut known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
-        known.extend(["id", "key", "run", "value"].iter().chain(OF_SUBSCRIBERS));
+        known.extend(["id", "key", "run", "value", "attempt"].iter().chain(OF_SUBSCRIBERS));
+        known.extend(self.session_values());
         let texts = self.subscription_texts();
         for (text, _) in texts.iter().filter(|(_, is_strict)| *is_strict) {
             let unknown = placeholders(text).find(|name| !known.contains(name));
@@ -323,7 +347,14 @@ impl HttpClient {
             || (publish.frame.is_some() || self.frames.is_none())
                 && of_keys.iter().any(|n| common.contains(n))
             || publish.frame.is_some() && subscribes_by_key;
-        for (name, is_by_key) in [("publish", publishes_by_key), ("subscribe", subscribes_by_key)] {
+        let reads_by_key = self.history.iter().all(|history| {
+            of_keys.iter().any(|name| history.uses(name) != Some(false) || common.contains(name))
+        });
+        for (name, is_by_key) in [
+            ("publish", publishes_by_key),
+            ("subscribe", subscribes_by_key),
+            ("history", reads_by_key),
+        ] {
             if keys > 1 && is_known && !is_by_key {
                 refuse(place, OperationError::SameForAllKeys { name: name.into(), keys }.into());
             }

@@ -1,7 +1,8 @@
 //! The rules for `operations`, `prepare` and `cleanup`: which fields and which placeholders each request can have.
 
+use super::ForEach;
 use super::{Errors, HttpClient, HttpRequest, NextPage, literal_text};
-use crate::error::{OperationError as Invalid, RuleError};
+use crate::error::{MessageError, OperationError as Invalid, RuleError};
 use crate::fault::{At, Place};
 use crate::json::Json;
 use firedrill_core::model::Model;
@@ -53,27 +54,29 @@ impl Role {
             required_placeholders: &[],
         };
         let (value, both): (&[_], &[_]) = (&["value"], &["value", "from"]);
+        let resent: &[_] = &["value", "attempt"];
         match name {
             "write" | "enqueue" => write(&["fail", "unknown"], value, value),
-            "insert" => write(&["capture", "fail", "unknown"], value, value),
+            "insert" => write(&["capture", "fail", "unknown"], resent, value),
             "remove" => write(&["fail", "unknown"], value, &[]),
             "grant" => write(&["capture", "fail", "unknown"], OF_CREDENTIALS, &[]),
             "revoke" => write(&["fail", "unknown"], OF_CREDENTIALS, &[]),
             "use" => write(&["denied"], OF_CREDENTIALS, &[]),
             "add" => write(&["fail", "unknown"], value, &[]),
-            "append" => write(&["offset", "fail", "unknown"], value, value),
+            "append" => write(&["offset", "fail", "unknown"], resent, value),
             "cas" => write(&["swapped", "mismatch", "fail", "unknown"], both, both),
             "read" | "total" => read(&["value", "not_found", "fail"], &[]),
             "dequeue" => read(&["value", "not_found", "fail", "unknown"], &[]),
             "elements" => read(&["values", "next", "not_found", "fail"], &[]),
             "read-log" => read(&["values", "next", "not_found", "fail"], &["from", "after"]),
-            "publish" => write(&["fail", "unknown", "frame", "ack", "refused"], value, value),
-            "subscribe" => Role { placeholders: OF_SUBSCRIBERS, ..Role::default() },
+            "publish" => write(&["fail", "unknown", "frame", "ack", "refused"], resent, value),
+            "subscribe" => write(&["interval"], OF_SUBSCRIBERS, &[]),
+            "history" => write(&["values", "next", "not_found"], &[], &[]),
             "prepare" => Role { fields: &["capture", "for_each"], ..Role::default() },
             "cleanup" => Role { fields: &["for_each"], ..Role::default() },
             "requests" => Role { fields: &["name", "weight"], ..Role::default() },
             // `weight` has an error of its own.
-            _ => Role { fields: &["weight"], ..Role::default() },
+            _ => Role { fields: &["weight", "capture"], ..Role::default() },
         }
     }
 }
@@ -124,6 +127,7 @@ impl HttpRequest {
             ("offset", self.offset.is_some()),
             ("swapped", self.swapped.is_some()),
             ("next", self.next.is_some()),
+            ("interval", self.interval.is_some()),
             ("not_found", self.not_found.is_some()),
             ("mismatch", self.mismatch.is_some()),
             ("denied", self.denied.is_some()),
@@ -175,8 +179,12 @@ impl HttpClient {
             requests.iter().enumerate().map(move |(i, request)| (format!("{list}.{i}"), request))
         });
         let operations = self.operations.iter().map(|(name, r)| (format!("operations.{name}"), r));
-        let single =
-            [("login", &self.login), ("publish", &self.publish), ("subscribe", &self.subscribe)];
+        let single = [
+            ("login", &self.login),
+            ("publish", &self.publish),
+            ("subscribe", &self.subscribe),
+            ("history", &self.history),
+        ];
         let single = single.into_iter().filter_map(|(name, r)| Some((name.into(), r.as_deref()?)));
         listed.chain(operations).chain(single)
     }
@@ -184,8 +192,42 @@ impl HttpClient {
     /// The names of the captured values, in order, and whether each key has its own.
     pub fn captures(&self) -> impl Iterator<Item = (&str, bool)> {
         self.prepare.iter().flat_map(|request| {
-            request.capture.keys().map(|name| (name.as_str(), request.for_each.is_some()))
+            request
+                .capture
+                .keys()
+                .map(|name| (name.as_str(), request.for_each.is_some_and(|each| each.key)))
         })
+    }
+
+    /// The names of the values that each worker and subscriber has for itself: `user`, and what `login` and `replies`
+    /// capture.
+    pub fn session_values(&self) -> impl Iterator<Item = &str> {
+        let names = self.session_captures().map(|(name, _)| name.as_str());
+        names.chain(self.users.map(|_| "user"))
+    }
+
+    pub(super) fn session_captures(&self) -> impl Iterator<Item = (&String, &At<super::Selector>)> {
+        let replies = self.frames.iter().flat_map(|frames| &frames.replies);
+        let of_login = self.login.iter().flat_map(|login| &login.capture);
+        of_login.chain(replies.flat_map(|reply| &reply.capture))
+    }
+
+    /// Checks the names of all captured values.
+    fn validate_captures(&self, errors: &mut Errors) {
+        let of_prepare = self.prepare.iter().flat_map(|request| &request.capture);
+        let writes = ["insert", "grant"].into_iter().filter_map(|name| self.operations.get(name));
+        let all = of_prepare.chain(self.session_captures()).chain(writes.flat_map(|w| &w.capture));
+        let mut names = vec![];
+        for (name, selector) in all {
+            let is_taken =
+                BUILT_IN.contains(&name.as_str()) || name == "user" && self.users.is_some();
+            if !is_name(name) || is_taken {
+                errors.push((selector.place, Invalid::InvalidCapture(name.clone()).into()));
+            } else if names.contains(&name) {
+                errors.push((selector.place, Invalid::DuplicateCapture(name.clone()).into()));
+            }
+            names.push(name);
+        }
     }
 
     /// The names of the values that `insert` or `grant` captures for one element or credential.
@@ -214,7 +256,8 @@ impl HttpClient {
 
     /// Checks the fields and the placeholders of all requests.
     pub(super) fn validate_roles(&self, errors: &mut Errors) {
-        let mut captured: Vec<(&str, bool)> = vec![];
+        self.validate_captures(errors);
+        let mut captured: Vec<(&str, ForEach)> = vec![];
         for (path, request) in self.all_requests() {
             let (list, name) = path.split_once('.').unwrap_or((&path, ""));
             let purpose = if list == "operations" { name } else { list };
@@ -227,7 +270,11 @@ impl HttpClient {
             for field in request.special_fields().filter(|field| !role.fields.contains(field)) {
                 refuse(Invalid::UnusedField { field, purpose: purpose.into() });
             }
-            if let Some(field) = role.required_field
+            if let Some(field) = role.required_field.or(request
+                .next
+                .as_ref()
+                .filter(|_| list == "history")
+                .map(|_| "values"))
                 && !request.special_fields().any(|other| other == field)
             {
                 refuse(Invalid::MissingResult { field, operation: purpose.into() });
@@ -242,9 +289,18 @@ impl HttpClient {
             {
                 refuse(Invalid::TokenWithoutJson);
             }
-            let has_key = request.for_each.is_some() || !matches!(list, "prepare" | "cleanup");
-            let visible = captured.iter().filter(|(_, is_for_key)| has_key || !is_for_key);
+            let (each, is_step) =
+                (request.for_each.unwrap_or_default(), matches!(list, "prepare" | "cleanup"));
+            if each.user && self.users.is_none() {
+                errors.push((request.place, MessageError::WithoutUsers("for_each: user").into()));
+            }
+            let has_key = each.key || !is_step;
+            let visible =
+                captured.iter().filter(|(_, other)| !is_step || each.has_values_of(*other));
             let mut known: Vec<&str> = visible.map(|(name, _)| *name).collect();
+            known.extend(
+                self.session_values().filter(|name| *name == "user" || !is_step && list != "login"),
+            );
             known.extend(["id"].iter().chain(role.placeholders));
             known.extend(
                 has_key.then_some("key").into_iter().chain(self.has_run().then_some("run")),
@@ -261,20 +317,11 @@ impl HttpClient {
                 }
             }
             self.validate_placeholders(request, &known, errors);
-            for (name, selector) in
-                request.capture.iter().filter(|_| role.fields.contains(&"capture"))
-            {
-                if !is_name(name) || BUILT_IN.contains(&name.as_str()) {
-                    errors.push((selector.place, Invalid::InvalidCapture(name.clone()).into()));
-                } else if captured.iter().any(|(other, _)| other == name) {
-                    errors.push((selector.place, Invalid::DuplicateCapture(name.clone()).into()));
-                }
-                captured.extend(
-                    (list == "prepare").then_some((name.as_str(), request.for_each.is_some())),
-                );
-            }
+            let names = request.capture.keys().filter(|_| list == "prepare");
+            captured.extend(names.map(|name| (name.as_str(), each)));
         }
-        let known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
+        let known =
+            Vec::from_iter(self.captures().map(|(name, _)| name).chain(self.session_values()));
         let known = [&known[..], &["id", "key", "run"]].concat();
         for header in self.headers.values().filter(|_| self.has_run()) {
             let mut names = literal_text(header).into_iter().flat_map(placeholders);
@@ -287,6 +334,7 @@ impl HttpClient {
     pub fn has_run(&self) -> bool {
         !(self.operations.is_empty() && self.prepare.is_empty() && self.cleanup.is_empty())
             || self.publish.is_some()
+            || self.session_values().next().is_some()
     }
 
     fn validate_placeholders(&self, request: &HttpRequest, known: &[&str], errors: &mut Errors) {
@@ -315,11 +363,14 @@ impl HttpClient {
     }
 
     pub(super) fn unknown(&self, name: &str, known: &[&str]) -> RuleError {
-        if !self.has_run() {
+        if name == "user" && self.captures().all(|(other, _)| other != name) {
+            return MessageError::WithoutUsers("{user}").into();
+        } else if !self.has_run() {
             return RuleError::UnknownPathPlaceholder(name.into());
         }
         let known = known.iter().map(|name| name.to_string()).collect();
-        let is_capture = self.captures().any(|(other, _)| other == name);
+        let is_capture = self.captures().any(|(other, _)| other == name)
+            || self.session_values().any(|other| other == name);
         match is_capture || name == "key" {
             true => Invalid::UnavailablePlaceholder(name.into()).into(),
             false => Invalid::UnknownPlaceholder { name: name.into(), known }.into(),

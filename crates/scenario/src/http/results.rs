@@ -123,6 +123,16 @@ pub enum NextPage {
         /// The name of the field.
         json: String,
     },
+    /// The request counts the pages, until one is empty.
+    Page {
+        /// The name of the parameter, in the query or in the JSON body.
+        page: String,
+    },
+    /// The request counts the values so far, until a page is empty.
+    Offset {
+        /// The name of the parameter, in the query or in the JSON body.
+        offset: String,
+    },
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -136,19 +146,31 @@ struct NextPageFields {
     query: Option<String>,
     /// The field of the JSON body in which to send the token.
     json: Option<String>,
+    /// The parameter that has the number of the page.
+    page: Option<String>,
+    /// The parameter that has the number of values to skip.
+    offset: Option<String>,
 }
 
 impl<'de> Deserialize<'de> for NextPage {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<NextPage, D::Error> {
-        let NextPageFields { header, token, query, json } =
+        let NextPageFields { header, token, query, json, page, offset } =
             match Written::deserialize(deserializer)? {
                 Written::Text(selector) => return Ok(NextPage::Url(selector)),
                 Written::Map(fields) => fields,
             };
-        match (header, token, query, json) {
-            (Some(name), None, None, None) => Ok(NextPage::Url(Selector::Header(name))),
-            (None, Some(token), Some(query), None) => Ok(NextPage::Query { token, query }),
-            (None, Some(token), None, Some(json)) => Ok(NextPage::Json { token, json }),
+        match (token, [header, query, json, page, offset]) {
+            (None, [Some(name), None, None, None, None]) => {
+                Ok(NextPage::Url(Selector::Header(name)))
+            }
+            (Some(token), [None, Some(query), None, None, None]) => {
+                Ok(NextPage::Query { token, query })
+            }
+            (Some(token), [None, None, Some(json), None, None]) => {
+                Ok(NextPage::Json { token, json })
+            }
+            (None, [None, None, None, Some(page), None]) => Ok(NextPage::Page { page }),
+            (None, [None, None, None, None, Some(offset)]) => Ok(NextPage::Offset { offset }),
             _ => Err(D::Error::custom(OperationError::InvalidNext)),
         }
     }
@@ -161,8 +183,8 @@ impl JsonSchema for NextPage {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "The JSONPath of the next page's URL, `{header: Link}`, or a token such \
-                as `{token: $.end, query: from}`.",
+            "description": "The JSONPath of the next page's URL, `{header: Link}`, a token such \
+                as `{token: $.end, query: from}`, `{page: NAME}`, or `{offset: NAME}`.",
             "anyOf": [{"type": "string"}, generator.subschema_for::<NextPageFields>()]
         })
     }

@@ -53,6 +53,10 @@ pub struct Retries {
     /// The pause before each. Default: 0s.
     #[serde(default)]
     pub backoff: Span,
+    /// Send a write again with the same value and the same `{id}`, so that the system must drop the copies. For the
+    /// models `messages`, `set` and `log`. Default: false, so that a write with a new value follows.
+    #[serde(default)]
+    pub resend: bool,
 }
 
 impl RatePlan {

@@ -24,7 +24,38 @@ fn each_mistake_has_one_error() {
     let (mqtt, nats) = ("mqtt: {version: 5}", "nats: {jetstream: {}}");
     for (client, right, wrong, message) in [
         (WEBSOCKET, "ws://", "http://", "starts with `ws://`"),
-        (WEBSOCKET, "{cursor}", "{cursor}&{user}", "unknown placeholder `{user}`"),
+        (WEBSOCKET, "{cursor}", "{cursor}&{name}", "unknown placeholder `{name}`"),
+        (WEBSOCKET, "{cursor}", "{cursor}&{user}", "is for `users`, which is not set"),
+        (
+            WEBSOCKET,
+            "receive:",
+            "prepare: [{post: /a, for_each: user}], receive:",
+            "is for `users`",
+        ),
+        (WEBSOCKET, "receive:", "prepare: [{post: /a, for_each: room}], receive:", "`[key, user]`"),
+        (WEBSOCKET, "receive:", "replies: [{to: $.a}], receive:", "neither `send` nor `capture`"),
+        (
+            WEBSOCKET,
+            "receive:",
+            "replies: [{to: $.a, capture: {b: body}}], receive:",
+            "needs a JSONPath",
+        ),
+        (WEBSOCKET, "receive:", "login: {post: /a, capture: {key: $.a}}, receive:", "invalid name"),
+        (
+            WEBSOCKET,
+            "receive:",
+            "history: {get: /all}, receive:",
+            "`history` sends the same request",
+        ),
+        (
+            WEBSOCKET,
+            "receive:",
+            "history: {get: '/{key}', next: {page: p}}, receive:",
+            "needs `values`",
+        ),
+        (WEBSOCKET, "rate:", "offline: 20%, rate:", "`none`, or a mapping"),
+        (WEBSOCKET, "rate:", "offline: {for: 0s}, rate:", "zero"),
+        (mqtt, "5", "5, websocket: mqtt", "such as `/mqtt`"),
         (WEBSOCKET, ", cursor: $.id", "", "does not say where messages have it"),
         (WEBSOCKET, "?after={cursor}", "", "never sends it"),
         (WEBSOCKET, "{value}", "hello", "`publish` does not send `{value}`"),
@@ -102,4 +133,21 @@ fn token_in_the_text_of_a_frame_is_redacted() {
     assert!(!copy.contains("t0k3n") && copy.contains(r#""key": "{key}""#), "{copy}");
     firedrill_core::secret::remember(r#"42["auth",{"token":"t0k3n-in-variable"}]"#);
     assert!(!firedrill_core::secret::scrub("invalid token t0k3n-in-variable").contains("t0k3n"));
+}
+
+#[test]
+fn resend_needs_a_model_and_a_client_that_can_drop_copies() {
+    for (workload, message) in [
+        ("client: store, model: counter", "not with `counter`"),
+        ("client: redis, model: set", "client `redis` sends no id"),
+    ] {
+        let retries = "retries: {max: 1, resend: true}";
+        let text = scenario("store").replace("[delivery]", "[lost-writes]");
+        let text = format!(
+            "{}workload: {{rate: 1/s, {workload}, {retries}}}",
+            text.split("workload:").next().unwrap()
+        );
+        let found = errors(&text);
+        assert!(found.len() == 1 && found[0].contains(message), "{found:?}");
+    }
 }

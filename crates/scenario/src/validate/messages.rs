@@ -52,6 +52,19 @@ impl Rules<'_> {
         if let Some(workload) = &scenario.workload {
             self.subscribers(workload);
             self.broker(workload);
+            self.resend(workload);
+        }
+    }
+
+    fn resend(&mut self, workload: &Workload) {
+        let Some(At { place, .. }) = workload.retries.filter(|retries| retries.resend) else {
+            return;
+        };
+        use ClientSpec::{Etcd, Mysql, Postgres, Redis};
+        if !matches!(workload.model, Model::Messages | Model::Set | Model::Log) {
+            self.refuse_message(place, MessageError::ResendWithModel(workload.model));
+        } else if matches!(workload.client.value, Etcd(_) | Mysql(_) | Postgres(_) | Redis(_)) {
+            self.refuse_message(place, MessageError::ResendWithoutIds(workload.client.name()));
         }
     }
 
@@ -59,6 +72,7 @@ impl Rules<'_> {
         let places = [
             ("subscribers", workload.subscribers.map(|at| at.place)),
             ("reconnect", workload.reconnect.as_ref().map(|at| at.place)),
+            ("offline", workload.offline.map(|at| at.place)),
         ];
         if workload.model != Model::Messages {
             for (field, place) in places.into_iter().filter_map(|(f, place)| Some((f, place?))) {
@@ -84,6 +98,12 @@ impl Rules<'_> {
         let keys = workload.keys.value;
         let (username, password) = match &workload.client.value {
             ClientSpec::Mqtt(mqtt) => {
+                let is_invalid = |path: &&At<String>| {
+                    !path.starts_with('/') || !path.chars().all(|c| c.is_ascii_graphic())
+                };
+                if let Some(path) = mqtt.websocket.as_ref().filter(is_invalid) {
+                    self.refuse_message(path.place, MessageError::InvalidWebsocketPath);
+                }
                 self.channel("topic", &mqtt.topic, &['+', '#'], keys);
                 (&mqtt.username, &mqtt.password)
             }

@@ -18,6 +18,8 @@ mod credentials;
 mod events;
 mod first_message;
 mod frames;
+mod history;
+mod lines;
 mod messages;
 mod operations;
 mod pages;
@@ -35,7 +37,7 @@ mod values;
 mod websocket;
 
 use std::num::NonZeroU64;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -43,8 +45,9 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{Method, Url};
 use rustls::ClientConfig;
+use sha2::{Digest, Sha256};
 
-use super::subscriber::{Server, Subscriber, Texts};
+use super::subscriber::{History, Server, Subscriber, Texts};
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver, root_cause};
 use crate::error::{Error, HttpError, MessagingError};
@@ -63,11 +66,11 @@ use user::User;
 
 pub use answer::{Capture, Selector};
 pub use frames::{Condition, Receive};
-pub use messages::{Frames, Messaging, Publish};
+pub use messages::{FrameReply, Frames, Messaging, Publish};
 pub use operations::{Operation, Operations};
 pub use pages::NextPage;
 pub use prepare::Step;
-pub use request::{Purpose, Request};
+pub use request::{Purpose, Request, TIMEOUTS};
 pub use template::{Encode, Template};
 
 const NAME: &str = "http";
@@ -107,6 +110,12 @@ pub struct Options {
 pub struct Api {
     /// The number of keys.
     pub keys: u32,
+    /// The number of users. `None`: there is no `{user}`.
+    pub users: Option<u32>,
+    /// The values that each session keeps of its login.
+    pub login_captures: Vec<Capture>,
+    /// Whether writes are sent again, so that `{id}` has to follow from the value.
+    pub resends: bool,
     /// The requests before the load.
     pub prepare: Vec<Step>,
     /// The requests that remove the data.
@@ -127,6 +136,8 @@ pub struct Http {
     balancer: OnceLock<Arc<Balancer>>,
     renewal: Option<NonZeroU64>,
     keys: u32,
+    /// The number of sessions that workers have got.
+    sessions: AtomicU32,
     steps: Steps,
     /// The sessions whose client was replaced, for the next client.
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
@@ -152,6 +163,9 @@ struct Service {
     variables: Variables,
     is_always_http2: bool,
     login: Option<Request>,
+    login_captures: Vec<Capture>,
+    users: Option<u32>,
+    resends: bool,
     /// The health check of an avoided node: the first request that changes nothing, without a login. If all requests
     /// may change something, it is an OPTIONS request, for which services run no handler of their own.
     probe: Request,
@@ -183,7 +197,17 @@ impl Http {
     ) -> Result<Http, ClientError> {
         let settings = (options.clone(), api.clone());
         let Options { routing, requests, login, timeout, tls } = options;
-        let Api { keys, prepare, cleanup, operations, messaging, http2 } = api;
+        let Api {
+            keys,
+            users,
+            login_captures,
+            resends,
+            prepare,
+            cleanup,
+            operations,
+            messaging,
+            http2,
+        } = api;
         let port = match &routing {
             Routing::Nodes { port: Some(port), .. } => port,
             _ => "client",
@@ -241,16 +265,19 @@ impl Http {
             variables,
             is_always_http2: http2 == Some(true),
             login,
+            login_captures,
+            users,
+            resends,
             probe,
             is_strict,
             timeout,
             tls,
             name,
         });
-        let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup));
+        let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup, users));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
-        let idle = Arc::default();
-        Ok(Http { service, balancer, renewal: None, keys, steps, idle, pinned, settings })
+        let (idle, sessions) = Default::default();
+        Ok(Http { service, balancer, renewal: None, keys, sessions, steps, idle, pinned, settings })
     }
 
     /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
@@ -263,7 +290,8 @@ impl Http {
     fn new_user(&self, process: Process) -> Result<User, Error> {
         let home = usize::try_from(process).unwrap_or(0) % self.service.nodes.len();
         let idle = self.idle.lock().pop();
-        self.user_of(idle.unwrap_or_else(|| Arc::new(Session::new(home))), true)
+        let new = || Session::new(home).of_user(self.sessions.fetch_add(1, Ordering::Relaxed));
+        self.user_of(idle.unwrap_or_else(|| Arc::new(new())), true)
     }
 
     /// `is_reused`: whether a later client continues the session.
@@ -289,7 +317,25 @@ impl Service {
     /// The placeholders of a new operation.
     fn placeholders(&self, key: u32) -> Placeholders<'_> {
         let id = self.requests.next_id();
-        Placeholders { id, key, arguments: &[], variables: &self.variables }
+        let (user, variables) = (self.users.map(|_| 0), &self.variables);
+        Placeholders { id, attempt: id, key, user, arguments: &[], variables, session: None }
+    }
+
+    /// The placeholders of a request or a frame with these arguments. If writes are sent again, all attempts of a
+    /// `value` have one ID, also in other processes.
+    fn placeholders_with<'a>(
+        &'a self,
+        key: u32,
+        arguments: &'a [(&'a str, serde_json::Value)],
+    ) -> Placeholders<'a> {
+        let value = arguments.iter().find(|(name, _)| self.resends && *name == "value");
+        let text = value.and_then(|(_, value)| value.as_str()).filter(|text| !text.is_empty());
+        // 53 bits, the limit of JSON numbers in JavaScript.
+        let hash = |text| {
+            Sha256::digest(text)[..7].iter().fold(0, |id, byte| id << 8 | u64::from(*byte)) >> 3
+        };
+        let new = self.placeholders(key);
+        Placeholders { id: text.map_or(new.id, hash), arguments, ..new }
     }
 
     fn is_at_nodes(&self) -> bool {
@@ -364,13 +410,20 @@ impl Driver for Http {
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
-        let member = messages::Member::new(&self.service, messaging, key, number.to_string())?;
+        let mut member = messages::Member::new(&self.service, messaging, key, ("", number))?;
+        if messaging.receive.gap.is_some() {
+            member.history = self.history_of(Arc::clone(&member.connection.session));
+        }
         let route = self.service.route(number);
         #[cfg(feature = "websocket")]
         if messaging.frames.is_some() {
             return Ok(Box::new(websocket::Listener { member, route }));
         }
         Ok(Box::new(events::Listener::new(member, route)))
+    }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        self.history_of(Arc::default())
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {

@@ -97,6 +97,11 @@ pub trait Client: Send {
     fn node(&self, call: &Call) -> Option<NodeId>;
     /// Makes a new publisher connect to this one of the [servers](Driver::servers) first, if it keeps a connection.
     fn prefer(&mut self, _server: &str) {}
+    /// Declares that the next call is the last write again, with the same ID. Returns whether this client can send it.
+    /// Otherwise, a new one does that after an unknown outcome.
+    fn prepare_resend(&mut self) -> bool {
+        false
+    }
     /// Chooses the request that the next call sends, if the client has a mix of them. Returns its index.
     fn choose_request(&mut self) -> u32 {
         0
@@ -130,6 +135,10 @@ pub trait Driver: Send + Sync {
         _key: Key,
     ) -> Result<Box<dyn subscriber::Subscriber>, Error> {
         Err(MessagingError::Unsupported.into())
+    }
+    /// Creates a reader of the messages that the system has stored, if this client can read them.
+    fn history(&self) -> Option<Box<dyn subscriber::History>> {
+        None
     }
     /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
     fn servers(&self) -> Vec<subscriber::Server> {

@@ -318,6 +318,11 @@ impl Client for StoreClient {
         self.send(read, request).boxed()
     }
 
+    fn prepare_resend(&mut self) -> bool {
+        self.seq = self.seq.saturating_sub(1);
+        true
+    }
+
     fn node(&self, call: &Call) -> Option<NodeId> {
         let index = self.routes[usize::from(call.is_read())];
         self.cluster.nodes.get(index).cloned()

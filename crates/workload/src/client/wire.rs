@@ -12,9 +12,9 @@ use crate::error::{Error, MessagingError};
 /// The maximum size of a packet.
 pub(super) const MAX_PACKET: usize = 16 << 20;
 /// The free space for each read. It is small, because there may be thousands of connections.
-const READ_SIZE: usize = 2048;
+pub(super) const READ_SIZE: usize = 2048;
 
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
 pub(super) struct Wire {
@@ -43,6 +43,12 @@ impl Wire {
             None => Box::new(stream),
         };
         Ok(Wire { stream, input: BytesMut::new() })
+    }
+
+    /// Returns the connection, for another protocol on top of it.
+    #[cfg(feature = "mqtt")]
+    pub(super) fn into_stream(self) -> Box<dyn Stream> {
+        self.stream
     }
 
     /// Waits for more input. Cancel-safe.

@@ -83,6 +83,8 @@ pub struct Summary {
     pub failed: u64,
     /// Operations that may have taken effect. Each of them retired a process number.
     pub unknown: u64,
+    /// Writes that were sent again after an attempt of unknown outcome.
+    pub resent: u64,
     /// Starts that were dropped because no worker was free.
     pub dropped: u64,
     /// The number of times that a client panicked. Each is a defect of the client.
@@ -235,6 +237,7 @@ struct Counts {
     ok: AtomicU64,
     failed: AtomicU64,
     unknown: AtomicU64,
+    resent: AtomicU64,
     dropped: AtomicU64,
     max_wake_delay: AtomicU64,
 }
@@ -344,16 +347,42 @@ impl Shared {
     /// Makes a start, and the retries that its outcome calls for.
     async fn attempt(&self, session: &mut Session, intended: Time) {
         let mut failed = self.operate(session, intended, None).await;
-        let retries = self.pace.as_ref().map(|pace| pace.retries).unwrap_or_default();
-        for _ in 0..retries.max {
-            let Some(call) = failed else { return };
-            let due = self.clock.now() + retries.backoff;
-            if self.closed.run_until_cancelled(self.clock.sleep_until(due)).await.is_none() {
+        for _ in 0..self.retries().max {
+            let Some(call) = failed.filter(|call| call.is_read() || !self.retries().resend) else {
                 return;
-            }
+            };
+            let Some(due) = self.back_off().await else { return };
             // A write gets a new value, because the first one may still take effect.
             failed = self.operate(session, due, Some(call).filter(Call::is_read)).await;
         }
+    }
+
+    fn retries(&self) -> Retries {
+        self.pace.as_ref().map(|pace| pace.retries).unwrap_or_default()
+    }
+
+    /// Waits until a retry is due, and returns that time. `None`: the load is over.
+    async fn back_off(&self) -> Option<Time> {
+        let due = self.clock.now() + self.retries().backoff;
+        self.closed.run_until_cancelled(self.clock.sleep_until(due)).await.map(|()| due)
+    }
+
+    /// Carries out a call, and sends a write again if the retries say so. It fails only if all attempts have failed.
+    async fn invoke(&self, session: &mut Session, call: &Call) -> Outcome {
+        let (mut outcome, Retries { max, resend, .. }) =
+            (session.invoke(call).await, self.retries());
+        let mut uncertain = None;
+        for _ in (0..max).filter(|_| resend && !call.is_read()) {
+            if outcome.is_ok() || self.back_off().await.is_none() {
+                break;
+            }
+            session.prepare_resend(&outcome);
+            if matches!(outcome, Outcome::Unknown(_)) && uncertain.replace(outcome).is_none() {
+                self.counts.resent.fetch_add(1, Ordering::Relaxed);
+            }
+            outcome = session.invoke(call).await;
+        }
+        uncertain.filter(|_| matches!(outcome, Outcome::Fail(_))).unwrap_or(outcome)
     }
 
     /// Waits until a new client has started. Other workers make the starts in the meantime.
@@ -387,7 +416,7 @@ impl Shared {
             stage: Stage::Load,
             call: session.choose_request(&call),
         });
-        let outcome = session.invoke(&call).await;
+        let outcome = self.invoke(session, &call).await;
         self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
         match outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
             // The generator replaces a publisher after an unknown outcome.
@@ -416,6 +445,7 @@ impl Shared {
             ok,
             failed,
             unknown,
+            resent: load(&self.counts.resent),
             dropped: load(&self.counts.dropped),
             panics: self.sessions.panics(),
             client_creation_failures: self.sessions.creation_failures(),

@@ -17,6 +17,8 @@ pub struct Retries {
     pub max: u32,
     /// The pause before each.
     pub backoff: Duration,
+    /// Whether a write is sent again as a part of its operation, instead of being replaced by a new one.
+    pub resend: bool,
 }
 
 /// The planned rate of a running load.

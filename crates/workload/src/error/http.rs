@@ -163,9 +163,17 @@ pub enum MappingError {
     #[error(
         "the service seems to cut its list at {0} values, because further writes do not make it \
          longer, so reads do not show what is lost; add or correct `next`, or raise the limit in \
-         the request"
+         the request; if a cache hides new values for over 30s, set `visible_within`"
     )]
     CutList(usize),
+    #[error(
+        "written values appear only later, after up to {}s, as behind a cache; if users may see \
+         such stale answers, set `visible_within` to the longest delay",
+        .0.as_secs() + 1
+    )]
+    AppearsLate(Duration),
+    #[error("wrong mapping: a text that `publish` has sent to channel 0 is not in the answer")]
+    NotInHistory,
 }
 
 impl From<AnswerError> for Error {

@@ -15,7 +15,7 @@ pub enum MessagingError {
     Closed,
     #[error("the server closed the connection: {0}")]
     ClosedWith(String),
-    #[error("firedrill ended the subscription, because the server was restored or removed")]
+    #[error("firedrill ended the subscription, because its test was over")]
     Superseded,
     #[error("no answer to a ping within {}", Span(*.0))]
     NoPong(Duration),
@@ -44,6 +44,13 @@ pub enum MessagingError {
     NoCursor(String),
     #[error("expected server-sent events again, found status {0} with another type")]
     NoEvents(u16),
+    #[error(
+        "it is subscribed, but the compressed stream has no event; the server or a proxy must flush \
+         its compressor after each one, or browsers receive nothing either"
+    )]
+    HeldByCompressor,
+    #[error("the server sent nothing; if it has `handshake_first`, set `tls`")]
+    NoGreeting,
     #[error("`ack` matched no frame; the last one was `{0}`")]
     NoAcknowledgement(String),
     #[error("the messages of {from} do not reach {to}; are the nodes one cluster?")]

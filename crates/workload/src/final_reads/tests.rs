@@ -102,6 +102,7 @@ fn ms(ms: u64) -> Time {
 
 async fn read(system: System, calls: Vec<Call>) -> (Summary, Vec<(Invocation, Option<Outcome>)>) {
     let options = Options {
+        interval: Duration::ZERO,
         nodes: vec!["n1".into(), "n2".into()],
         calls,
         process: 40,
@@ -238,7 +239,14 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
         let (clock, mut acknowledged) = (Clock::start(), Acknowledged::default());
         elements.for_each(|element| acknowledged.add(&Call::Insert { key: 0, element }));
         let (calls, timeout) = (vec![Call::Elements { key: 0 }], Duration::from_secs(1));
-        let options = Options { nodes: vec![], calls, process: 0, timeout, deadline: ms(60_000) };
+        let options = Options {
+            interval: Duration::ZERO,
+            nodes: vec![],
+            calls,
+            process: 0,
+            timeout,
+            deadline: ms(60_000),
+        };
         let (system, history) = (Arc::new(Draining(clock, size)), Arc::new(Recorder::default()));
         let summary = run_expecting(options, &acknowledged, system, history.clone(), clock).await;
         let reads = history.0.lock().len();
@@ -247,4 +255,16 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
             (1, seconds, seconds + 1)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refused_reads_keep_to_the_rate() {
+    let system = System { refusals: Arc::new(u32::MAX.into()), ..System::default() };
+    let calls = Vec::from_iter((0..20).map(|key| Call::Read { key }));
+    let (interval, timeout) = (Duration::from_millis(100), Duration::from_secs(1));
+    let options =
+        Options { interval, nodes: vec![], calls, process: 0, timeout, deadline: ms(30_000) };
+    let history = Arc::new(Recorder::default());
+    run(options, Arc::new(system), history.clone(), Clock::start()).await;
+    assert_eq!(history.0.lock().len(), 300);
 }

@@ -4,7 +4,9 @@
 //! the whole load, and for the drain after it.
 
 mod attempt;
+mod history;
 mod newcomers;
+mod offline;
 mod publishers;
 mod recording;
 mod subscribers;
@@ -15,6 +17,7 @@ use std::time::Duration;
 
 use firedrill_record::quantity::Ratio;
 pub use newcomers::NEWCOMERS_PER_SERVER;
+pub use offline::{Faults, Offline};
 pub use subscribers::Subscribers;
 
 /// How subscribers behave.
@@ -36,6 +39,8 @@ pub struct Options {
     pub heartbeat: Duration,
     /// The seed of the jitter.
     pub seed: u64,
+    /// The further subscribers that go offline.
+    pub offline: Offline,
 }
 
 impl Options {

@@ -1,6 +1,8 @@
 //! Tests each server that was restored or added. Additional subscribers, the *newcomers*, join it. When one of them
 //! receives a message, the server also gets new publishers.
 //!
+//! *Late joiners* test each channel in the same way, at any server.
+//!
 //! The other subscribers are not moved, because a system that cannot resume would then lose messages without a fault.
 //!
 //! Invariant: a newcomer uses only its server, and has at most one subscription. So it never has to resume.
@@ -17,13 +19,13 @@ use tokio::time::{MissedTickBehavior, interval, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Options;
-use super::attempt::listen;
+use super::attempt::Member;
 use super::publishers::Publishers;
 use super::recording::Recording;
 use crate::client::Driver;
-use crate::client::subscriber::{Inbox, Server, Status};
+use crate::client::subscriber::{Server, Status};
 use crate::error::MessagingError;
-use firedrill_record::history::deliveries::NEWCOMER_GRACE;
+use firedrill_record::history::deliveries::{Entry, NEWCOMER_GRACE, Role};
 use firedrill_record::history::{Key, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -41,11 +43,17 @@ pub(super) struct Newcomers {
     restored: Mutex<Vec<Server>>,
     /// The latest trial of each server, by its name.
     trials: Mutex<BTreeMap<String, Arc<Trial>>>,
+    /// The latest trial of each channel by late joiners.
+    late: Mutex<Vec<Arc<Trial>>>,
+    /// The late trials that have not begun, each with its channel.
+    waiting: Mutex<Vec<(Arc<Trial>, Key)>>,
 }
 
-/// The test of one server after one return.
+/// The test of one server after one return, or of one channel by late joiners.
 struct Trial {
-    server: Server,
+    server: Option<Server>,
+    /// Whether it ends with its first message. It shows whether cursors depend on when a subscriber has joined.
+    is_for_cursors: bool,
     started_at: Time,
     /// The number of the latest newcomer of each channel.
     newcomers: Mutex<BTreeMap<Key, u32>>,
@@ -68,7 +76,49 @@ impl Newcomers {
             publishers: publishers.clone(),
             restored: Mutex::default(),
             trials: Mutex::default(),
+            late: Mutex::default(),
+            waiting: Mutex::default(),
         }
+    }
+
+    fn new_trial(&self, server: Option<Server>) -> Trial {
+        Trial {
+            server,
+            is_for_cursors: false,
+            started_at: self.recording.clock.now(),
+            newcomers: Mutex::default(),
+            is_served: false.into(),
+            end: CancellationToken::new(),
+        }
+    }
+
+    /// Replaces the late joiners of these channels.
+    pub fn add_late_joiners(&self, keys: impl Iterator<Item = Key>, is_for_cursors: bool) {
+        let new = keys.map(|key| (Arc::new(Trial { is_for_cursors, ..self.new_trial(None) }), key));
+        let (new, mut late) = (Vec::from_iter(new), self.late.lock());
+        late.drain(..).for_each(|trial| trial.end.cancel());
+        late.extend(new.iter().map(|(trial, _)| Arc::clone(trial)));
+        *self.waiting.lock() = new;
+    }
+
+    /// Whether each channel has delivered to a late joiner, or has been silent long enough to miss `within`.
+    pub fn have_late_joiners_received(&self, within: Duration) -> bool {
+        self.late.lock().iter().all(|trial| {
+            trial.is_served.load(Ordering::Relaxed)
+                || self.subscribed_in(trial).iter().any(|one| self.is_overdue(one, within))
+        })
+    }
+
+    /// Whether each channel has a late joiner that has received a message, or has a subscription.
+    pub fn have_late_joiners_subscribed(&self) -> bool {
+        self.late.lock().iter().all(|trial| {
+            trial.is_served.load(Ordering::Relaxed) || !self.subscribed_in(trial).is_empty()
+        })
+    }
+
+    fn is_overdue(&self, (key, status): &(Key, Status), within: Duration) -> bool {
+        let limit = status.subscribed_at.map(|at| at + NEWCOMER_GRACE + within * 2);
+        self.publishers.last_acknowledged(*key) >= limit
     }
 
     /// Schedules the trials of these nodes; of all servers, if there is none.
@@ -81,7 +131,13 @@ impl Newcomers {
 
     /// The newcomers that have a subscription now, each with its channel.
     pub fn subscribed(&self) -> Vec<(Key, Status)> {
-        self.trials.lock().values().flat_map(|trial| self.subscribed_in(trial)).collect()
+        let late = self.late.lock().clone();
+        self.trials
+            .lock()
+            .values()
+            .chain(&late)
+            .flat_map(|trial| self.subscribed_in(trial))
+            .collect()
     }
 
     fn subscribed_in(&self, trial: &Trial) -> Vec<(Key, Status)> {
@@ -92,14 +148,10 @@ impl Newcomers {
 
     /// Whether each server has delivered, accepts no newcomer, or has been silent long enough to miss `within`.
     pub fn are_done(&self, within: Duration) -> bool {
-        let is_overdue = |(key, status): &(Key, Status)| {
-            let limit = status.subscribed_at.map(|at| at + NEWCOMER_GRACE + within * 2);
-            self.publishers.last_acknowledged(*key) >= limit
-        };
         let is_done = |trial: &Arc<Trial>| {
             trial.is_served.load(Ordering::Relaxed)
                 || self.recording.clock.now() >= trial.started_at + self.options.timeout
-                    && self.subscribed_in(trial).iter().all(is_overdue)
+                    && self.subscribed_in(trial).iter().all(|one| self.is_overdue(one, within))
         };
         // In this order, because a server moves from the first list to the second.
         let restored = self.restored.lock();
@@ -122,6 +174,8 @@ impl Newcomers {
                 let keys = 0..self.options.keys.min(NEWCOMERS_PER_SERVER);
                 running.extend(keys.map(|key| self.join(Arc::clone(&trial), key)));
             }
+            let waiting = std::mem::take(&mut *self.waiting.lock());
+            running.extend(waiting.into_iter().map(|(trial, key)| self.join(trial, key)));
             known = servers;
         }
     }
@@ -134,7 +188,7 @@ impl Newcomers {
         let is_new =
             |server: &Server| !known.contains(&*server.address) || restored.contains(server);
         trials.retain(|_, trial| {
-            let stays = servers.contains(&trial.server) && !is_new(&trial.server);
+            let stays = trial.server.iter().all(|own| servers.contains(own) && !is_new(own));
             if !stays {
                 trial.end.cancel();
             }
@@ -143,54 +197,55 @@ impl Newcomers {
         let has_new_message = |(_, status): &(Key, Status)| {
             self.publishers.have_reached(status, status.subscribed_at.map(|at| at + NEWCOMER_GRACE))
         };
-        for trial in trials.values().filter(|trial| !trial.is_served.load(Ordering::Relaxed)) {
+        let late = self.late.lock().clone();
+        for trial in trials.values().chain(&late).filter(|t| !t.is_served.load(Ordering::Relaxed)) {
             if self.subscribed_in(trial).iter().any(has_new_message) {
-                self.publishers.share_with(&trial.server.name, servers.len());
+                trial
+                    .server
+                    .iter()
+                    .for_each(|own| self.publishers.share_with(&own.name, servers.len()));
                 trial.is_served.store(true, Ordering::Relaxed);
+                if trial.is_for_cursors {
+                    trial.end.cancel();
+                }
             }
         }
-        let begin = |server: &Server| {
-            Arc::new(Trial {
-                server: server.clone(),
-                started_at: self.recording.clock.now(),
-                newcomers: Mutex::default(),
-                is_served: false.into(),
-                end: CancellationToken::new(),
-            })
-        };
         // All clients return to a single server by themselves.
         let new = servers.iter().filter(|server| servers.len() > 1 && is_new(server));
-        let new: Vec<_> = new.map(begin).collect();
-        trials.extend(new.iter().map(|trial| (trial.server.name.clone(), Arc::clone(trial))));
+        let new =
+            new.map(|server| (server.name.clone(), Arc::new(self.new_trial(Some(server.clone())))));
+        let new = BTreeMap::from_iter(new);
+        trials.extend(new.clone());
         restored.clear();
-        new
+        new.into_values().collect()
     }
 
     /// Sends one newcomer after another to a channel of the server, until the server has delivered.
     async fn join(&self, trial: Arc<Trial>, key: Key) {
         let Newcomers { options, recording, .. } = self;
         let mut backoff = options.backoff.min(options.max_backoff);
+        let only_server = trial.server.as_ref().map(|server| server.name.clone());
         loop {
-            let number = recording.add_newcomer(key, &trial.server.name);
+            let number = recording.add_subscriber(match only_server.clone() {
+                Some(server) => Entry::Newcomer { key, server },
+                None => Entry::Additional { key, role: Role::LateJoiner },
+            });
             trial.newcomers.lock().insert(key, number);
-            let observations = Arc::clone(&recording.observations);
-            let mut inbox =
-                Inbox::new(observations, recording.clock, (number, key), options.heartbeat);
-            inbox.only_server = Some(trial.server.name.clone());
-            let mut subscriber = match self.driver.subscriber(number, key) {
-                Ok(subscriber) => subscriber,
+            let mut member = match Member::new(&*self.driver, (number, key), options, recording) {
+                Ok(member) => member,
                 Err(error) => {
-                    inbox.end(error);
+                    recording.inbox(number, key, options.heartbeat).end(error);
                     return;
                 }
             };
+            member.inbox.only_server.clone_from(&only_server);
+            member.inbox.has_comparable_cursors = trial.is_for_cursors;
             let mut has_subscribed = false;
             while !has_subscribed {
-                let attempt = listen(&mut *subscriber, &mut inbox, number, options, recording);
-                let error = trial.end.run_until_cancelled(attempt).await;
+                let error = trial.end.run_until_cancelled(member.listen()).await;
                 has_subscribed = recording.status(number).subscribed_at.is_some();
-                inbox.end(error.unwrap_or_else(|| MessagingError::Superseded.into()));
-                let pause = sleep(backoff.max(inbox.retry_after));
+                member.inbox.end(error.unwrap_or_else(|| MessagingError::Superseded.into()));
+                let pause = sleep(backoff.max(member.inbox.retry_after));
                 trial.end.run_until_cancelled(pause).await;
                 backoff = (backoff * 2).min(options.max_backoff);
                 if trial.end.is_cancelled() || trial.is_served.load(Ordering::Relaxed) {

@@ -79,23 +79,44 @@ impl Publishers {
     }
 }
 
-impl Client for Publishers {
+/// The client of a worker.
+struct Worker {
+    publishers: Publishers,
+    /// The publisher of its last message.
+    last_sender: Process,
+    /// The client of that publisher, if the outcome was unknown. Only the same message may use it again.
+    retired: Option<Box<dyn Client>>,
+}
+
+impl Client for Worker {
+    fn prepare_resend(&mut self) -> bool {
+        let idle = &mut self.publishers.state.lock().idle;
+        if let Some(mut client) = self.retired.take().or_else(|| idle.remove(&self.last_sender))
+            && client.prepare_resend()
+        {
+            idle.insert(self.last_sender, client);
+        }
+        true
+    }
+
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let Call::Append { key, message } = *call else {
                 return Outcome::Fail(format!("not a message: {call:?}").into());
             };
-            let mut client = match self.take(message.sender) {
+            (self.last_sender, self.retired) = (message.sender, None);
+            let mut client = match self.publishers.take(message.sender) {
                 Ok(client) => client,
                 Err(error) => return Outcome::Fail(error.to_string().into()),
             };
-            let now = self.clock.now();
-            self.state.lock().sent.insert(message, now);
+            let Publishers { clock, state, .. } = &self.publishers;
+            let now = *state.lock().sent.entry(message).or_insert_with(|| clock.now());
             let outcome = client.invoke(call).await;
             if matches!(outcome, Outcome::Unknown(_)) {
+                self.retired = Some(client);
                 return outcome;
             }
-            let mut state = self.state.lock();
+            let mut state = state.lock();
             state.idle.insert(message.sender, client);
             if !outcome.is_ok() {
                 return outcome;
@@ -108,16 +129,16 @@ impl Client for Publishers {
 
     fn node(&self, call: &Call) -> Option<NodeId> {
         let Call::Append { message, .. } = call else { return None };
-        let client = self.take(message.sender).ok()?;
+        let client = self.publishers.take(message.sender).ok()?;
         let node = client.node(call);
-        self.state.lock().idle.insert(message.sender, client);
+        self.publishers.state.lock().idle.insert(message.sender, client);
         node
     }
 }
 
 impl Driver for Publishers {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        Ok(Box::new(self.clone()))
+        Ok(Box::new(Worker { publishers: self.clone(), last_sender: 0, retired: None }))
     }
     fn retire_publisher(&self, call: &Call) -> bool {
         let Call::Append { message, .. } = call else { return false };

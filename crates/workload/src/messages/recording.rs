@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
-use crate::client::subscriber::{Observations, Status};
+use crate::client::subscriber::{Inbox, Observations, Status};
 use crate::{Clock, Sink};
 use firedrill_record::history::deliveries::Entry;
 use firedrill_record::history::{Key, Time};
@@ -23,7 +23,7 @@ const BUSY: f64 = 0.9;
 pub(super) struct Recording {
     pub observations: Arc<Mutex<Observations>>,
     pub clock: Clock,
-    /// The number of subscribers, without the newcomers that follow them.
+    /// The number of subscribers, without the additional ones that follow them.
     pub subscribers: usize,
     sink: Arc<dyn Sink>,
     /// The number of entries so far. The lock keeps batches in order.
@@ -33,8 +33,8 @@ pub(super) struct Recording {
 impl Recording {
     pub fn new(keys: u32, each: u32, sink: Arc<dyn Sink>, clock: Clock) -> Recording {
         let subscribers = (keys * each) as usize;
-        let statuses = vec![Default::default(); subscribers];
-        let observations = Arc::new(Mutex::new(Observations { statuses, ..Default::default() }));
+        let observations = Arc::new(Mutex::new(Observations::default()));
+        observations.lock().statuses = vec![Default::default(); subscribers];
         sink.observed(Entry::Subscribers { keys, each });
         Recording { observations, clock, subscribers, sink, lines: Mutex::new(1) }
     }
@@ -44,23 +44,30 @@ impl Recording {
         let mut lines = self.lines.lock();
         let mut all = self.observations.lock();
         let (events, rows) = (std::mem::take(&mut all.events), std::mem::take(&mut all.deliveries));
+        let cursors = std::mem::take(&mut all.cursors);
         drop(all);
+        let cursors = (!cursors.is_empty()).then_some(Entry::Cursors(cursors));
         let events = (!events.is_empty()).then_some(Entry::Events(events));
         let rows = (!rows.is_empty()).then_some(Entry::Deliveries(rows));
-        let mut entries: Vec<_> = events.into_iter().chain(rows).collect();
+        let mut entries: Vec<_> = events.into_iter().chain(rows).chain(cursors).collect();
         entries.extend(last(*lines + entries.len() as u64));
         *lines += entries.len() as u64;
         entries.into_iter().for_each(|entry| self.sink.observed(entry));
     }
 
-    /// Records a newcomer, and returns its number.
-    pub fn add_newcomer(&self, key: Key, server: &str) -> u32 {
+    /// Creates the inbox of a subscriber.
+    pub fn inbox(&self, number: u32, key: Key, heartbeat: Duration) -> Inbox {
+        Inbox::new(Arc::clone(&self.observations), self.clock, (number, key), heartbeat)
+    }
+
+    /// Records an additional subscriber with this entry, and returns its number.
+    pub fn add_subscriber(&self, entry: Entry) -> u32 {
         let mut number = 0;
         self.flush(|_| {
             let statuses = &mut self.observations.lock().statuses;
             number = statuses.len() as u32;
             statuses.push(Status::default());
-            Some(Entry::Newcomer { key, server: server.into() })
+            Some(entry)
         });
         number
     }

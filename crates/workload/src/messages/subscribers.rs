@@ -1,23 +1,26 @@
 //! Runs the subscribers: connects them, connects them again with a backoff, and drains them at the end.
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use rand::{RngExt, SeedableRng};
-use rand_chacha::ChaCha8Rng;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Options;
-use super::attempt::listen;
+use super::attempt::Member;
+use super::history::{fill_gaps, record_stored};
 use super::newcomers::Newcomers;
+use super::offline::{Absence, Faults, come_and_go};
 use super::publishers::Publishers;
 use super::recording::Recording;
 use crate::client::Driver;
-use crate::client::subscriber::{Inbox, Status, Subscriber};
+use crate::client::subscriber::Status;
 use crate::error::MessagingError;
 use crate::{Clock, Error, Sink};
-use firedrill_record::history::deliveries::{Entry, NEWCOMER_GRACE};
+use firedrill_record::history::deliveries::{Entry, NEWCOMER_GRACE, Role};
 use firedrill_record::history::{Key, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -36,6 +39,10 @@ pub struct Subscribers {
     recording: Arc<Recording>,
     publishers: Publishers,
     newcomers: Arc<Newcomers>,
+    driver: Arc<dyn Driver>,
+    absences: watch::Sender<Absence>,
+    /// Whether the first late joiner has started.
+    has_joiner: AtomicBool,
     tasks: JoinSet<()>,
 }
 
@@ -56,20 +63,88 @@ impl Subscribers {
         let recording = Arc::new(Recording::new(options.keys, options.each, sink, clock));
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&recording).run());
-        for number in 0..options.subscribers() {
-            let key = number / options.each;
-            let subscriber = driver.subscriber(number, key)?;
-            tasks.spawn(stay_subscribed(
-                subscriber,
-                (number, key),
-                options.clone(),
-                recording.clone(),
-            ));
+        let (publishers, absences) =
+            (Publishers::new(Arc::clone(driver), clock), watch::Sender::default());
+        let regular = (0..options.subscribers()).map(|number| (number, number / options.each));
+        let offline = (0..options.keys * options.offline.each).map(|index| {
+            let (key, role) = (index / options.offline.each, Role::Offline);
+            (recording.add_subscriber(Entry::Additional { key, role }), key)
+        });
+        for (number, key) in regular.chain(offline) {
+            let mut member = Member::new(&**driver, (number, key), options, &recording)?;
+            fill_gaps(&mut member, key).map(|task| tasks.spawn(task));
+            let absent = (number >= options.subscribers())
+                .then(|| (options.offline, absences.subscribe(), publishers.clone()));
+            tasks.spawn(async move {
+                sleep(START_INTERVAL * number).await;
+                match absent {
+                    Some((options, absences, all)) => {
+                        come_and_go(member, options, absences, all).await
+                    }
+                    None => member.stay_subscribed().await,
+                }
+            });
         }
-        let publishers = Publishers::new(Arc::clone(driver), clock);
         let newcomers = Arc::new(Newcomers::new(options, driver, &recording, &publishers));
         tasks.spawn(Arc::clone(&newcomers).run());
-        Ok(Subscribers { options: options.clone(), recording, publishers, newcomers, tasks })
+        let (options, driver, has_joiner) = (options.clone(), Arc::clone(driver), false.into());
+        Ok(Subscribers {
+            options,
+            recording,
+            publishers,
+            newcomers,
+            driver,
+            absences,
+            has_joiner,
+            tasks,
+        })
+    }
+
+    /// Lets the offline subscribers leave and return, and sends the late joiners. Call it several times a second.
+    pub fn follow(&self, faults: Faults) {
+        let (before, lead) = (*self.absences.borrow(), self.options.offline.lead);
+        let now = before.after(faults, self.recording.clock.now(), lead, |at| self.are_back(at));
+        self.absences.send_if_modified(|absence| std::mem::replace(absence, now) != now);
+        // A system may know only the numbers of the regular subscribers.
+        let is_admitted = |key: &Key| {
+            let Options { offline, .. } = &self.options;
+            let number = self.options.subscribers() + key * offline.each;
+            offline.each > 0 && self.recording.status(number).last_message.is_some()
+        };
+        if now.recovered_at != before.recovered_at {
+            self.newcomers.add_late_joiners((0..self.options.keys).filter(is_admitted), false);
+        } else if faults.healed_at.is_none()
+            && !faults.is_any_active
+            && is_admitted(&0)
+            && !self.has_joiner.swap(true, Ordering::Relaxed)
+        {
+            self.newcomers.add_late_joiners(0..1, true);
+        }
+    }
+
+    /// Returns how much longer the load may have to continue after a heal: until the subscribers are back, the offline
+    /// ones have returned, and new ones have tested the channels and the restored nodes. `None`: it need not.
+    pub fn time_to_recover(&self, healed_at: Time, within: Duration) -> Option<Duration> {
+        let Options { offline, .. } = self.options;
+        let recovered_at = self.absences.borrow().recovered_at.filter(|at| *at >= healed_at);
+        let left = |from: Time| {
+            let left = (from + within + self.options.longest_reconnection())
+                .since(self.recording.clock.now());
+            Some(left).filter(|left| !left.is_zero())
+        };
+        let are_others_done =
+            recovered_at.is_some() && self.are_back(healed_at) && self.have_tested_nodes(within);
+        let are_additional_done = || {
+            let has_returned = |_, status: &Status| {
+                status.last_message.is_none()
+                    || self.publishers.have_reached(status, status.subscribed_at)
+            };
+            self.all_of(self.offline_numbers(), has_returned)
+                && self.newcomers.have_late_joiners_received(within)
+        };
+        let returned_at = recovered_at.map(|at| at + offline.length.unwrap_or_default());
+        let for_additional = returned_at.and_then(left).filter(|_| !are_additional_done());
+        left(healed_at).filter(|_| !are_others_done).max(for_additional)
     }
 
     /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none.
@@ -87,8 +162,8 @@ impl Subscribers {
         Arc::new(self.publishers.clone())
     }
 
-    /// Returns when all are subscribed, or when no more subscriptions are confirmed.
-    pub async fn wait_until_subscribed(&self) {
+    /// Returns when all are subscribed, or when no more subscriptions are confirmed. Returns whether any is.
+    pub async fn wait_until_subscribed(&self) -> bool {
         let (mut most, mut progress_at) = (0, Instant::now());
         while most < self.options.subscribers() as usize && progress_at.elapsed() < QUIET {
             sleep(POLL).await;
@@ -98,13 +173,22 @@ impl Subscribers {
             }
         }
         sleep(SETTLE).await;
+        most > 0
     }
 
-    /// Whether this holds for each subscriber, with its channel.
-    fn all(&self, mut holds: impl FnMut(Key, &Status) -> bool) -> bool {
+    /// Whether this holds for each of these subscribers, with its channel.
+    fn all_of(&self, mut numbers: Range<u32>, mut holds: impl FnMut(Key, &Status) -> bool) -> bool {
+        let key = |number: u32| match number.checked_sub(self.options.subscribers()) {
+            Some(index) => index / self.options.offline.each,
+            None => number / self.options.each,
+        };
         let all = self.recording.observations.lock();
-        let statuses = &all.statuses[..self.recording.subscribers];
-        (0..).zip(statuses).all(|(number, status)| holds(number / self.options.each, status))
+        numbers.all(|number| holds(key(number), &all.statuses[number as usize]))
+    }
+
+    fn offline_numbers(&self) -> Range<u32> {
+        let first = self.options.subscribers();
+        first..first + self.options.keys * self.options.offline.each
     }
 
     /// Describes why some subscribers cannot show how the system delivers: they have no message, or cannot resume.
@@ -122,7 +206,10 @@ impl Subscribers {
                 MessagingError::NothingSent.into()
             }
             (None, None, _) => MessagingError::NotConfirmed(self.options.timeout).into(),
-            (Some(_), _, ignored) => MessagingError::NothingFound(ignored.clone()).into(),
+            (Some(_), _, ignored) => {
+                let nothing = || MessagingError::NothingFound(ignored.clone()).into();
+                status.mistake.clone().unwrap_or_else(nothing)
+            }
         };
         let (count, total) = (silent().count(), statuses.len());
         Some(MessagingError::Silent { count, total, number, key, cause: cause.into() }.into())
@@ -130,7 +217,7 @@ impl Subscribers {
 
     /// Whether each subscriber has received a message that was sent after this time, and after its last reconnection.
     pub fn are_back(&self, since: Time) -> bool {
-        self.all(|_, status| {
+        self.all_of(0..self.options.subscribers(), |_, status| {
             self.publishers.have_reached(status, status.subscribed_at.max(Some(since)))
         })
     }
@@ -141,15 +228,24 @@ impl Subscribers {
     }
 
     /// Waits until each subscriber has had `within` for the last messages, both after now and after its reconnection.
-    /// Waits longer for those that lack the last message, to tell a late message from a lost one.
+    /// Waits longer for those that lack the last message, to tell a late message from a lost one. Then reads the
+    /// stored messages.
     pub async fn drain(mut self, within: Duration) {
         let clock = self.recording.clock;
         let limit = clock.now() + self.drain_limit(within);
+        self.absences.send_modify(|absence| *absence = absence.cancel());
         // A message that is sent just before the last one can arrive after it.
         let last = |key| self.publishers.last_acknowledged(key).map(|at| at - SETTLE);
         let is_done = |key, status: &Status| {
             let has_had_time = status.subscribed_at.is_some_and(|at| at + within <= clock.now());
-            has_had_time && self.publishers.have_reached(status, last(key))
+            has_had_time && status.open_gaps == 0 && self.publishers.have_reached(status, last(key))
+        };
+        let are_done = || {
+            let is_idle =
+                |key, status: &Status| status.last_message.is_none() || is_done(key, status);
+            self.all_of(0..self.options.subscribers(), is_done)
+                && self.all_of(self.offline_numbers(), is_idle)
+                && self.newcomers.have_late_joiners_subscribed()
         };
         // A newcomer does not reconnect, but it may still have to notice that its connection is dead.
         let is_waiting = |(key, status): &(Key, Status)| {
@@ -158,12 +254,13 @@ impl Subscribers {
         };
         sleep(within).await;
         while clock.now() < limit
-            && (!self.all(is_done) || self.newcomers.subscribed().iter().any(is_waiting))
+            && (!are_done() || self.newcomers.subscribed().iter().any(is_waiting))
         {
             sleep(POLL).await;
         }
         let at = clock.now();
         self.tasks.shutdown().await;
+        record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
     }
 }
@@ -171,28 +268,5 @@ impl Subscribers {
 impl Drop for Subscribers {
     fn drop(&mut self) {
         self.recording.flush(|_| None);
-    }
-}
-
-async fn stay_subscribed(
-    mut subscriber: Box<dyn Subscriber>,
-    (number, key): (u32, Key),
-    options: Options,
-    recording: Arc<Recording>,
-) {
-    let observations = Arc::clone(&recording.observations);
-    let mut inbox = Inbox::new(observations, recording.clock, (number, key), options.heartbeat);
-    let mut backoff = options.backoff;
-    sleep(START_INTERVAL * number).await;
-    for attempt in 0_u64.. {
-        let error = listen(&mut *subscriber, &mut inbox, number, &options, &recording).await;
-        if inbox.end(error) {
-            backoff = options.backoff;
-        }
-        let mut random =
-            ChaCha8Rng::seed_from_u64(options.seed ^ attempt << 32 ^ u64::from(number));
-        let share = 1.0 - options.jitter.fraction() * random.random::<f64>();
-        sleep(backoff.min(options.max_backoff).mul_f64(share).max(inbox.retry_after)).await;
-        backoff = (backoff * 2).min(options.max_backoff);
     }
 }

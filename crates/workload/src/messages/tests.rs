@@ -122,6 +122,7 @@ impl Server {
             timeout: 5 * SECOND,
             heartbeat: 3 * SECOND,
             seed: 1,
+            offline: Offline::default(),
         };
         let (driver, sink): (Arc<dyn Driver>, _) =
             (Arc::new(server.clone()), Arc::new(server.clone()));
@@ -200,7 +201,7 @@ async fn newcomers_join_added_and_restored_servers_until_these_are_gone() {
     server.nodes.lock().pop();
     sleep(2 * SECOND).await;
     let record = server.record.lock();
-    let states = record.newcomers.iter().map(|newcomer| {
+    let states = record.additional.iter().map(|newcomer| {
         let last = newcomer.events.last().map(|(_, event)| event);
         (
             newcomer.server.as_deref().unwrap(),

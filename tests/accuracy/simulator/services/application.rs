@@ -28,7 +28,7 @@ pub enum Defect {
     BypassesProxy,
     /// The API reaches the database in a way that is not measured, such as UDP. It may check its health directly.
     HiddenPath,
-    /// The API calls the database through a relay that is not a node, and only checks its health directly.
+    /// The API calls the database through a relay that is not a node, for all requests or for some.
     UsesRelay,
     /// The load goes to another copy.
     LoadMissesNodes,
@@ -96,7 +96,12 @@ impl Behavior for Application {
             Some(Defect::BypassesProxy) => vec![to_database.bypassing()],
             Some(Defect::UsesRelay) => {
                 let relay = || Party::Outside("10.0.0.8".into());
-                vec![Route::new(node("api"), relay(), 6432), Route::new(relay(), node("db"), 5432)]
+                let relayed =
+                    [Route::new(node("api"), relay(), 6432), Route::new(relay(), node("db"), 5432)];
+                relayed
+                    .into_iter()
+                    .chain(setup.seed.is_multiple_of(3).then_some(to_database))
+                    .collect()
             }
             None => vec![to_database],
         };

@@ -1,14 +1,17 @@
 //! Gateways in front of a message broker. Each fault closes all subscriptions. Subscribers can connect again after a
 //! failover or the heal, and resume after their last message. By themselves, they never return to a restarted gateway.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
+use firedrill::history::deliveries::Stored;
 use firedrill::history::run::Run;
 use firedrill::history::{Call, Key, Message, Reply};
 use firedrill::workload::Error;
-use firedrill::workload::client::subscriber::{Inbox, Subscriber};
+use firedrill::workload::client::subscriber::{History, Inbox, Subscriber};
 use futures::future::BoxFuture;
 
 use super::platform::{Behavior, Platform};
@@ -33,6 +36,18 @@ pub enum Defect {
     Reorders,
     /// A restarted gateway accepts subscribers, and sends them no new message.
     DeafAfterRestart,
+    /// A crash erases the stored messages, which the subscribers that are online have already read.
+    ForgetsAtCrash,
+    /// The history lacks the messages from the time of a fault, although subscribers get them.
+    LosesHistory,
+    /// After a fault, only the subscribers from before it can connect.
+    LocksOutNewUsers,
+    /// After a crash, the IDs of the messages start again at 1.
+    ReusesIds,
+    /// During a fault, a message reaches every second subscriber, and its publisher gets no answer.
+    SplitsRoom,
+    /// It stores a message again if its publisher sends it again.
+    KeepsCopies,
     SlowReconnect,
     /// Subscribers can connect only after the heal.
     NeverReconnects,
@@ -40,8 +55,18 @@ pub enum Defect {
     StallsUntilHeal,
 }
 
-pub const DELIVERY_DEFECTS: [Defect; 4] =
-    [Defect::Loses, Defect::Duplicates, Defect::Reorders, Defect::DeafAfterRestart];
+pub const DELIVERY_DEFECTS: [Defect; 10] = [
+    Defect::Loses,
+    Defect::Duplicates,
+    Defect::Reorders,
+    Defect::DeafAfterRestart,
+    Defect::ForgetsAtCrash,
+    Defect::LosesHistory,
+    Defect::LocksOutNewUsers,
+    Defect::ReusesIds,
+    Defect::SplitsRoom,
+    Defect::KeepsCopies,
+];
 pub const RECONNECT_DEFECTS: [Defect; 3] =
     [Defect::SlowReconnect, Defect::NeverReconnects, Defect::StallsUntilHeal];
 
@@ -51,13 +76,32 @@ pub struct Setup {
     failover: Millis,
     schedule: Schedule,
     channels: u32,
+    /// `None`: subscribers have no cursor.
+    cursors: Option<Cursors>,
+    has_history: bool,
+    /// Whether it announces a gap instead of replaying more than one message.
+    announces_gaps: bool,
+    /// Whether the first answer to each message is lost during a fault, and publishers send it again.
+    resends: bool,
+    order: &'static str,
     guarantee: &'static str,
     delivery_limit: Millis,
     reconnect_limit: Millis,
 }
 
+/// What the cursor of a message counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cursors {
+    OfChannel,
+    OfConnection,
+}
+
 #[derive(Clone, Copy)]
 struct Entry {
+    id: usize,
+    /// The number of faults before it.
+    epoch: usize,
+    is_in_fault: bool,
     key: Key,
     message: Message,
     sent_at: Millis,
@@ -67,16 +111,20 @@ struct Entry {
 /// How often the broker has wronged a subscriber.
 #[derive(Debug, Default, Clone, Copy)]
 struct Damage {
-    lost: usize,
     duplicated: usize,
     /// Messages that have overtaken an acknowledged one of their publisher.
     reordered: usize,
+    /// Messages that only some subscribers get.
+    partial: usize,
 }
 
 struct Broker {
     setup: Setup,
     log: Mutex<Vec<Entry>>,
     damage: Mutex<Damage>,
+    /// The messages whose answer is still to be lost.
+    unanswered: Mutex<HashSet<Message>>,
+    connections: AtomicUsize,
 }
 
 struct Connection {
@@ -86,19 +134,65 @@ struct Connection {
     /// The position in the broker's log.
     cursor: usize,
     last: Option<Entry>,
+    is_odd: bool,
 }
 
 impl Behavior for Broker {
     fn execute(&self, platform: &Platform, call: &Call, sent_at: Millis) -> Reply {
         let Call::Append { key, message } = *call else { panic!("not a message: {call:?}") };
-        let entry = Entry { key, message, sent_at, acknowledged_at: platform.now() };
-        self.log.lock().unwrap().push(entry);
+        let (faults, mut log) = (platform.faults(), self.log.lock().unwrap());
+        let (epoch, is_in_fault) =
+            (faults.len(), faults.last().is_some_and(|fault| fault.end == NEVER));
+        let is_split = is_in_fault && self.has(Defect::SplitsRoom);
+        self.damage.lock().unwrap().partial += usize::from(is_split);
+        if log.iter().any(|entry| entry.message == message) {
+            if !self.has(Defect::KeepsCopies) {
+                return Reply::Done;
+            }
+            self.damage.lock().unwrap().duplicated += 1;
+        } else if is_split || is_in_fault && self.setup.resends {
+            self.unanswered.lock().unwrap().insert(message);
+        }
+        let is_counted = |entry: &&Entry| {
+            entry.key == key && (entry.epoch == epoch || !self.has(Defect::ReusesIds))
+        };
+        let (id, acknowledged_at) = (log.iter().filter(is_counted).count() + 1, platform.now());
+        log.push(Entry { id, epoch, is_in_fault, key, message, sent_at, acknowledged_at });
         Reply::Done
     }
 
+    fn loses_answer(&self, call: &Call) -> bool {
+        matches!(call, Call::Append { message, .. } if self.unanswered.lock().unwrap().remove(message))
+    }
+
     fn subscriber(self: Arc<Self>, platform: &Platform, key: Key) -> Box<dyn Subscriber> {
-        let platform = platform.clone();
-        Box::new(Connection { broker: self, platform, key, cursor: 0, last: None })
+        let (platform, is_odd) =
+            (platform.clone(), self.connections.fetch_add(1, Ordering::Relaxed) % 2 == 1);
+        let cursor = self.log.lock().unwrap().len();
+        Box::new(Connection { broker: self, platform, key, cursor, last: None, is_odd })
+    }
+
+    fn history(self: Arc<Self>) -> Option<Box<dyn History>> {
+        self.setup.has_history.then(|| Box::new(Archive(self)) as _)
+    }
+}
+
+impl Broker {
+    fn has(&self, defect: Defect) -> bool {
+        self.setup.defect == Some(defect)
+    }
+}
+
+struct Archive(Arc<Broker>);
+
+impl History for Archive {
+    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Stored, Error>> {
+        let log = self.0.log.lock().unwrap();
+        let is_kept = |entry: &&Entry| {
+            entry.key == key && !(entry.is_in_fault && self.0.has(Defect::LosesHistory))
+        };
+        let stored = Stored::All(log.iter().filter(is_kept).map(|entry| entry.message).collect());
+        Box::pin(async { Ok(stored) })
     }
 }
 
@@ -106,7 +200,9 @@ impl Connection {
     fn take_new_entries(&mut self) -> Vec<Entry> {
         let log = self.broker.log.lock().unwrap();
         let from = std::mem::replace(&mut self.cursor, log.len());
-        log[from..].iter().filter(|entry| entry.key == self.key).copied().collect()
+        let is_split = self.is_odd && self.broker.has(Defect::SplitsRoom);
+        let is_visible = |entry: &&Entry| entry.key == self.key && !(is_split && entry.is_in_fault);
+        log[from..].iter().filter(is_visible).copied().collect()
     }
 
     /// Returns the messages for a subscriber that has just connected.
@@ -114,7 +210,10 @@ impl Connection {
         let mut missed = self.take_new_entries();
         let mut damage = self.broker.damage.lock().unwrap();
         match (self.broker.setup.defect, self.last) {
-            (Some(Defect::Loses), Some(_)) => damage.lost += std::mem::take(&mut missed).len(),
+            (Some(Defect::Loses), Some(_)) => missed.clear(),
+            (Some(Defect::ForgetsAtCrash), _) => {
+                missed.retain(|entry| entry.epoch == self.platform.faults().len())
+            }
             (Some(Defect::Duplicates), Some(last)) => {
                 damage.duplicated += 1;
                 missed.insert(0, last);
@@ -141,14 +240,28 @@ impl Subscriber for Connection {
             if faults.last().is_some_and(|fault| now < fault.end.min(fault.start + failover)) {
                 return Err(Error::NoNodes);
             }
+            if self.broker.has(Defect::LocksOutNewUsers)
+                && self.last.is_none()
+                && !faults.is_empty()
+            {
+                return Err(Error::NoNodes);
+            }
             inbox.confirm();
             let is_deaf = self.broker.setup.defect == Some(Defect::DeafAfterRestart)
                 && inbox.only_server().is_some();
-            let mut entries = self.resume();
+            let (mut entries, mut count) = (self.resume(), 0);
+            if self.broker.setup.announces_gaps && entries.len() > 1 {
+                entries.clear();
+                inbox.announce_gap("trimmed");
+            }
             loop {
                 for entry in entries {
                     inbox.deliver(entry.key, entry.message);
-                    self.last = Some(entry);
+                    (self.last, count) = (Some(entry), count + 1);
+                    let cursor = |kind| if kind == Cursors::OfChannel { entry.id } else { count };
+                    inbox.end_batch(
+                        self.broker.setup.cursors.map(|kind| cursor(kind).to_string()).as_deref(),
+                    );
                 }
                 self.platform.changed.notified().await;
                 if self.platform.faults().len() > faults.len() {
@@ -160,6 +273,10 @@ impl Subscriber for Connection {
                 entries = if is_stalled || is_deaf { vec![] } else { self.take_new_entries() };
             }
         })
+    }
+
+    fn history(&mut self) -> Option<Box<dyn History>> {
+        self.broker.clone().history()
     }
 }
 
@@ -174,10 +291,24 @@ impl Simulation for Setup {
     fn draw(seed: u64) -> Setup {
         let dice = &mut Dice::new(seed);
         let defects = [&DELIVERY_DEFECTS[..], &RECONNECT_DEFECTS].concat();
-        let defect = dice.chance(0.6).then(|| dice.pick(&defects));
+        let defect = dice.chance(0.55).then(|| dice.pick(&defects));
         let reconnect_limit = dice.between(500.0, 8_000.0);
+        let is = |other| defect == Some(other);
         Setup {
             defect,
+            cursors: match defect {
+                None => Some(dice.pick(&[Cursors::OfChannel, Cursors::OfConnection])),
+                Some(Defect::Loses) if dice.chance(0.5) => None,
+                _ => Some(Cursors::OfChannel),
+            },
+            has_history: is(Defect::LosesHistory) || defect.is_none() && dice.chance(0.5),
+            announces_gaps: (is(Defect::LosesHistory) || defect.is_none()) && dice.chance(0.3),
+            resends: is(Defect::KeepsCopies) || defect.is_none() && dice.chance(0.3),
+            order: if is(Defect::SplitsRoom) || defect.is_none() && dice.chance(0.3) {
+                "total"
+            } else {
+                "publisher"
+            },
             failover: match defect {
                 Some(Defect::NeverReconnects) => NEVER,
                 Some(Defect::SlowReconnect) => dice.between(3_000.0, 15_000.0),
@@ -192,13 +323,14 @@ impl Simulation for Setup {
     }
 
     fn yaml(&self) -> String {
-        let Setup { channels, guarantee, delivery_limit, reconnect_limit, .. } = self;
+        let retries = if self.resends { "retries: {max: 2, resend: true}, " } else { "" };
+        let Setup { channels, order, guarantee, delivery_limit, reconnect_limit, .. } = self;
         let workload = format!(
-            "client: store, model: messages, keys: {channels}, subscribers: 2, \
+            "client: store, model: messages, keys: {channels}, subscribers: 2, {retries}\
              reconnect: {{backoff: {BACKOFF}ms, max_backoff: {BACKOFF}ms}}"
         );
         let checks = format!(
-            "checks:\n  - delivery: {{guarantee: {guarantee}, within: {delivery_limit}ms}}\n  \
+            "checks:\n  - delivery: {{guarantee: {guarantee}, order: {order}, within: {delivery_limit}ms}}\n  \
              - reconnect: {{within: {reconnect_limit}ms}}\n"
         );
         self.schedule.yaml(&workload, &checks)
@@ -209,21 +341,31 @@ impl Simulation for Setup {
     }
 
     fn run(&self) -> (Drill, Reality) {
-        let (log, damage) = Default::default();
-        let broker = Arc::new(Broker { setup: self.clone(), log, damage });
+        let (log, damage, unanswered, connections) = Default::default();
+        let broker = Arc::new(Broker { setup: self.clone(), log, damage, unanswered, connections });
         let start = |options: &mut _| Platform::new(options, broker.clone());
         let (drill, faults) =
             drill::run(&self.yaml(), self.schedule.interference, start, Platform::faults);
         let damage = *broker.damage.lock().unwrap();
-        let is_deaf = self.defect == Some(Defect::DeafAfterRestart);
+        let is_deaf = broker.has(Defect::DeafAfterRestart) || broker.has(Defect::LocksOutNewUsers);
+        let log = broker.log.lock().unwrap().clone();
+        let has = |is_selected: fn(&Entry) -> bool| log.iter().any(is_selected);
+        // Each fault should expose the first two, whether or not a subscriber was away at the right time.
+        let loses = broker.has(Defect::Loses)
+            || broker.has(Defect::ForgetsAtCrash)
+            || broker.has(Defect::LosesHistory) && has(|entry| entry.is_in_fault);
         let violations = damage.reordered
-            + usize::from(is_deaf)
-            + if self.guarantee == "at-most-once" { 0 } else { damage.lost }
+            + usize::from(is_deaf || broker.has(Defect::ReusesIds) && has(|entry| entry.epoch > 0))
+            + if self.guarantee == "at-most-once" {
+                0
+            } else {
+                usize::from(loses) + damage.partial
+            }
             + if self.guarantee == "at-least-once" { 0 } else { damage.duplicated };
         // Only a new message shows that a subscriber is back, and the channels take turns at random.
         let pause = 8_000.0 * f64::from(self.channels) / self.schedule.rate;
         let mut reconnect = truth_of_time(self.failover, self.reconnect_limit, BACKOFF + pause);
-        reconnect.worst += if is_deaf { NEVER } else { BACKOFF };
+        reconnect.worst += if is_deaf || broker.has(Defect::SplitsRoom) { NEVER } else { BACKOFF };
         for stall in faults.iter().map(|fault| self.stall(fault)).filter(|stall| !stall.is_empty())
         {
             let is_visible =

@@ -16,7 +16,7 @@ use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
 use firedrill::target::{Notice, Proof, Storage, Target, TargetError};
 use firedrill::workload::Error;
-use firedrill::workload::client::subscriber::{Server, Subscriber};
+use firedrill::workload::client::subscriber::{History, Server, Subscriber};
 use firedrill::workload::client::{Client, ClientError, Driver};
 use futures::future::BoxFuture;
 use tokio::sync::{Notify, mpsc};
@@ -43,6 +43,15 @@ pub trait Behavior: Send + Sync {
 
     fn subscriber(self: Arc<Self>, _: &Platform, _: Key) -> Box<dyn Subscriber> {
         panic!("the system has no subscribers")
+    }
+
+    fn history(self: Arc<Self>) -> Option<Box<dyn History>> {
+        None
+    }
+
+    /// Whether the answer to a call that it has just executed is lost.
+    fn loses_answer(&self, _: &Call) -> bool {
+        false
     }
 
     fn is_served_during_faults(&self) -> bool {
@@ -238,7 +247,10 @@ impl Client for Platform {
             }
             let reply = self.behavior.execute(self, call, sent_at);
             self.changed.notify_waiters();
-            Outcome::Ok(reply)
+            match self.behavior.loses_answer(call) {
+                true => Outcome::Unknown("time-out".into()),
+                false => Outcome::Ok(reply),
+            }
         })
     }
 
@@ -263,6 +275,10 @@ impl Driver for Platform {
 
     fn subscriber(&self, _: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         Ok(self.behavior.clone().subscriber(self, key))
+    }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        self.behavior.clone().history()
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {

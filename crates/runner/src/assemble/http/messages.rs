@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::{Converter, default_header};
 use firedrill_scenario::fault::At;
-use firedrill_scenario::{self as scenario, HttpRequest, Json};
+use firedrill_scenario::{self as scenario, AnswerSelector, HttpRequest, Json};
 use firedrill_workload::Error;
 use firedrill_workload::client::http::{
-    Condition, Frames, Messaging, Publish, Purpose, Receive, Request, Template,
+    Condition, FrameReply, Frames, Messaging, Publish, Purpose, Receive, Request, Template,
 };
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,6 +38,12 @@ impl Converter<'_> {
             publish,
             subscribe: Request { purpose: Purpose::Read, ..self.subscribe()? },
             receive,
+            history: client
+                .history
+                .as_ref()
+                .map(|read| self.operation("history", read))
+                .transpose()?,
+            poll_interval: client.subscribe.as_ref().and_then(|r| r.interval).unwrap_or_default().0,
             poll_timeout: client.poll_timeout.map_or(POLL_TIMEOUT, |timeout| timeout.0),
             frames: client.frames.as_ref().map(|frames| self.frames(frames)).transpose()?,
         }))
@@ -47,6 +53,7 @@ impl Converter<'_> {
         if let Some(subscribe) = &self.client.subscribe {
             let mut request = self.request(subscribe)?;
             default_header(&mut request.headers, "accept", "text/event-stream, */*");
+            default_header(&mut request.headers, "accept-encoding", "gzip");
             return Ok(request);
         }
         Ok(Request {
@@ -58,7 +65,17 @@ impl Converter<'_> {
     }
 
     fn frames(&self, frames: &scenario::Frames) -> Result<Frames, Error> {
-        let reply = |r: &scenario::FrameReply| Ok((self.condition(&r.to), self.frame(&r.send)?));
+        let capture = |(name, source): (&String, &At<AnswerSelector>)| match &source.value {
+            AnswerSelector::Json(path) => Some((name.clone(), self.templates.json_path(path))),
+            _ => None,
+        };
+        let reply = |reply: &scenario::FrameReply| {
+            Ok(FrameReply {
+                to: self.condition(&reply.to),
+                send: reply.send.as_ref().map(|frame| self.frame(frame)).transpose()?,
+                captures: reply.capture.iter().filter_map(capture).collect(),
+            })
+        };
         Ok(Frames {
             send: frames.send.iter().map(|frame| self.frame(frame)).collect::<Result<_, _>>()?,
             confirm: frames.confirm.as_ref().map(|confirm| self.condition(confirm)),

@@ -110,8 +110,14 @@ impl Drill {
         nodes.retain(|node| system.roster.of(node).is_none_or(|m| m == Membership::Replica));
         nodes.retain(|node| !dead.contains(node));
         let (calls, deadline) = (vec![Call::Elements { key }], self.clock.now() + LIMIT);
-        let options =
-            final_reads::Options { nodes, calls, process: 2 * LAST, timeout: TIMEOUT, deadline };
+        let options = final_reads::Options {
+            nodes,
+            calls,
+            interval: Duration::ZERO,
+            process: 2 * LAST,
+            timeout: TIMEOUT,
+            deadline,
+        };
         let reads = Arc::new(Reads::default());
         final_reads::run(options, system.driver.clone(), reads.clone(), self.clock).await;
         for (node, (at, outcome)) in std::mem::take(&mut *reads.last.lock()) {

@@ -66,6 +66,7 @@ impl Listener {
                 }
                 Event::Message { value, cursor } => {
                     inbox.receive(&self.texts, &value);
+                    inbox.end_batch((!cursor.is_null()).then(|| cursor.to_string()).as_deref());
                     if !cursor.is_null() {
                         self.cursor = cursor;
                     }

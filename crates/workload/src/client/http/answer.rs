@@ -9,16 +9,19 @@ use flate2::read::MultiGzDecoder;
 use jsonpath_rust::parser::model::{self, JpQuery, Segment};
 use jsonpath_rust::parser::parse_json_path;
 use jsonpath_rust::query::js_path_process;
-use reqwest::header::{CONTENT_ENCODING, HeaderMap};
+use memchr::memmem;
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use reqwest::{Response, Url};
 use serde_json::Value;
 
 use super::root_cause;
-use crate::error::{AnswerError, Error};
+use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret, scrub};
 
 /// The maximum size of a body, before and after decompression.
-const BODY_LIMIT: usize = 64 << 20;
+pub(super) const BODY_LIMIT: usize = 64 << 20;
+/// Of a body that the request does not need, this much is kept, because it may report an error.
+const REPORT_LIMIT: usize = 16 << 10;
 /// The number of characters of an answer that an error shows.
 const EXCERPT_LENGTH: usize = 300;
 /// In an answer with credentials, a word of this length may be one.
@@ -31,7 +34,7 @@ pub(super) struct Answer {
     /// The URL after redirects.
     pub(super) url: Url,
     pub(super) headers: HeaderMap,
-    /// Decompressed. Empty if the request does not need it.
+    /// Decompressed. Empty if it is long, and the request does not need it.
     pub(super) body: Vec<u8>,
     json: std::sync::OnceLock<Option<Value>>,
 }
@@ -39,37 +42,73 @@ pub(super) struct Answer {
 impl Answer {
     /// Waits for the whole body, because only then is a request complete.
     pub(super) async fn read(mut response: Response, keeps_body: bool) -> Result<Answer, Error> {
-        let mut body = vec![];
+        let (mut body, mut length) = (vec![], 0);
         while let Some(chunk) =
             response.chunk().await.map_err(|e| Error::External(root_cause(&e)))?
         {
-            if keeps_body {
-                body.extend_from_slice(&chunk);
+            length += chunk.len();
+            match keeps_body || length <= REPORT_LIMIT {
+                true => body.extend_from_slice(&chunk),
+                false => body.clear(),
             }
             if body.len() > BODY_LIMIT {
                 return Err(AnswerError::TooLong(BODY_LIMIT).into());
             }
         }
         let headers = std::mem::take(response.headers_mut());
-        let is_gzip = |name: &[u8]| name.eq_ignore_ascii_case(b"gzip") || name == b"x-gzip";
-        if !body.is_empty() && headers.get(CONTENT_ENCODING).is_some_and(|v| is_gzip(v.as_bytes()))
-        {
+        if !body.is_empty() && is_gzip(&headers) {
             // Not on the thread that starts the operations.
             let work = tokio::task::spawn_blocking(move || decompress(&body, BODY_LIMIT));
-            body = work.await.map_err(Error::external)??;
+            body = work
+                .await
+                .map_err(Error::external)?
+                .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
         let (status, url) = (response.status().as_u16(), response.url().clone());
         Ok(Answer { status, url, headers, body, json: Default::default() })
     }
 
+    /// The body as JSON. JSON lines are an array.
     fn json(&self) -> Option<&Value> {
-        self.json.get_or_init(|| serde_json::from_slice(&self.body).ok()).as_ref()
+        let parse = || match is_json_lines(&self.headers) {
+            true => serde_json::Deserializer::from_slice(&self.body).into_iter::<Value>().collect(),
+            false => serde_json::from_slice(&self.body),
+        };
+        self.json.get_or_init(|| parse().ok()).as_ref()
+    }
+
+    /// Whether it reports an error with a status of success, as GraphQL does.
+    pub(super) fn has_only_errors(&self) -> bool {
+        self.status / 100 == 2 && has_only_errors(&self.body)
     }
 
     /// The start of the body for an error, without secrets. `has_credentials`: it may have some that are not known yet.
     pub(super) fn excerpt(&self, has_credentials: bool) -> String {
         excerpt(&self.body, has_credentials)
     }
+}
+
+/// Whether a body has GraphQL's `errors`, and no data.
+pub(super) fn has_only_errors(body: &[u8]) -> bool {
+    let json = memmem::find(body, b"\"errors\"").and_then(|_| serde_json::from_slice(body).ok());
+    let Some(Value::Object(fields)) = json else { return false };
+    let is_empty = |data: &Value| {
+        data.as_object().map_or(data.is_null(), |all| all.values().all(Value::is_null))
+    };
+    fields.keys().all(|name| ["errors", "data", "extensions"].contains(&name.as_str()))
+        && fields.get("errors").is_some_and(is_set)
+        && fields.get("data").is_none_or(is_empty)
+}
+
+pub(super) fn is_gzip(headers: &HeaderMap) -> bool {
+    let name = headers.get(CONTENT_ENCODING).map(|name| name.as_bytes().to_ascii_lowercase());
+    matches!(name.as_deref(), Some(b"gzip" | b"x-gzip"))
+}
+
+/// Whether the type of a body is that of one JSON value in each line.
+pub(super) fn is_json_lines(headers: &HeaderMap) -> bool {
+    let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    ["ndjson", "jsonl", "json-lines", "stream+json"].iter().any(|name| kind.contains(name))
 }
 
 /// Like [`Answer::excerpt`], for any text of a server.
@@ -137,6 +176,18 @@ pub struct Capture {
     pub selector: Selector,
     /// Whether to redact it.
     pub is_secret: bool,
+}
+
+impl Capture {
+    /// Finds its value.
+    pub(super) fn find(&self, answer: &Answer) -> Result<Value, HttpError> {
+        let value =
+            self.selector.one(answer).and_then(|value| match value.is_object() || value == "" {
+                true => Err(self.selector.not("a number, or a text with content")),
+                false => Ok(value),
+            });
+        value.map_err(|error| HttpError::Capture(self.name.clone(), error))
+    }
 }
 
 impl Selector {
@@ -320,6 +371,31 @@ mod tests {
             ("$.m[*].text", r#"{"m": [], "error": null, "errors": []}"#, Some(0)),
         ] {
             assert_eq!(count(path, body), expected, "{path} in {body}");
+        }
+    }
+
+    #[test]
+    fn errors_without_data_are_no_success() {
+        for (body, expected) in [
+            (r#"{"errors": [{"message": "down"}], "data": null}"#, true),
+            (
+                r#"{"errors": [{"message": "down"}], "data": {"send": null}, "extensions": {}}"#,
+                true,
+            ),
+            (r#"{"errors": [{"message": "down"}]}"#, true),
+            (r#"{"errors": [{"message": "down"}], "data": {"room": 1, "users": null}}"#, false),
+            (r#"{"errors": [], "data": null}"#, false),
+            (r#"{"errors": [{"id": 7}], "total": 1}"#, false),
+        ] {
+            assert_eq!(Answer::of(body, &[]).has_only_errors(), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn json_lines_are_a_list() {
+        for (body, count) in [("", 0), ("{\"m\": 1}\n", 1), ("{\"m\": 1}\n{\"m\": 2}\n", 2)] {
+            let answer = Answer::of(body, &[("content-type", "application/x-ndjson")]);
+            assert_eq!(Selector::json("$[*].m").unwrap().all(&answer).unwrap().len(), count);
         }
     }
 

@@ -12,15 +12,15 @@ use reqwest::redirect::Policy;
 use reqwest::{Response, Url};
 
 use super::alias::Alias;
-use super::answer::Answer;
+use super::answer::{Answer, excerpt};
 use super::pages::Page;
 use super::reach::without_query;
-use super::request::{Purpose, Request};
+use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
 use super::{Service, root_cause};
 use crate::client::addresses::leaves_nodes;
-use crate::error::{Error, HttpError};
+use crate::error::{AnswerError, Error, HttpError};
 use firedrill_record::inventory::AddressBook;
 
 /// The maximum number of consecutive redirects.
@@ -82,6 +82,11 @@ impl RequestError {
     pub(super) fn status(&self) -> Option<u16> {
         self.answer.as_ref().map(|answer| answer.status)
     }
+    /// Whether the client or the server has given up waiting.
+    pub(super) fn is_timeout(&self) -> bool {
+        matches!(self.error.without_context(), Error::Timeout)
+            || self.status().is_some_and(|status| TIMEOUTS.contains(&status))
+    }
     /// Adds the name of the request, if it has one.
     pub(super) fn in_request(mut self, request: &Request) -> RequestError {
         if let Some(request) = request.name.clone() {
@@ -107,6 +112,23 @@ impl Connection {
             is_closed,
             keepalive,
         })
+    }
+
+    /// Adds the user and the captured values of the session.
+    pub(super) fn own<'a>(&'a self, placeholders: Placeholders<'a>) -> Placeholders<'a> {
+        let user = self.service.users.map(|users| self.session.user % users.max(1));
+        Placeholders { user, session: Some(&self.session.values), ..placeholders }
+    }
+
+    /// Makes the next request log in again.
+    pub(super) fn end_session(&self) {
+        self.session.is_logged_in.store(false, Ordering::Relaxed);
+    }
+
+    /// The error for an answer, which may quote a token.
+    fn reject(&self, mut answer: Answer, error: impl Into<Error>) -> RequestError {
+        answer.body = self.session.redact(&String::from_utf8_lossy(&answer.body)).into();
+        RequestError::rejected(answer, error)
     }
 
     fn new_client(&self, alias: Option<Alias>) -> Result<reqwest::Client, Error> {
@@ -158,7 +180,7 @@ impl Connection {
         }
         match self.send(server, request, placeholders, page).await {
             Err(failure) if failure.status() == Some(UNAUTHORIZED) => {
-                self.session.is_logged_in.store(false, Ordering::Relaxed);
+                self.end_session();
                 let may_repeat = !request.may_change() || request.has_failed(UNAUTHORIZED);
                 if !was_logged_in || !may_repeat || self.service.login.is_none() {
                     return Err(failure);
@@ -177,14 +199,28 @@ impl Connection {
     ) -> Result<(), RequestError> {
         let service = Arc::clone(&self.service);
         if let Some(login) = &service.login {
-            self.send(server, login, placeholders, None).await?;
+            // An expired token must not be sent with the login.
+            service
+                .login_captures
+                .iter()
+                .for_each(|capture| self.session.values.remove(&capture.name));
+            let mut answer = self.send(server, login, placeholders, None).await?;
+            for capture in &service.login_captures {
+                match capture.find(&answer) {
+                    Ok(value) => self.session.values.set(&capture.name, None, value),
+                    Err(error) => {
+                        answer.body = excerpt(&answer.body, true).into();
+                        return Err(RequestError::rejected(answer, error));
+                    }
+                }
+            }
         }
         self.session.is_logged_in.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     /// Sends a request with further headers, after a login if there is no session. Returns when an expected answer
-    /// begins. If the service rejects the session, the next request logs in again.
+    /// begins. If the service rejects an old session, logs in and sends the request once more.
     pub(super) async fn open_stream(
         &mut self,
         server: Option<&str>,
@@ -193,20 +229,28 @@ impl Connection {
         page: Option<&Page>,
         headers: &[(&str, &str)],
     ) -> Result<Response, RequestError> {
-        if !self.session.is_logged_in.load(Ordering::Relaxed) {
-            self.log_in(server, placeholders).await?;
+        loop {
+            let was_logged_in = self.session.is_logged_in.load(Ordering::Relaxed);
+            if !was_logged_in {
+                self.log_in(server, placeholders).await?;
+            }
+            let (response, url) = self.begin(server, request, placeholders, page, headers).await?;
+            let is_login_page = response.url().path() != url.path()
+                && self.service.is_login_page(response.url(), server, self.own(placeholders));
+            let status = if is_login_page { UNAUTHORIZED } else { response.status().as_u16() };
+            if request.accepts(status) {
+                return Ok(response);
+            }
+            // Servers often refuse a WebSocket with 400 or 403.
+            let is_refused = matches!(status, 400 | UNAUTHORIZED | 403);
+            if is_refused {
+                self.end_session();
+            }
+            let answer = Answer::read(response, true).await.map_err(RequestError::lost)?;
+            if !is_refused || !was_logged_in || self.service.login.is_none() {
+                return Err(self.reject(answer, HttpError::Status(status)));
+            }
         }
-        let (response, url) = self.begin(server, request, placeholders, page, headers).await?;
-        let is_login_page = response.url().path() != url.path()
-            && self.service.is_login_page(response.url(), server, placeholders);
-        let status = if is_login_page { UNAUTHORIZED } else { response.status().as_u16() };
-        if request.accepts(status) {
-            return Ok(response);
-        }
-        // Servers often refuse a WebSocket with 403.
-        self.session.is_logged_in.store(!matches!(status, UNAUTHORIZED | 403), Ordering::Relaxed);
-        let answer = Answer::read(response, true).await.map_err(RequestError::lost)?;
-        Err(RequestError::rejected(answer, HttpError::Status(status)))
     }
 
     /// Sends a request, and returns the beginning of its answer, and the URL before redirects.
@@ -227,10 +271,11 @@ impl Connection {
             Purpose::Page => Redirects::All,
         };
         *self.redirects.lock() = Redirection { allowed, last: None };
-        let url = self.service.url(server, request, placeholders).map_err(RequestError::unsent)?;
+        let own = self.own(placeholders);
+        let url = self.service.url(server, request, own).map_err(RequestError::unsent)?;
         let mut url = Url::parse(&url)
             .map_err(|e| RequestError::unsent(HttpError::InvalidUrl(e.to_string())))?;
-        let mut body = request.body.as_ref().map(|body| body.fill(placeholders));
+        let mut body = request.body.as_ref().map(|body| body.fill(own));
         if let Some(page) = page {
             page.apply(&mut url, &mut body);
         }
@@ -240,8 +285,9 @@ impl Connection {
         }
         let mut builder = self.http.request(request.method.clone(), url.clone());
         // A header with a token is left out until the token is captured.
-        for (name, value) in request.headers.iter().filter(|h| h.1.is_complete(placeholders)) {
-            builder = builder.header(name, value.fill(placeholders));
+        let own = self.own(placeholders);
+        for (name, value) in request.headers.iter().filter(|h| h.1.is_complete(own)) {
+            builder = builder.header(name, value.fill(own));
         }
         for (name, value) in headers {
             builder = builder.header(*name, *value);
@@ -271,7 +317,9 @@ impl Connection {
     ) -> Result<Answer, RequestError> {
         let (response, url) = self.begin(server, request, placeholders, page, &[]).await?;
         self.is_closed = closes_connection(response.version(), response.headers());
-        let keeps_body = request.purpose != Purpose::Page || request.contains.is_some();
+        let keeps_body =
+            request.purpose != Purpose::Page || request.contains.is_some() || self.is_logging_in;
+        let placeholders = self.own(placeholders);
         let mut answer = Answer::read(response, keeps_body).await.map_err(RequestError::lost)?;
         let status = answer.status;
         let is_login_page = |to: &Url| {
@@ -291,15 +339,18 @@ impl Connection {
             .is_some_and(|to| is_login_page(&to))
         {
             // Not proof that nothing was stored, so the write is not sent again.
-            self.session.is_logged_in.store(false, Ordering::Relaxed);
+            self.end_session();
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
         }
         if !request.accepts(status) {
-            return Err(RequestError::rejected(answer, HttpError::Status(status)));
+            return Err(self.reject(answer, HttpError::Status(status)));
         }
         let text = request.contains.as_ref().map(|text| text.fill(placeholders));
         match text.filter(|text| memmem::find(&answer.body, text.as_bytes()).is_none()) {
-            Some(text) => Err(RequestError::rejected(answer, HttpError::MissingText(text))),
+            Some(text) => {
+                Err(self.reject(answer, HttpError::MissingText(self.session.redact(&text))))
+            }
+            None if answer.has_only_errors() => Err(self.reject(answer, AnswerError::Reported)),
             None => Ok(answer),
         }
     }

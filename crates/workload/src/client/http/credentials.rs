@@ -35,7 +35,7 @@ impl User {
         arguments: &[(&str, Value)],
     ) -> Result<(), RequestError> {
         let (write, captures) = (&data.operations.write, data.operations.captures.iter());
-        let answer = self.request(data, write, key, arguments, None).await?;
+        let answer = self.request(data, write, key, arguments).await?;
         let values: Result<_, _> = captures.map(|capture| capture.selector.one(&answer)).collect();
         data.captured.0.lock().insert(id, values.map_err(|error| write.malformed(answer, error))?);
         Ok(())
@@ -48,7 +48,7 @@ impl User {
         let Some(undo) = data.operations.undo.as_ref().filter(|_| is_known) else {
             return Outcome::Fail(Error::Unsupported.into());
         };
-        let result = self.request(data, undo, key, &data.with_captured(id, arguments), None).await;
+        let result = self.request(data, undo, key, &data.with_captured(id, arguments)).await;
         result.map_or_else(
             |failure| self.outcome(&undo.request, failure),
             |_| Outcome::Ok(Reply::Done),
@@ -68,7 +68,8 @@ impl User {
         request: &Operation,
         arguments: Arguments<'_>,
     ) -> Result<bool, Error> {
-        let mut session = Session::new(self.connection.session.home);
+        let mut session =
+            Session::new(self.connection.session.home).of_user(self.connection.session.user);
         session.is_pinned = self.connection.session.is_pinned;
         session.is_logged_in.store(true, Ordering::Relaxed);
         let service = Arc::clone(&self.service);
@@ -77,8 +78,7 @@ impl User {
         let position = std::mem::replace(&mut self.position, balancer.next_position());
         let mut stranger =
             User { connection, next_request: None, service, balancer, position, idle: None };
-        let answer =
-            stranger.request(data, request, 0, &arguments, None).await.map_err(|e| e.error)?;
+        let answer = stranger.request(data, request, 0, &arguments).await.map_err(|e| e.error)?;
         Ok(!request.request.is_negative(answer.status))
     }
 

@@ -1,35 +1,53 @@
-//! Publishes one text before the load, so that a mistake in `publish` ends the drill with the server's answer.
+//! Publishes one text before the load, so that a mistake in `publish` or `history` ends the drill with the server's
+//! answer.
 
 use std::sync::Arc;
 
-use super::Http;
 use super::messages::{Messaging, Publish};
 use super::operations::SLOW_REQUEST_LIMIT;
 use super::prepare::Attempts;
+use super::{Http, User};
 use crate::Error;
+use firedrill_record::history::Key;
 
 impl Http {
-    /// Waits until the service accepts a message, whose text subscribers ignore.
+    /// Waits until the service accepts a message, and has it in its history.
     pub(super) async fn test_publishing(&self, messaging: &Arc<Messaging>) -> Result<(), Error> {
-        let (mut user, mut attempts) = (self.new_user(0)?, Attempts::new("publish".into()));
-        let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
+        let mut user = self.new_user(0)?;
+        let text = user.publish_remark(messaging, 0, "starts").await?;
+        user.test_history(messaging, &text).await
+    }
+}
+
+impl User {
+    /// Publishes a text that subscribers ignore, and returns it. Repeats that while the service is not ready.
+    pub(super) async fn publish_remark(
+        &mut self,
+        messaging: &Arc<Messaging>,
+        key: Key,
+        remark: &str,
+    ) -> Result<String, Error> {
+        let (mut attempts, limit) =
+            (Attempts::new("publish".into()), self.service.timeout.max(SLOW_REQUEST_LIMIT));
+        let text = format!("{} {remark}", self.service.texts.run());
         loop {
-            let message = (0, format!("{} starts", self.service.texts.run()));
+            let message = (key, text.clone());
             let sent = match &messaging.publish {
                 Publish::Request(request) => {
-                    user.send_message(request, message, limit).await.map(Ok)
+                    self.send_message(request, message, limit).await.map(Ok)
                 }
                 #[cfg(feature = "websocket")]
                 Publish::Frame { .. } => {
-                    super::websocket::test_frame(&self.service, messaging, &user.server(), message)
+                    super::websocket::test_frame(&self.service, messaging, &self.server(), message)
                         .await
                 }
                 #[cfg(not(feature = "websocket"))]
                 Publish::Frame { .. } => return Err(Error::NotBuilt),
             };
             match sent {
-                Ok(result) => return result.map_err(|error: Error| attempts.error(error, None)),
-                Err(failure) => attempts.pause(&user, failure).await?,
+                Ok(Ok(())) => return Ok(text),
+                Ok(Err::<(), Error>(error)) => return Err(attempts.error(error, None)),
+                Err(failure) => attempts.pause(self, failure).await?,
             }
         }
     }

@@ -1,13 +1,19 @@
 //! Finds messages, cursors and signals in what a server sends: a frame, an event, or the answer to a poll.
 
+use std::sync::Arc;
+
 use jsonpath_rust::parser::model::JpQuery;
 use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
 use super::answer::{excerpt, query_json};
+use super::session::Session;
 use super::template::{Placeholders, Template, text_of};
 use crate::client::subscriber::{Inbox, Texts};
 use crate::error::{Error, MessagingError};
+
+/// SignalR ends each record of a frame with this character, and Engine.IO separates them with it.
+const SEPARATOR: char = '\x1e';
 
 /// Describes some of the frames. A frame must match all parts.
 #[derive(Debug, Clone, Default)]
@@ -50,8 +56,14 @@ pub(super) struct Frame<'a> {
 }
 
 impl<'a> Frame<'a> {
-    pub fn new(text: &'a str, event: Option<&'a str>) -> Frame<'a> {
-        let json = &text[text.find(['{', '[']).unwrap_or(0)..];
+    /// The records of a text, each as a frame of its own.
+    pub fn split(text: &'a str, event: Option<&'a str>) -> impl Iterator<Item = Frame<'a>> + Send {
+        let records = text.split_inclusive(SEPARATOR).chain(text.is_empty().then_some(""));
+        records.map(move |record| Frame::new(record, event))
+    }
+
+    fn new(text: &'a str, event: Option<&'a str>) -> Frame<'a> {
+        let json = text[text.find(['{', '[']).unwrap_or(0)..].trim_end_matches(SEPARATOR);
         let mut values = serde_json::Deserializer::from_str(json).into_iter();
         let documents = Vec::from_iter(values.by_ref().map_while(Result::ok));
         let is_json = !documents.is_empty() && values.byte_offset() == json.len();
@@ -59,13 +71,16 @@ impl<'a> Frame<'a> {
     }
 
     /// The matches of a path, with arrays replaced by their items.
-    fn find(&self, path: &JpQuery) -> impl Iterator<Item = &Value> {
+    pub fn find(&self, path: &JpQuery) -> impl Iterator<Item = &Value> {
         let found = self.documents.iter().flat_map(|document| query_json(path, document));
         found.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
     }
 }
 
-fn compile(path: Option<&Template>, placeholders: Placeholders) -> Result<Option<JpQuery>, Error> {
+pub(super) fn compile(
+    path: Option<&Template>,
+    placeholders: Placeholders,
+) -> Result<Option<JpQuery>, Error> {
     path.map(|path| parse_json_path(&path.fill(placeholders)).map_err(Error::external)).transpose()
 }
 
@@ -99,7 +114,9 @@ impl Matcher {
         let has_value = match (&self.path, &self.equals) {
             (Some(path), Some(text)) => frame.find(path).any(|value| text_of(value) == *text),
             (Some(path), None) => frame.find(path).any(|value| !value.is_null() && *value != false),
-            (None, Some(text)) => frame.text.trim() == text,
+            (None, Some(text)) => {
+                frame.text.trim().trim_end_matches(SEPARATOR) == text.trim_end_matches(SEPARATOR)
+            }
             (None, None) => true,
         };
         has_value
@@ -118,10 +135,15 @@ pub(super) struct Reader {
     expects_json: Option<bool>,
     /// The cursor of the last message.
     pub cursor: Option<Value>,
+    session: Arc<Session>,
 }
 
 impl Reader {
-    pub fn new(receive: &Receive, placeholders: Placeholders) -> Result<Reader, Error> {
+    pub fn new(
+        receive: &Receive,
+        placeholders: Placeholders,
+        session: &Arc<Session>,
+    ) -> Result<Reader, Error> {
         let gap = Matcher::optional(receive.gap.as_ref(), placeholders)?;
         Ok(Reader {
             value: compile(receive.value.as_ref(), placeholders)?,
@@ -130,6 +152,7 @@ impl Reader {
             event: receive.event.clone(),
             expects_json: None,
             cursor: None,
+            session: Arc::clone(session),
         })
     }
 
@@ -149,8 +172,7 @@ impl Reader {
                 has_own |= inbox.receive(texts, &text_of(value));
             }),
         }
-        // Engine.IO separates the values of one answer with this character.
-        let is_json = frame.is_json || frame.text.contains('\x1e');
+        let is_json = frame.is_json;
         self.expects_json = self.expects_json.or(has_own.then_some(is_json));
         if !is_json
             && self.expects_json == Some(true)
@@ -161,28 +183,30 @@ impl Reader {
         }
         let lacked_cursor = self.cursor.is_none() && self.cursor_path.is_some();
         if has_own || has_any {
-            self.keep_cursor(frame);
+            self.keep_cursor(frame, inbox);
         }
         if has_own && lacked_cursor {
             let mistake = || MessagingError::NoCursor(excerpt(frame.text.as_bytes(), false)).into();
             inbox.set_mistake(self.cursor.is_none().then(mistake));
         }
         if !has_own && !frame.text.is_empty() {
-            inbox.ignore(|| excerpt(frame.text.as_bytes(), false));
+            inbox.ignore(|| excerpt(self.session.redact(frame.text).as_bytes(), false));
         }
     }
 
-    pub fn keep_cursor(&mut self, frame: &Frame) {
-        let found = self.cursor_path.iter().flat_map(|path| frame.find(path));
-        if let Some(cursor) = found.filter(|cursor| !cursor.is_null()).last() {
-            self.cursor = Some(cursor.clone());
-        }
+    /// Keeps the cursor of a frame, if a path selects one.
+    pub fn keep_cursor(&mut self, frame: &Frame, inbox: &mut Inbox) {
+        let Some(path) = &self.cursor_path else { return };
+        let cursor = frame.find(path).filter(|cursor| !cursor.is_null()).last();
+        inbox.end_batch(cursor.map(text_of).as_deref());
+        self.cursor = cursor.cloned().or(self.cursor.take());
     }
 
     /// Keeps the ID of a server-sent event as the cursor, unless a path selects that.
-    pub fn keep_event_id(&mut self, id: &str) {
+    pub fn keep_event_id(&mut self, id: Option<&str>, inbox: &mut Inbox) {
         if self.cursor_path.is_none() {
-            self.cursor = Some(id.into());
+            inbox.end_batch(id.filter(|id| !id.is_empty()));
+            self.cursor = id.map(Value::from).or(self.cursor.take());
         }
     }
 }

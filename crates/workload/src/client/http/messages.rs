@@ -8,12 +8,15 @@ use serde_json::Value;
 
 use super::connection::{Connection, RequestError};
 use super::frames::{Condition, Reader, Receive};
+use super::operations::Operation;
 use super::pages::Page;
 use super::request::Request;
 use super::session::Session;
-use super::template::{Placeholders, Template, text_of};
+#[cfg(feature = "websocket")]
+use super::template::Placeholders;
+use super::template::{Template, text_of};
 use super::{Routing, Service, User};
-use crate::client::subscriber::{Inbox, Route};
+use crate::client::subscriber::{History, Inbox, Route};
 use crate::error::{Error, HttpError, MessagingError};
 use firedrill_record::history::{Key, Message, Outcome, Reply};
 
@@ -26,6 +29,10 @@ pub struct Messaging {
     pub subscribe: Request,
     /// How to read what arrives.
     pub receive: Receive,
+    /// The request that reads the stored messages of a channel.
+    pub history: Option<Operation>,
+    /// The least time between the starts of two polls.
+    pub poll_interval: Duration,
     /// How long the answer to a poll may take.
     pub poll_timeout: Duration,
     /// The frames of a WebSocket. `None`: the subscription is a stream of events, or a sequence of polls.
@@ -57,8 +64,19 @@ pub struct Frames {
     pub confirm: Option<Condition>,
     /// A frame to send with each ping.
     pub ping: Option<Template>,
-    /// The frames that need an answer, each with that answer.
-    pub replies: Vec<(Condition, Template)>,
+    /// What to do with some frames of the server.
+    pub replies: Vec<FrameReply>,
+}
+
+/// What to do with some frames of the server.
+#[derive(Debug, Clone)]
+pub struct FrameReply {
+    /// The frames.
+    pub to: Condition,
+    /// The answer.
+    pub send: Option<Template>,
+    /// The values to keep, each with its name and its JSONPath.
+    pub captures: Vec<(String, Template)>,
 }
 
 impl Messaging {
@@ -87,8 +105,7 @@ impl User {
         limit: Duration,
     ) -> Result<(), RequestError> {
         let (service, arguments) = (Arc::clone(&self.service), &[("value", text.into())]);
-        let placeholders = Placeholders { arguments, ..service.placeholders(key) };
-        self.send(request, placeholders, None, limit).await.map(drop)
+        self.send(request, service.placeholders_with(key, arguments), None, limit).await.map(drop)
     }
 
     pub(super) async fn publish(
@@ -111,6 +128,8 @@ pub(super) struct Member {
     pub messaging: Arc<Messaging>,
     pub connection: Connection,
     pub reader: Reader,
+    /// The reader with which it fills gaps, until its task has started.
+    pub history: Option<Box<dyn History>>,
     key: Key,
     /// The text of `{subscriber}`.
     name: String,
@@ -121,13 +140,16 @@ impl Member {
         service: &Arc<Service>,
         messaging: &Arc<Messaging>,
         key: Key,
-        name: String,
+        (prefix, number): (&str, u32),
     ) -> Result<Member, Error> {
+        let name = format!("{prefix}{number}");
+        let connection = Connection::new(service, Arc::new(Session::default().of_user(number)))?;
         let arguments = &[("subscriber", name.as_str().into())];
-        let placeholders = Placeholders { arguments, ..service.placeholders(key) };
+        let placeholders = connection.own(service.placeholders_with(key, arguments));
         Ok(Member {
-            connection: Connection::new(service, Arc::new(Session::default()))?,
-            reader: Reader::new(&messaging.receive, placeholders)?,
+            reader: Reader::new(&messaging.receive, placeholders, &connection.session)?,
+            connection,
+            history: None,
             service: Arc::clone(service),
             messaging: Arc::clone(messaging),
             key,
@@ -143,7 +165,7 @@ impl Member {
     /// Calls a function with the placeholders of a new frame. `value` is the text of a message, if it has one.
     #[cfg(feature = "websocket")]
     pub fn with_placeholders<T>(&self, value: String, f: impl FnOnce(Placeholders) -> T) -> T {
-        f(Placeholders { arguments: &self.arguments(value), ..self.service.placeholders(self.key) })
+        f(self.connection.own(self.service.placeholders_with(self.key, &self.arguments(value))))
     }
 
     /// Chooses the server of a new connection, and returns its address.
@@ -166,7 +188,7 @@ impl Member {
     ) -> Result<Response, RequestError> {
         let (service, messaging) = (Arc::clone(&self.service), Arc::clone(&self.messaging));
         let arguments = &self.arguments(String::new());
-        let placeholders = Placeholders { arguments, ..service.placeholders(self.key) };
+        let placeholders = service.placeholders_with(self.key, arguments);
         let query = messaging.receive.query.clone().zip(self.reader.cursor.as_ref());
         let page = query.map(|(name, cursor)| Page::Query(name, text_of(cursor)));
         let request = &messaging.subscribe;

@@ -1,9 +1,9 @@
 //! Carries out the calls of a data model as requests.
 //!
-//! Invariant: a write is sent at most once, and fails only if it was not sent or its status is listed as a failure. A
+//! Invariant: a call sends its write at most once, and fails only if it was not sent or its status is listed as a failure. A
 //! read succeeds only with all of its pages.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,16 +14,13 @@ use serde_json::Value;
 use super::User;
 use super::answer::{Answer, Capture, Selector};
 use super::connection::RequestError;
-use super::pages::{NextPage, Page};
+use super::pages::{NextPage, Pages, Query};
 use super::request::Request;
 use super::values::{Found, Item, Values};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
 use firedrill_record::history::{Call, Key, Outcome, Reply};
 
-/// The limits of one read.
-const MAX_PAGES: usize = 10_000;
-const MAX_BYTES: usize = 256 << 20;
 /// During the load, an operation of several requests may take this many timeouts.
 const TIMEOUTS_PER_OPERATION: u32 = 10;
 /// Before and after the load, time is not measured, and a missing answer costs the verdict. These are the limits for a
@@ -157,8 +154,8 @@ impl Data {
         }
     }
 
-    /// Adds the values in an answer to a listing. Returns their number.
-    fn collect(&self, values: &[Value], key: Key, listing: &mut Listing) -> usize {
+    /// Adds the values in an answer to a listing.
+    fn collect(&self, values: &[Value], key: Key, listing: &mut Listing) {
         let learns = !self.is_tested.load(Ordering::Relaxed);
         for text in values.iter().filter_map(Value::as_str) {
             let Some(found) = self.values.find(text, key, learns) else { continue };
@@ -170,13 +167,12 @@ impl Data {
             listing.found.push(found);
         }
         listing.count += values.len();
-        values.len()
     }
 }
 
 impl Operation {
     /// Finds the result in an answer. `None`: the status says that there is none, or the operation has none.
-    fn result<T>(
+    pub(super) fn result<T>(
         &self,
         answer: Answer,
         find: impl FnOnce(&Selector, &Answer) -> Result<T, AnswerError>,
@@ -200,12 +196,11 @@ impl User {
         operation: &Operation,
         key: Key,
         arguments: &[(&str, Value)],
-        page: Option<&Page>,
     ) -> Result<Answer, RequestError> {
         let service = std::sync::Arc::clone(&self.service);
-        let placeholders = super::Placeholders { arguments, ..service.placeholders(key) };
+        let placeholders = service.placeholders_with(key, arguments);
         let limit = data.request_limit(service.timeout);
-        self.send(&operation.request, placeholders, page, limit).await
+        self.send(&operation.request, placeholders, None, limit).await
     }
 
     /// Writes a value, or adds it to a counter. Returns the offset, if the operation has one.
@@ -216,7 +211,7 @@ impl User {
         value: Value,
     ) -> Result<Option<u64>, RequestError> {
         let write = &data.operations.write;
-        let answer = self.request(data, write, key, &[("value", value)], None).await?;
+        let answer = self.request(data, write, key, &[("value", value)]).await?;
         let offset = |selector: &Selector, answer: &Answer| {
             u64::try_from(selector.integer(answer)?).map_err(|_| selector.not("an id from 0"))
         };
@@ -233,7 +228,7 @@ impl User {
     ) -> Result<bool, RequestError> {
         let text = |item| Value::from(data.values.text(key, item));
         let arguments = [("from", text(from)), ("value", text(to))];
-        let answer = self.request(data, cas, key, &arguments, None).await?;
+        let answer = self.request(data, cas, key, &arguments).await?;
         let flag = |selector: &Selector, answer: &Answer| {
             let value = selector.one(answer)?;
             let flag = value.as_bool().or_else(|| value.as_str()?.parse().ok());
@@ -250,7 +245,7 @@ impl User {
         key: Key,
     ) -> Result<(i64, Answer), RequestError> {
         let read = &data.operations.read;
-        let answer = self.request(data, read, key, &[], None).await?;
+        let answer = self.request(data, read, key, &[]).await?;
         let (total, answer) = read.result(answer, Selector::integer)?;
         Ok((total.unwrap_or(0), answer))
     }
@@ -265,43 +260,15 @@ impl User {
         let read = &data.operations.read;
         let arguments = [("from", from.into()), ("after", from.saturating_sub(1).into())];
         let is_list = matches!(data.operations.model, Model::Set | Model::Log);
-        let select = |selector: &Selector, answer: &Answer| match is_list {
-            true => selector.all(answer),
-            false => selector.optional(answer).map(Vec::from_iter),
-        };
-        let (mut listing, mut bytes) = (Listing::default(), 0);
-        let (mut page, mut visited) = (None, HashSet::new());
-        loop {
-            let answer = self.request(data, read, key, &arguments, page.as_ref()).await?;
-            bytes += answer.body.len();
-            let (values, answer) = read.result(answer, select)?;
-            let count = data.collect(values.as_deref().unwrap_or_default(), key, &mut listing);
-            let next = match (&read.next, &values) {
-                (Some(next), Some(_)) => next.after(&answer),
-                (_, None) if page.is_some() && answer.status != 204 => Err(AnswerError::PageGone),
-                _ => Ok(None),
-            };
-            let next = next.and_then(|next| match next {
-                // Some services end a list with an empty page that leads to itself.
-                Some(next) if count == 0 && page.as_ref() == Some(&next) => Ok(None),
-                Some(next) if !visited.insert(next.clone()) => Err(AnswerError::PageLoop),
-                Some(_) if visited.len() >= MAX_PAGES || bytes > MAX_BYTES => {
-                    Err(AnswerError::TooManyPages { pages: MAX_PAGES, bytes: MAX_BYTES })
-                }
-                next => Ok(next),
-            });
-            page = match next {
-                Ok(next) => next,
-                Err(error) => return Err(read.malformed(answer, error)),
-            };
-            if listing.count > count && count > 0 {
-                data.has_pages.store(true, Ordering::Relaxed);
-            }
-            listing.answer.get_or_insert(answer);
-            if page.is_none() {
-                return Ok(listing);
-            }
+        let limit = data.request_limit(self.service.timeout);
+        let Pages { values, answer } =
+            self.read_pages(Query { read, key, arguments: &arguments, is_list, limit }).await?;
+        let mut listing = Listing { answer: Some(answer), ..Listing::default() };
+        values.iter().for_each(|page| data.collect(page, key, &mut listing));
+        if values.iter().filter(|page| !page.is_empty()).count() > 1 {
+            data.has_pages.store(true, Ordering::Relaxed);
         }
+        Ok(listing)
     }
 
     /// Reads the values of the load. From a queue, takes elements until one is of the load or the queue is empty.

@@ -1,14 +1,26 @@
-//! Finds the next page of a list.
+//! Reads the pages of a list.
 //!
 //! Invariant: all pages come from the service itself. Of a URL in an answer, only the path and the query are used. So
 //! credentials reach no other host, and a server behind a proxy may announce its own address.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
 use reqwest::Url;
 use serde_json::Value;
 
+use super::User;
 use super::answer::{Answer, Selector};
+use super::connection::RequestError;
+use super::operations::Operation;
 use super::template::text_of;
 use crate::error::AnswerError;
+use firedrill_record::history::Key;
+
+/// The limits of one read.
+const MAX_PAGES: usize = 10_000;
+const MAX_BYTES: usize = 256 << 20;
 
 /// How to get the next page of a list.
 #[derive(Debug, Clone)]
@@ -19,6 +31,10 @@ pub enum NextPage {
     Query(Selector, String),
     /// The answer has a token for this field of the JSON body.
     Json(Selector, String),
+    /// This parameter counts the pages, until one is empty.
+    Number(String),
+    /// This parameter counts the values so far, until a page is empty.
+    Offset(String),
 }
 
 /// How the request for a later page differs from that for the first.
@@ -27,13 +43,136 @@ pub(super) enum Page {
     Url(Url),
     Query(String, String),
     Json(String, Value),
+    /// Adds to a parameter of the query or the JSON body, which is 0 if the request lacks it.
+    Count(String, u64),
+}
+
+/// The pages of a list.
+pub(super) struct Pages {
+    /// The values of each.
+    pub(super) values: Vec<Vec<Value>>,
+    /// The answer to the first request.
+    pub(super) answer: Answer,
+}
+
+/// A page that has been read.
+struct Part {
+    page: Option<Page>,
+    values: Vec<Value>,
+    /// The number of its items, including those without a value.
+    length: usize,
+}
+
+/// What to read.
+#[derive(Clone, Copy)]
+pub(super) struct Query<'a> {
+    pub(super) read: &'a Operation,
+    pub(super) key: Key,
+    pub(super) arguments: &'a [(&'a str, Value)],
+    /// Otherwise the answer has at most one value.
+    pub(super) is_list: bool,
+    /// The time limit of each request.
+    pub(super) limit: Duration,
+}
+
+impl User {
+    /// Reads one page. Also returns whether it exists.
+    async fn read_page(
+        &mut self,
+        query: Query<'_>,
+        page: Option<Page>,
+    ) -> Result<(Part, bool, Answer), RequestError> {
+        let (service, Query { read, key, arguments, is_list, limit }) =
+            (Arc::clone(&self.service), query);
+        let answer = self
+            .send(&read.request, service.placeholders_with(key, arguments), page.as_ref(), limit)
+            .await?;
+        let (values, answer) = read.result(answer, |selector, answer| match is_list {
+            true => selector.all(answer),
+            false => selector.optional(answer).map(Vec::from_iter),
+        })?;
+        let (exists, values) = (values.is_some(), values.unwrap_or_default());
+        let items = read.result.as_ref().and_then(|selector| selector.list_length(&answer));
+        let length = items.filter(|_| exists).unwrap_or(values.len());
+        Ok((Part { page, values, length }, exists, answer))
+    }
+
+    /// Reads all pages.
+    pub(super) async fn read_pages(&mut self, query: Query<'_>) -> Result<Pages, RequestError> {
+        let (mut parts, mut first) = (Vec::<Part>::new(), None);
+        let (mut page, mut visited, mut bytes) = (None, HashSet::new(), 0);
+        let answer = loop {
+            let (part, exists, answer) = self.read_page(query, page.take()).await?;
+            bytes += answer.body.len();
+            // Page 1 is the first one again, unless the service counts from 0. A later one that repeats is the last.
+            let is_repeated = matches!(part.page, Some(Page::Count(..)))
+                && parts
+                    .pop_if(|last| {
+                        !last.values.is_empty() && last.values.first() == part.values.first()
+                    })
+                    .is_some();
+            let next = match (&query.read.next, &part.page) {
+                (Some(NextPage::Number(name) | NextPage::Offset(name)), page) => {
+                    let is_number = matches!(query.read.next, Some(NextPage::Number(_)));
+                    let count = if let Some(Page::Count(_, count)) = page { *count } else { 0 };
+                    let is_last = part.length == 0 || is_repeated && !(is_number && count == 1);
+                    let step = if is_number { 1 } else { part.length as u64 };
+                    Ok((!is_last).then(|| Page::Count(name.clone(), count + step)))
+                }
+                (Some(next), _) if exists => next.after(&answer),
+                (_, Some(_)) if !exists && answer.status != 204 => Err(AnswerError::PageGone),
+                _ => Ok(None),
+            };
+            let next = next.and_then(|next| match next {
+                // Some services end a list with an empty page that leads to itself.
+                Some(next) if part.values.is_empty() && part.page.as_ref() == Some(&next) => {
+                    Ok(None)
+                }
+                Some(next) if !visited.insert(next.clone()) => Err(AnswerError::PageLoop),
+                Some(_) if visited.len() >= MAX_PAGES || bytes > MAX_BYTES => {
+                    Err(AnswerError::TooManyPages { pages: MAX_PAGES, bytes: MAX_BYTES })
+                }
+                next => Ok(next),
+            });
+            parts.push(part);
+            match next {
+                Err(error) => return Err(query.read.malformed(answer, error)),
+                Ok(None) => break first.unwrap_or(answer),
+                Ok(next) => (page, first) = (next, first.or(Some(answer))),
+            }
+        };
+        if matches!(query.read.next, Some(NextPage::Number(_))) {
+            self.complete_pages(query, &mut parts).await?;
+        }
+        Ok(Pages { values: parts.into_iter().map(|part| part.values).collect(), answer })
+    }
+
+    /// Reads the numbered pages again that may have been the last one, and have filled up before the next was read.
+    async fn complete_pages(
+        &mut self,
+        query: Query<'_>,
+        parts: &mut Vec<Part>,
+    ) -> Result<(), RequestError> {
+        parts.retain(|part| part.length > 0);
+        let longest = parts.iter().map(|part| part.length).max();
+        let is_size_known = parts.iter().filter(|part| Some(part.length) == longest).count() > 1;
+        for part in parts.iter_mut().rev().skip(1) {
+            if !is_size_known || Some(part.length) < longest {
+                *part = self.read_page(query, part.page.take()).await?.0;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl NextPage {
     /// The page after this answer. `None`: it is the last one.
     pub(super) fn after(&self, answer: &Answer) -> Result<Option<Page>, AnswerError> {
         let (NextPage::Url(selector) | NextPage::Query(selector, _) | NextPage::Json(selector, _)) =
-            self;
+            self
+        else {
+            return Ok(None);
+        };
         let mut found = selector.matches(answer)?;
         if selector.is_link() {
             let links = found.iter().filter_map(|header| next_link(header.as_str()?));
@@ -45,7 +184,7 @@ impl NextPage {
         Ok(Some(match self {
             NextPage::Query(_, name) => Page::Query(name.clone(), text_of(&value)),
             NextPage::Json(_, name) => Page::Json(name.clone(), value),
-            NextPage::Url(_) => {
+            _ => {
                 let url = value.as_str().filter(|text| text.contains(['/', '?']));
                 let url = url.and_then(|url| answer.url.join(url).ok());
                 Page::Url(url.ok_or_else(|| AnswerError::NextIsNoUrl(selector.text()))?)
@@ -80,6 +219,19 @@ impl Page {
                 let others = others.collect::<Vec<_>>().join("&");
                 url.set_query(Some(&others));
                 url.query_pairs_mut().append_pair(name, token);
+            }
+            Page::Count(name, count) => {
+                let json: Option<Value> =
+                    body.as_ref().and_then(|body| serde_json::from_str(body).ok());
+                let add = |first: &str| first.parse().unwrap_or(0_u64).saturating_add(*count);
+                let page = match json.as_ref().and_then(|json| json.get(name)) {
+                    Some(first) => Page::Json(name.clone(), add(&text_of(first)).into()),
+                    None => {
+                        let first = url.query_pairs().find(|(other, _)| other == name);
+                        Page::Query(name.clone(), add(&first.unwrap_or_default().1).to_string())
+                    }
+                };
+                page.apply(url, body);
             }
             Page::Json(name, token) => {
                 let json = body.as_ref().and_then(|body| serde_json::from_str(body).ok());

@@ -13,10 +13,10 @@ use super::connection::RequestError;
 use super::operations::SLOW_REQUEST_LIMIT;
 use super::request::Request;
 use super::session::Session;
-use super::template::text_of;
+use super::template::{Variables, text_of};
 use super::{Http, User};
 use crate::client::failure::{Cause, Failure, SETUP_GRACE};
-use crate::error::{AnswerError, Error, HttpError, Unready};
+use crate::error::{Error, HttpError, Unready};
 use firedrill_core::secret;
 use firedrill_record::history::Key;
 
@@ -31,6 +31,8 @@ pub struct Step {
     pub request: Request,
     /// Whether it is sent for each key, and not once.
     pub is_for_each_key: bool,
+    /// Whether it is sent for each user, and not only for user 0.
+    pub is_for_each_user: bool,
     /// The values to keep.
     pub captures: Vec<Capture>,
 }
@@ -40,21 +42,25 @@ pub struct Step {
 pub(super) struct Steps {
     pub(super) prepare: Vec<Step>,
     pub(super) cleanup: Vec<Step>,
-    /// All steps have the same cookies.
-    session: Arc<Session>,
+    /// The steps of a user have the same cookies.
+    sessions: Vec<Arc<Session>>,
     /// Whether the service has accepted a request that may have created something.
     pub(super) has_begun: AtomicBool,
-    /// The steps of `cleanup` that have succeeded, by index and key.
-    cleaned: Mutex<HashSet<(usize, Key)>>,
+    /// The steps of `cleanup` that have succeeded, by index, user and key.
+    cleaned: Mutex<HashSet<(usize, u32, Key)>>,
 }
 
 impl Steps {
-    pub(super) fn new(prepare: Vec<Step>, cleanup: Vec<Step>) -> Steps {
-        let session = Session::default();
-        // The user may not exist yet, so the steps log in only when the service asks for it.
-        session.is_logged_in.store(true, Ordering::Relaxed);
-        let (session, cleaned) = (Arc::new(session), Mutex::default());
-        Steps { prepare, cleanup, session, has_begun: false.into(), cleaned }
+    pub(super) fn new(prepare: Vec<Step>, cleanup: Vec<Step>, users: Option<u32>) -> Steps {
+        let session = |user| {
+            let session = Session::default().of_user(user);
+            // The user may not exist yet, so the steps log in only when the service asks for it.
+            session.is_logged_in.store(true, Ordering::Relaxed);
+            Arc::new(session)
+        };
+        let (sessions, cleaned) =
+            ((0..users.unwrap_or(1).max(1)).map(session).collect(), Mutex::default());
+        Steps { prepare, cleanup, sessions, has_begun: false.into(), cleaned }
     }
 }
 
@@ -106,17 +112,32 @@ impl Attempts {
 }
 
 impl Http {
-    /// Each step with its index, for each of its keys.
-    fn expand<'a>(&self, steps: &'a [Step]) -> Vec<(usize, &'a Step, Key)> {
-        let keys = |step: &Step| 0..if step.is_for_each_key { self.keys } else { 1 };
-        let steps = steps.iter().enumerate();
-        steps.flat_map(|(i, step)| keys(step).map(move |key| (i, step, key))).collect()
+    /// Each step with its index, for each of its users and keys.
+    fn expand<'a>(
+        &self,
+        steps: &'a [Step],
+    ) -> impl Iterator<Item = (usize, &'a Step, u32, Key)> + use<'a> {
+        let (users, keys) = (self.steps.sessions.len() as u32, self.keys);
+        steps.iter().enumerate().flat_map(move |(index, step)| {
+            let users = if step.is_for_each_user { users } else { 1 };
+            let keys = if step.is_for_each_key { keys } else { 1 };
+            (0..users).flat_map(move |user| (0..keys).map(move |key| (index, step, user, key)))
+        })
+    }
+
+    /// Makes `user` send the steps of the user with this number.
+    fn switch_to(&self, user: &mut User, number: u32) -> Result<(), Error> {
+        if user.connection.session.user != number {
+            *user = self.user_of(Arc::clone(&self.steps.sessions[number as usize]), false)?;
+        }
+        Ok(())
     }
 
     pub(super) async fn run_prepare(&self) -> Result<(), Error> {
-        let mut user = self.user_of(Arc::clone(&self.steps.session), false)?;
+        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false)?;
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
-        for (index, step, key) in self.expand(&self.steps.prepare) {
+        for (index, step, number, key) in Vec::from_iter(self.expand(&self.steps.prepare)) {
+            self.switch_to(&mut user, number)?;
             let has_credentials = step.captures.iter().any(|capture| capture.is_secret);
             let attempts = Attempts::new(format!("prepare.{index}"));
             let mut attempts = Attempts { has_credentials, ..attempts };
@@ -124,19 +145,19 @@ impl Http {
             let answer = loop {
                 match user.send(&step.request, placeholders, None, limit).await {
                     Ok(answer) => break answer,
-                    Err(RequestError { error, .. })
-                        if step.request.may_change()
-                            && matches!(error.without_context(), Error::Timeout) =>
-                    {
-                        return Err(attempts.error(HttpError::NotRepeated(error.into()), None));
+                    Err(failure) if step.request.may_change() && failure.is_timeout() => {
+                        return Err(
+                            attempts.error(HttpError::NotRepeated(failure.error.into()), None)
+                        );
                     }
                     Err(failure) => attempts.pause(&user, failure).await?,
                 }
             };
             self.steps.has_begun.store(true, Ordering::Relaxed);
             // All of them, so that the error does not show a secret, and `cleanup` has what it needs.
-            let keep =
-                |capture| self.capture(capture, &answer, step.is_for_each_key.then_some(key));
+            let (user, key) =
+                (step.is_for_each_user.then_some(number), step.is_for_each_key.then_some(key));
+            let keep = |capture| self.capture(capture, &answer, user, key);
             let results: Vec<_> = step.captures.iter().map(keep).collect();
             let captured: Result<(), _> = results.into_iter().collect();
             captured.map_err(|error| attempts.error(error, Some(&answer)))?;
@@ -148,39 +169,39 @@ impl Http {
         &self,
         capture: &Capture,
         answer: &Answer,
+        user: Option<u32>,
         key: Option<Key>,
     ) -> Result<(), HttpError> {
-        let Capture { name, selector, is_secret } = capture;
-        let value = selector.one(answer).and_then(|value| match value.is_object() || value == "" {
-            true => Err(selector.not("a number, or a text with content")),
-            false => Ok(value),
-        });
-        let value = value.map_err(|error: AnswerError| HttpError::Capture(name.clone(), error))?;
-        if *is_secret {
+        let (value, name) = (capture.find(answer)?, &capture.name);
+        if capture.is_secret {
             secret::remember(&text_of(&value));
         }
-        self.service.variables.set(name, key, value);
+        let name = user.map_or_else(|| name.clone(), |user| Variables::name_for_user(name, user));
+        self.service.variables.set(&name, key, value);
         Ok(())
     }
 
     /// Sends all requests that have not succeeded yet, and returns the first error. A request cannot be sent if it
     /// needs a value that was never captured.
     pub(super) async fn run_cleanup(&self) -> Result<(), Error> {
-        let mut user = self.user_of(Arc::clone(&self.steps.session), false)?;
+        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false)?;
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let mut result = Ok(());
-        for (index, Step { request, .. }, key) in self.expand(&self.steps.cleanup) {
+        for (index, Step { request, .. }, number, key) in
+            Vec::from_iter(self.expand(&self.steps.cleanup))
+        {
+            self.switch_to(&mut user, number)?;
             let placeholders = self.service.placeholders(key);
-            let is_done = self.steps.cleaned.lock().contains(&(index, key));
+            let is_done = self.steps.cleaned.lock().contains(&(index, number, key));
             let attempts = Attempts::new(format!("cleanup.{index}"));
             if is_done {
                 continue;
-            } else if !request.is_complete(placeholders) {
+            } else if !request.is_complete(user.connection.own(placeholders)) {
                 result = result.and(Err(attempts.error(HttpError::NotCaptured, None)));
                 continue;
             }
             match user.send(request, placeholders, None, limit).await {
-                Ok(_) => _ = self.steps.cleaned.lock().insert((index, key)),
+                Ok(_) => _ = self.steps.cleaned.lock().insert((index, number, key)),
                 Err(RequestError { error, answer, .. }) => {
                     result = result.and(Err(attempts.error(error, answer.as_deref())));
                 }

@@ -10,6 +10,9 @@ use super::template::{Placeholders, Template};
 /// The statuses that send a client to another URL.
 pub(super) const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
 
+/// The statuses from 400 to 499 with which a server gives up waiting, while its handler may go on.
+pub const TIMEOUTS: [u16; 2] = [408, 499];
+
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {

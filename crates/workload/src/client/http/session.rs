@@ -1,4 +1,4 @@
-//! A user of the service: its cookies, and whether it is logged in.
+//! A user of the service: its cookies, its captured values, and whether it is logged in.
 //!
 //! Nodes share their cookies, because behind a load balancer they are one host.
 
@@ -9,6 +9,12 @@ use reqwest::Url;
 use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::HeaderValue;
 
+use super::template::{Variables, text_of};
+use firedrill_core::secret::REDACTED;
+
+/// A captured value of this length may be a token.
+const TOKEN_LENGTH: usize = 8;
+
 /// The state that a user keeps when its connection is replaced.
 #[derive(Debug, Default)]
 pub(super) struct Session {
@@ -17,6 +23,10 @@ pub(super) struct Session {
     /// Whether it uses no other node.
     pub(super) is_pinned: bool,
     pub(super) is_logged_in: AtomicBool,
+    /// It belongs to this user, modulo their number.
+    pub(super) user: u32,
+    /// The values that its login and its frames have given it.
+    pub(super) values: Variables,
     cookies: Jar,
     /// The hosts of the nodes that were asked.
     nodes: Mutex<Vec<String>>,
@@ -29,6 +39,18 @@ impl Session {
 
     pub(super) fn pinned(home: usize) -> Session {
         Session { is_pinned: true, ..Session::new(home) }
+    }
+
+    pub(super) fn of_user(self, user: u32) -> Session {
+        Session { user, ..self }
+    }
+
+    /// Hides its values in a text of the server. They are not among the secrets of the process, each of which slows
+    /// down all output, because thousands of sessions may get new ones again and again.
+    pub(super) fn redact(&self, text: &str) -> String {
+        let values = self.values.all().into_iter().map(|(.., value)| text_of(&value));
+        let tokens = values.filter(|value| value.len() >= TOKEN_LENGTH);
+        tokens.fold(text.into(), |text: String, token| text.replace(&token, REDACTED))
     }
 
     /// Declares that the host of this URL is a node.

@@ -26,7 +26,16 @@ impl Variables {
         self.0.write().entry(name.into()).or_default().insert(key, value);
     }
 
-    fn get(&self, name: &str, key: Key) -> Option<Value> {
+    pub(super) fn remove(&self, name: &str) {
+        self.0.write().remove(name);
+    }
+
+    /// The name under which a user's own value is kept.
+    pub(super) fn name_for_user(name: &str, user: u32) -> String {
+        format!("{name}#{user}")
+    }
+
+    pub(super) fn get(&self, name: &str, key: Key) -> Option<Value> {
         let all = self.0.read();
         let values = all.get(name)?;
         values.get(&None).or_else(|| values.get(&Some(key))).cloned()
@@ -45,8 +54,14 @@ impl std::fmt::Debug for Variables {
 pub(super) struct Placeholders<'a> {
     /// Unique for each operation, also among several runs.
     pub(super) id: u64,
+    /// Unique for each attempt of an operation.
+    pub(super) attempt: u64,
     /// Below the number of keys.
     pub(super) key: Key,
+    /// Below the number of users, if the client has some.
+    pub(super) user: Option<u32>,
+    /// The values that the session has captured.
+    pub(super) session: Option<&'a Variables>,
     /// The arguments of the operation, such as `value`.
     pub(super) arguments: &'a [(&'a str, Value)],
     pub(super) variables: &'a Variables,
@@ -55,7 +70,16 @@ pub(super) struct Placeholders<'a> {
 impl Placeholders<'_> {
     fn get(&self, name: &str) -> Option<Value> {
         let argument = self.arguments.iter().find(|(other, _)| *other == name);
-        argument.map(|(_, value)| value.clone()).or_else(|| self.variables.get(name, self.key))
+        let of_user = |user| match name {
+            "user" => Some(u32::to_string(&user).into()),
+            _ => self.variables.get(&Variables::name_for_user(name, user), self.key),
+        };
+        argument
+            .map(|(_, value)| value.clone())
+            .or_else(|| self.variables.get(name, self.key))
+            .or_else(|| self.session?.get(name, self.key))
+            .or_else(|| of_user(self.user?))
+            .or_else(|| (name == "attempt").then(|| self.attempt.to_string().into()))
     }
 }
 
@@ -128,7 +152,7 @@ impl Template {
         })
     }
 
-    /// Replaces the placeholders. A variable without a value is left out.
+    /// Replaces the placeholders. A variable without a value is an empty text.
     pub(super) fn fill(&self, placeholders: Placeholders) -> String {
         let mut filled = String::new();
         for part in &self.0 {
@@ -139,7 +163,9 @@ impl Template {
                 Part::Variable(name, encode) => {
                     filled.extend(placeholders.get(name).map(|value| encode(&text_of(&value))));
                 }
-                Part::Json(name) => filled.extend(placeholders.get(name).map(|v| v.to_string())),
+                Part::Json(name) => {
+                    filled += &placeholders.get(name).unwrap_or_else(|| "".into()).to_string()
+                }
             }
         }
         filled
@@ -168,11 +194,20 @@ mod tests {
         let variables = Variables::default();
         variables.set("room", Some(3), "{id}b".into());
         let arguments = [("value", Value::from(5))];
-        let values = Placeholders { id: 7, key: 3, arguments: &arguments, variables: &variables };
+        let values = Placeholders {
+            id: 7,
+            attempt: 8,
+            key: 3,
+            user: None,
+            session: None,
+            arguments: &arguments,
+            variables: &variables,
+        };
         let encode: [Encode; 2] = [|text| text.replace('"', "\\\""), str::to_uppercase];
         let text = Template::parse("{key} \"{id}\" {other} {{room}} {", &["room"], encode);
         let text = text.then(Template::literal(" {id}")).then(Template::json("value"));
         assert_eq!(text.fill(values), "3 \\\"7\\\" {other} {{ID}B} { {id}5");
+        assert_eq!(Template::json("password").fill(values), "\"\"");
         assert!(text.is_complete(values) && !text.is_complete(Placeholders { key: 2, ..values }));
     }
 }

@@ -22,6 +22,8 @@ use firedrill_record::history::Key;
 /// How much longer than `visible_within` a trial value may take. The checks judge whether reads are stale.
 const GRACE: Duration = Duration::from_secs(2);
 const POLL_PAUSE: Duration = Duration::from_millis(200);
+/// How long a list that does not grow is read, because a cache may hide its new values.
+const CACHE_TIME: Duration = Duration::from_secs(30);
 /// How many values are tried, so that a service that loses some is not taken for a wrong mapping.
 const TRIES: u32 = 3;
 /// How many keys are tested at a time.
@@ -112,6 +114,7 @@ impl Trial<'_> {
     /// Writes a value and reads it back. Returns it, with its offset.
     async fn write_and_read(&mut self) -> Result<(Item, Option<u64>), Error> {
         let (data, key, mut tries) = (self.data, self.key, 0);
+        let (started_at, mut earlier) = (Instant::now(), vec![]);
         loop {
             let mut item;
             let offset = persist!(self, &data.operations.write, {
@@ -123,6 +126,8 @@ impl Trial<'_> {
             tries += 1;
             if is_found {
                 return Ok((item, offset));
+            } else if tries == TRIES && earlier.iter().any(|one| listing.found.contains(one)) {
+                return Err(self.read_error(MappingError::AppearsLate(started_at.elapsed()), None));
             } else if tries == TRIES {
                 let error = MappingError::NotReadBack {
                     write: data.operations.write.name.clone(),
@@ -134,6 +139,7 @@ impl Trial<'_> {
                 };
                 return Err(self.read_error(error, listing.answer.as_ref()));
             }
+            earlier.push(Found::Own(item));
         }
     }
 
@@ -288,8 +294,8 @@ impl Trial<'_> {
         Some((self.key, length, is_short))
     }
 
-    /// Adds to a list. Returns its length, and whether it has a new value.
-    async fn extend(&mut self) -> Option<(usize, bool)> {
+    /// Adds to a list. Returns it, and the new values.
+    async fn extend(&mut self) -> Option<(Listing, Vec<Found>)> {
         let mut items = vec![];
         for _ in 0..TRIES {
             let item = self.new_item();
@@ -299,7 +305,19 @@ impl Trial<'_> {
         }
         sleep(self.wait()).await;
         let listing = self.read_again().await.filter(|_| !items.is_empty())?;
-        Some((self.length(&listing), listing.found.iter().any(|found| items.contains(found))))
+        Some((listing, items))
+    }
+
+    /// Reads a list until it has one of these values, and returns how long that took. `None`: none has appeared.
+    async fn await_any(&mut self, items: &[Found]) -> Option<Duration> {
+        let started_at = Instant::now();
+        while started_at.elapsed() < CACHE_TIME {
+            sleep(POLL_PAUSE * 5).await;
+            if self.read_again().await?.found.iter().any(|found| items.contains(found)) {
+                return Some(started_at.elapsed());
+            }
+        }
+        None
     }
 }
 
@@ -329,7 +347,7 @@ impl Http {
         Ok(())
     }
 
-    /// Returns the error if the service cuts its lists at a limit.
+    /// Returns the error if the service cuts its lists at a limit, or shows new values only later.
     ///
     /// A list that has lost values still grows, and one that is cut does not. A service that has stopped storing looks
     /// like one that returns its oldest values, so in that case the length must also look like a limit.
@@ -344,7 +362,12 @@ impl Http {
         let short: Vec<_> = lists.into_iter().flatten().filter(|list| list.2).collect();
         let &(key, length, _) = short.iter().max_by_key(|list| list.1).filter(|list| list.1 > 0)?;
         let mut trial = Trial { next: u32::MAX / 2, ..self.trial(data, key).ok()? };
-        let (new_length, has_new_value) = trial.extend().await?;
+        let (listing, items) = trial.extend().await?;
+        let new_length = trial.length(&listing);
+        let has_new_value = listing.found.iter().any(|found| items.contains(found));
+        if !has_new_value && let Some(delay) = trial.await_any(&items).await {
+            return Some(trial.read_error(MappingError::AppearsLate(trial.wait() + delay), None));
+        }
         let is_round = length % 5 == 0 || length.is_power_of_two();
         let is_limit = short.iter().all(|list| list.1 == length) && (short.len() > 1 || is_round);
         let is_cut = new_length <= length && (has_new_value || is_limit && new_length == length);

@@ -159,6 +159,10 @@ impl Client for User {
         Box::pin(self.send_access(call, user))
     }
 
+    fn prepare_resend(&mut self) -> bool {
+        true
+    }
+
     fn choose_request(&mut self) -> u32 {
         let index = *self.next_request.insert(self.service.requests.next());
         u32::try_from(index).unwrap_or(u32::MAX)

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -15,13 +16,13 @@ use tokio_tungstenite::tungstenite::{self, Bytes, Utf8Bytes};
 
 use super::answer::excerpt;
 use super::connection::RequestError;
-use super::frames::{Frame, Matcher};
-use super::messages::{Member, Messaging, Publish};
-use super::template::Template;
+use super::frames::{Frame, Matcher, compile};
+use super::messages::{FrameReply, Member, Messaging, Publish};
+use super::session::Session;
 use super::{Service, balancer, root_cause};
 use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
-use crate::client::subscriber::{Inbox, Route, Server, Subscriber};
+use crate::client::subscriber::{History, Inbox, Route, Server, Subscriber};
 use crate::error::{Error, MessagingError};
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 
@@ -33,8 +34,8 @@ const TEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Socket {
     stream: WebSocketStream<Upgraded>,
     confirm: Option<Matcher>,
-    /// The frames that need an answer, each with that answer.
-    replies: Vec<(Matcher, Template)>,
+    replies: Vec<(Matcher, FrameReply)>,
+    session: Arc<Session>,
 }
 
 fn describe(error: tungstenite::Error) -> Error {
@@ -69,11 +70,12 @@ impl Socket {
             let (first, confirm, replies) = member.with_placeholders(String::new(), |values| {
                 let first: Vec<_> = frames.send.iter().map(|frame| frame.fill(values)).collect();
                 let reply =
-                    |(to, answer): &(_, Template)| Ok((Matcher::new(to, values)?, answer.clone()));
+                    |reply: &FrameReply| Ok((Matcher::new(&reply.to, values)?, reply.clone()));
                 let replies: Result<_, Error> = frames.replies.iter().map(reply).collect();
                 (first, Matcher::optional(frames.confirm.as_ref(), values), replies)
             });
-            let mut socket = Socket { stream, confirm: confirm?, replies: replies? };
+            let session = Arc::clone(&member.connection.session);
+            let mut socket = Socket { stream, confirm: confirm?, replies: replies?, session };
             for frame in first {
                 socket.send(frame).await?;
             }
@@ -95,16 +97,28 @@ impl Socket {
             }
             tungstenite::Message::Close(None) => Err(MessagingError::Closed.into()),
             tungstenite::Message::Close(Some(frame)) => {
-                let reason = format!("code {} {}", frame.code, frame.reason);
+                let reason = format!("code {} {}", frame.code, self.session.redact(&frame.reason));
                 Err(MessagingError::ClosedWith(reason.trim_end().into()).into())
             }
             _ => Ok(Utf8Bytes::default()),
         }
     }
 
-    /// Sends the first reply that fits a frame, if there is one.
+    /// Keeps what the replies that fit a frame capture, and sends the first answer among them.
     async fn answer(&mut self, frame: &Frame<'_>, member: &mut Member) -> Result<(), Error> {
-        let Some((_, answer)) = self.replies.iter().find(|(to, _)| to.matches(frame)) else {
+        let replies = self.replies.iter().filter(|(to, _)| to.matches(frame));
+        let replies = Vec::from_iter(replies.map(|(_, reply)| reply));
+        for (name, path) in replies.iter().flat_map(|reply| &reply.captures) {
+            let path =
+                member.with_placeholders(String::new(), |values| compile(Some(path), values))?;
+            let found =
+                path.iter().flat_map(|path| frame.find(path)).filter(|value| !value.is_null());
+            found
+                .last()
+                .into_iter()
+                .for_each(|value| self.session.values.set(name, None, value.clone()));
+        }
+        let Some(answer) = replies.iter().find_map(|reply| reply.send.as_ref()) else {
             return Ok(());
         };
         self.send(member.with_placeholders(String::new(), |values| answer.fill(values))).await
@@ -122,6 +136,9 @@ impl Listener {
         let server = member.choose_server(self.route.as_mut(), inbox)?;
         let opened = Socket::open(member, server.as_deref()).await;
         let mut socket = opened.map_err(|failure| member.explain(failure))?;
+        // A server may refuse a token only after it has opened the WebSocket. So a new login follows, unless the
+        // subscription works.
+        member.connection.end_session();
         if socket.confirm.is_none() {
             inbox.confirm();
         }
@@ -137,12 +154,18 @@ impl Listener {
                 }
                 continue;
             };
-            let frame = Frame::new(&text, None);
-            member.reader.read(&frame, &member.service.texts, inbox);
-            if socket.confirm.take_if(|confirm| confirm.matches(&frame)).is_some() {
-                inbox.confirm();
+            for frame in Frame::split(&text, None) {
+                member.reader.read(&frame, &member.service.texts, inbox);
+                let is_confirmed =
+                    socket.confirm.take_if(|confirm| confirm.matches(&frame)).is_some();
+                if is_confirmed {
+                    inbox.confirm();
+                }
+                if is_confirmed || inbox.has_received() {
+                    socket.session.is_logged_in.store(true, Ordering::Relaxed);
+                }
+                socket.answer(&frame, member).await?;
             }
-            socket.answer(&frame, member).await?;
         }
     }
 }
@@ -150,6 +173,10 @@ impl Listener {
 impl Subscriber for Listener {
     fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
         Box::pin(self.run(inbox))
+    }
+
+    fn history(&mut self) -> Option<Box<dyn History>> {
+        self.member.history.take()
     }
 }
 
@@ -178,7 +205,7 @@ impl Sender {
     }
 
     async fn open(&self, server: Option<&str>, key: Key) -> Result<Link, RequestError> {
-        let member = Member::new(&self.service, &self.messaging, key, format!("p{}", self.process));
+        let member = Member::new(&self.service, &self.messaging, key, ("p", self.process));
         let mut member = member.map_err(RequestError::unsent)?;
         let socket = Socket::open(&mut member, server).await?;
         let mut link = Link { member, socket, ignored: Utf8Bytes::default() };
@@ -194,11 +221,16 @@ impl Link {
     async fn wait_for(&mut self, conditions: &[&Matcher]) -> Result<(usize, Utf8Bytes), Error> {
         loop {
             let text = self.socket.next().await?;
-            let frame = Frame::new(&text, None);
-            if let Some(index) = conditions.iter().position(|condition| condition.matches(&frame)) {
-                return Ok((index, text));
+            let mut found = None;
+            for frame in Frame::split(&text, None) {
+                match conditions.iter().position(|condition| condition.matches(&frame)) {
+                    Some(index) if found.is_none() => found = Some((index, frame.text.into())),
+                    _ => self.socket.answer(&frame, &mut self.member).await?,
+                }
             }
-            self.socket.answer(&frame, &mut self.member).await?;
+            if let Some(found) = found {
+                return Ok(found);
+            }
             self.ignored = text;
         }
     }
@@ -222,7 +254,8 @@ impl Link {
         if index + 1 == conditions.len() {
             return Ok(Outcome::Ok(Reply::Done));
         }
-        let (what, reason) = ("the message", excerpt(answer.as_bytes(), false));
+        let (what, reason) =
+            ("the message", excerpt(self.socket.session.redact(&answer).as_bytes(), false));
         Ok(Outcome::Fail(Error::from(MessagingError::Refused { what, reason }).into()))
     }
 }
@@ -238,7 +271,9 @@ impl Protocol for Sender {
     async fn refresh(&mut self, link: &mut Link) -> Result<(), Error> {
         // Without the runtime's budget, which would end the loop early. An old frame might pass as an acknowledgement.
         while let Some(text) = tokio::task::unconstrained(link.socket.next()).now_or_never() {
-            link.socket.answer(&Frame::new(&text?, None), &mut link.member).await?;
+            for frame in Frame::split(&text?, None) {
+                link.socket.answer(&frame, &mut link.member).await?;
+            }
         }
         Ok(())
     }
@@ -274,10 +309,10 @@ pub(super) async fn test_frame(
             Err(RequestError::unsent(Error::external(reason)))
         }
         Ok(Err(error)) => Err(RequestError::lost(error)),
-        Err(_) => {
-            Ok(Err(
-                MessagingError::NoAcknowledgement(excerpt(link.ignored.as_bytes(), false)).into()
-            ))
-        }
+        Err(_) => Ok(Err(MessagingError::NoAcknowledgement(excerpt(
+            link.socket.session.redact(&link.ignored).as_bytes(),
+            false,
+        ))
+        .into())),
     }
 }

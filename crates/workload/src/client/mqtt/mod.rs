@@ -1,12 +1,13 @@
 //! The `mqtt` client, for versions 3.1.1 and 5.
 //!
 //! A message is acknowledged by PUBACK (QoS 1) or by PUBCOMP (QoS 2). QoS 0 has no acknowledgement, so the answer to a
-//! ping stands for it: the broker has then read the message. Publishers never send a message again.
+//! ping stands for it: the broker has then read the message.
 //!
 //! A subscriber with a kept session subscribes again only if the broker has lost that session. With QoS 2, it keeps the
 //! identifiers of unreleased messages across connections, as the protocol requires for exactly-once delivery.
 
 mod packets;
+mod transport;
 
 use std::collections::HashSet;
 use std::convert::Infallible;
@@ -30,6 +31,7 @@ use firedrill_core::secret::Secret;
 use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use packets::{Incoming, Outgoing};
+use transport::Transport;
 
 /// How long the brokers may take to start, and one of them to answer before the load.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,6 +54,8 @@ pub struct Options {
     pub keeps_session: bool,
     /// Whether a missing session announces a gap.
     pub announces_gaps: bool,
+    /// The path of a WebSocket to connect over.
+    pub websocket: Option<String>,
     /// The user name and the password.
     pub login: Option<(String, Option<Secret>)>,
     /// `None`: no TLS.
@@ -73,7 +77,7 @@ struct Brokers {
 }
 
 struct Connection {
-    wire: Wire,
+    wire: Transport,
     is_version_5: bool,
 }
 
@@ -85,7 +89,7 @@ impl Connection {
     /// Cancel-safe.
     async fn next(&mut self) -> Result<Incoming, Error> {
         loop {
-            match packets::decode(&mut self.wire.input, self.is_version_5)? {
+            match packets::decode(self.wire.input(), self.is_version_5)? {
                 Some(packet) => return Ok(packet),
                 None => self.wire.fill().await?,
             }
@@ -112,6 +116,7 @@ impl Brokers {
     ) -> Result<(Connection, bool), Failure> {
         let stream = wire::connect(&server.address).await?;
         let wire = Wire::new(stream, &server.address, self.encryption.as_ref()).await?;
+        let wire = Transport::new(wire, &server.address, self.options.websocket.as_deref()).await?;
         let mut connection = Connection { wire, is_version_5: self.options.is_version_5 };
         let login = self.options.login.as_ref().map(|(user, password)| {
             (user.as_str(), password.as_ref().and_then(Secret::reveal).unwrap_or_default())
@@ -303,6 +308,9 @@ impl Session {
             (format!("s{}", self.number), inbox.heartbeat() * 2 + Duration::from_secs(1));
         let connected = brokers.connect(&server, &name, options.keeps_session, keep_alive).await;
         let (mut connection, has_session) = connected.map_err(|failure| failure.error)?;
+        if options.keeps_session && options.qos > 0 {
+            inbox.declare_resumable();
+        }
         if !has_session {
             self.has_subscribed = false;
             self.unreleased.clear();

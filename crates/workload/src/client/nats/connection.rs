@@ -3,12 +3,17 @@
 //! The official library is not used. It reconnects by itself, to servers that the cluster announces, and keeps
 //! publications in a buffer meanwhile. A drill has to record each attempt, and must know whether a message was sent.
 
+use std::sync::OnceLock;
+use std::time::Duration;
+
 use bytes::{Buf, Bytes};
 use data_encoding::{BASE32_NOPAD, BASE64URL_NOPAD};
 use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use crate::client::failure::Failure;
 use crate::client::tls;
@@ -19,6 +24,8 @@ use firedrill_core::secret::Secret;
 
 /// The maximum length of a server's first line.
 const MAX_INFO: usize = 64 << 10;
+/// A server that is silent for this long waits for the TLS handshake, as with its setting `handshake_first`.
+const GREETING_TIME: Duration = Duration::from_millis(1500);
 /// The first byte of a user's public key, which makes its text start with `U`.
 const USER_PREFIX: u8 = 20 << 3;
 
@@ -42,6 +49,14 @@ struct Info {
     tls_required: bool,
     tls_available: bool,
     nonce: String,
+}
+
+impl Info {
+    fn parse(line: &[u8]) -> Result<Info, Error> {
+        let json = line.strip_prefix(b"INFO ").ok_or_else(|| invalid("no INFO"))?;
+        let info = serde_json::Deserializer::from_slice(json).into_iter().next();
+        Ok(info.transpose().map_err(invalid)?.unwrap_or_default())
+    }
 }
 
 /// A message from the server.
@@ -92,29 +107,31 @@ pub(super) fn new_inbox() -> String {
 }
 
 impl Connection {
+    /// `is_tls_first`: whether the servers expect the TLS handshake before their greeting, once one has shown that.
     pub async fn open(
         address: &str,
         login: &Login,
         encryption: Option<&Encryption>,
+        is_tls_first: &OnceLock<bool>,
     ) -> Result<Connection, Failure> {
-        let (mut stream, mut line) = (wire::connect(address).await?, vec![]);
-        while !line.ends_with(b"\n") && line.len() < MAX_INFO {
-            if stream.read_buf(&mut line).await.map_err(Error::external)? == 0 {
-                return Err(MessagingError::Closed.into());
+        let stream = wire::connect(address).await?;
+        let starts_with_tls = match is_tls_first.get() {
+            Some(is_first) => *is_first,
+            None => timeout(GREETING_TIME, stream.readable()).await.is_err(),
+        };
+        let (wire, info) = match encryption {
+            Some(_) if starts_with_tls => {
+                let mut wire = Wire::new(stream, address, encryption).await?;
+                while !wire.input.contains(&b'\n') {
+                    wire.fill().await?;
+                }
+                let info = Info::parse(&wire.input)?;
+                (wire, info)
             }
-        }
-        let json = line.strip_prefix(b"INFO ").ok_or_else(|| invalid("no INFO"))?;
-        let info: Option<Result<Info, _>> =
-            serde_json::Deserializer::from_slice(json).into_iter().next();
-        let info = info.transpose().map_err(invalid)?.unwrap_or_default();
-        match (encryption, info.tls_required, info.tls_available) {
-            (None, true, _) => return Err(Failure::tls(Error::TlsMismatch(tls::EXPECTED.into()))),
-            (Some(_), false, false) => {
-                return Err(Failure::tls(Error::TlsMismatch(tls::NOT_USED.into())));
-            }
-            _ => {}
-        }
-        let wire = Wire::new(stream, address, encryption).await?;
+            None if starts_with_tls => return Err(MessagingError::NoGreeting.into()),
+            _ => Connection::read_greeting(stream, address, encryption).await?,
+        };
+        is_tls_first.get_or_init(|| starts_with_tls);
         let options = connect_options(login, &info.nonce).map_err(Failure::tls)?;
         let mut connection = Connection { wire, server: info.server_name, inbox: None };
         connection.send(&format!("CONNECT {options}")).await?;
@@ -125,6 +142,29 @@ impl Connection {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Reads a greeting in plain text, and then starts TLS if the options have it.
+    async fn read_greeting(
+        mut stream: TcpStream,
+        address: &str,
+        encryption: Option<&Encryption>,
+    ) -> Result<(Wire, Info), Failure> {
+        let mut line = vec![];
+        while !line.ends_with(b"\n") && line.len() < MAX_INFO {
+            if stream.read_buf(&mut line).await.map_err(Error::external)? == 0 {
+                return Err(MessagingError::Closed.into());
+            }
+        }
+        let info = Info::parse(&line)?;
+        match (encryption, info.tls_required, info.tls_available) {
+            (None, true, _) => return Err(Failure::tls(Error::TlsMismatch(tls::EXPECTED.into()))),
+            (Some(_), false, false) => {
+                return Err(Failure::tls(Error::TlsMismatch(tls::NOT_USED.into())));
+            }
+            _ => {}
+        }
+        Ok((Wire::new(stream, address, encryption).await?, info))
     }
 
     /// Sends a line of the protocol.
@@ -145,18 +185,36 @@ impl Connection {
 
     /// Sends a request to JetStream without waiting. Returns the subject of its answer.
     pub async fn send_request(&mut self, subject: &str, payload: &str) -> Result<String, Error> {
+        let inbox = self.inbox().await?;
+        self.publish(&format!("{subject} {inbox}"), payload).await?;
+        Ok(inbox)
+    }
+
+    async fn inbox(&mut self) -> Result<String, Error> {
         let is_first = self.inbox.is_none();
         let inbox = self.inbox.get_or_insert_with(new_inbox).clone();
         if is_first {
             self.send(&format!("SUB {inbox} answers")).await?;
         }
-        self.publish(&format!("{subject} {inbox}"), payload).await?;
         Ok(inbox)
     }
 
     /// Sends a request to JetStream, and returns its answer. Discards other messages.
     pub async fn request(&mut self, subject: &str, payload: &str) -> Result<Value, Error> {
         let inbox = self.send_request(subject, payload).await?;
+        self.answer(&inbox).await
+    }
+
+    /// Like [`Connection::request`], with the text as the ID by which the stream drops copies.
+    pub async fn publish_once(&mut self, subject: &str, text: &str) -> Result<Value, Error> {
+        let (inbox, headers) =
+            (self.inbox().await?, format!("NATS/1.0\r\nNats-Msg-Id: {text}\r\n\r\n"));
+        let sizes = format!("{} {}", headers.len(), headers.len() + text.len());
+        self.send(&format!("HPUB {subject} {inbox} {sizes}\r\n{headers}{text}")).await?;
+        self.answer(&inbox).await
+    }
+
+    async fn answer(&mut self, inbox: &str) -> Result<Value, Error> {
         loop {
             match self.next_answering_pings().await? {
                 Incoming::Message(answer) if answer.subject == inbox => {

@@ -1,25 +1,26 @@
 //! The `nats` client, with and without JetStream.
 //!
 //! With JetStream, the stream acknowledges each message. Core NATS has no acknowledgement, so the answer to a ping
-//! stands for it, as in the official clients' `flush`. Publishers never send a message again.
+//! stands for it, as in the official clients' `flush`.
 //!
 //! Clients connect only to the nodes, and ignore the addresses that servers announce.
 
 mod connection;
+mod history;
 mod subscriber;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::failure::{Failure, retry};
 use super::subscriber::publisher::{Protocol, Publisher};
-use super::subscriber::{Route, Server, Subscriber, Texts};
+use super::subscriber::{History, Route, Server, Subscriber, Texts};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
@@ -40,6 +41,8 @@ const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct Options {
     /// The subject of a channel, with `{run}` and `{key}`.
     pub subject: String,
+    /// Whether messages have the ID by which JetStream drops copies.
+    pub sends_ids: bool,
     /// `None`: core NATS.
     pub jetstream: Option<JetStream>,
     /// How to log in.
@@ -75,6 +78,9 @@ struct Cluster {
     timeout: Duration,
     subscribers: AtomicU32,
     may_have_stream: AtomicBool,
+    is_tls_first: OnceLock<bool>,
+    /// When the load could begin, if the stream keeps messages that consumers have read.
+    stores_since: OnceLock<Instant>,
 }
 
 fn client_error(error: Error) -> ClientError {
@@ -96,7 +102,13 @@ impl Cluster {
     }
 
     async fn connect(&self, server: &Server) -> Result<Connection, Failure> {
-        Connection::open(&server.address, &self.options.login, self.encryption.as_ref()).await
+        Connection::open(
+            &server.address,
+            &self.options.login,
+            self.encryption.as_ref(),
+            &self.is_tls_first,
+        )
+        .await
     }
 
     /// Sends a request to JetStream over a new connection. Also returns the server's own name.
@@ -160,7 +172,11 @@ impl Cluster {
             self.may_have_stream.store(true, Ordering::Relaxed);
             self.request(first, &format!("STREAM.CREATE.{name}"), &config.to_string()).await?;
         }
-        self.request(first, &format!("STREAM.INFO.{name}"), "").await.map(drop)
+        let (_, info) = self.request(first, &format!("STREAM.INFO.{name}"), "").await?;
+        if info["config"]["retention"] == "limits" {
+            self.stores_since.get_or_init(Instant::now);
+        }
+        Ok(())
     }
 
     /// The requests that remove the run's stream, or its durable consumers.
@@ -196,6 +212,8 @@ impl Nats {
             timeout,
             subscribers: AtomicU32::new(0),
             may_have_stream: AtomicBool::new(false),
+            is_tls_first: OnceLock::new(),
+            stores_since: OnceLock::new(),
         })))
     }
 }
@@ -217,6 +235,12 @@ impl Driver for Nats {
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
         Ok(Box::new(Subscription::new(Arc::clone(&self.0), number, key)))
+    }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        let route = Route::new(&self.0.book, None, 0);
+        let since = *self.0.stores_since.get()?;
+        Some(Box::new(history::Reader { cluster: Arc::clone(&self.0), route, since }))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -307,7 +331,11 @@ impl Protocol for Arc<Cluster> {
             connection.publish(&subject, &text).await?;
             return connection.flush().await.map(|()| Outcome::Ok(Reply::Done));
         }
-        match connection.request(&subject, &text).await {
+        let answer = match self.options.sends_ids {
+            true => connection.publish_once(&subject, &text).await,
+            false => connection.request(&subject, &text).await,
+        };
+        match answer {
             Ok(_) => Ok(Outcome::Ok(Reply::Done)),
             Err(error @ Error::Messaging(MessagingError::NoResponders)) => {
                 Ok(Outcome::Fail(error.into()))

@@ -41,6 +41,19 @@ struct Ordered {
     last_contact: Instant,
 }
 
+fn nanoseconds(time: Duration) -> u64 {
+    time.as_nanos() as u64
+}
+
+/// The configuration that makes a consumer an ordered one.
+pub(super) fn ordered_consumer() -> Value {
+    json!({
+        "ack_policy": "none", "max_deliver": 1, "num_replicas": 1, "mem_storage": true,
+        "flow_control": true, "idle_heartbeat": nanoseconds(IDLE_HEARTBEAT),
+        "inactive_threshold": nanoseconds(ORDERED_LIFETIME),
+    })
+}
+
 impl Subscription {
     pub(super) fn new(cluster: Arc<Cluster>, number: u32, key: Key) -> Subscription {
         let route = Route::new(&cluster.book, None, number);
@@ -53,7 +66,6 @@ impl Subscription {
         connection: &mut Connection,
         ack_wait: Option<Duration>,
     ) -> Result<String, Error> {
-        let nanoseconds = |time: Duration| time.as_nanos() as u64;
         let (stream, name) = (self.cluster.stream(), self.cluster.consumer(self.number));
         let mut config = json!({
             "filter_subject": self.cluster.subject(self.key), "deliver_policy": "new",
@@ -67,15 +79,7 @@ impl Subscription {
                     "inactive_threshold": nanoseconds(DURABLE_LIFETIME),
                 }),
             ),
-            None => (
-                format!("CREATE.{stream}"),
-                new_inbox(),
-                json!({
-                    "ack_policy": "none", "max_deliver": 1, "num_replicas": 1, "mem_storage": true,
-                    "flow_control": true, "idle_heartbeat": nanoseconds(IDLE_HEARTBEAT),
-                    "inactive_threshold": nanoseconds(ORDERED_LIFETIME),
-                }),
-            ),
+            None => (format!("CREATE.{stream}"), new_inbox(), ordered_consumer()),
         };
         if let Value::Object(fields) = fields {
             fields.into_iter().for_each(|(name, value)| config[name] = value);
@@ -102,9 +106,7 @@ impl Subscription {
                 _ => Err(MessagingError::Consumer("has ended").into()),
             };
         }
-        // `$JS.ACK.STREAM.CONSUMER.COUNT.POSITION.NUMBER.TIME.PENDING`; newer servers add two names at the start.
-        let parts: Vec<_> = message.reply.iter().flat_map(|reply| reply.split('.')).collect();
-        let number = |at: usize| parts.get(if parts.len() > 9 { at + 2 } else { at })?.parse().ok();
+        let number = |at| number_in_reply(message, at);
         if number(6) != Some(ordered.delivered + 1) {
             return skipped;
         }
@@ -122,11 +124,13 @@ impl Subscription {
                 answers = Some(self.create_consumer(&mut connection, jetstream.ack_wait).await?);
                 let first = Ordered { delivered: 0, last_contact: Instant::now() };
                 ordered = jetstream.ack_wait.is_none().then_some(first);
+                inbox.declare_resumable();
             }
             None => {
                 connection.send(&format!("SUB {} 1\r\nPING", cluster.subject(self.key))).await?
             }
         }
+        let (leaving, mut has_left) = (inbox.leaving(), false);
         loop {
             let deadline = ordered.as_ref().map(|ordered| ordered.last_contact + SILENCE_LIMIT);
             let read = async {
@@ -134,7 +138,17 @@ impl Subscription {
                 let read = tokio::time::timeout_at(deadline, connection.next()).await;
                 read.unwrap_or_else(|_| Err(MessagingError::Consumer("sends no heartbeats").into()))
             };
-            let message = match inbox.next(read).await? {
+            let incoming = tokio::select! {
+                biased;
+                () = leaving.cancelled(), if !has_left => {
+                    connection.send("UNSUB messages\r\nPING").await?;
+                    has_left = true;
+                    continue;
+                }
+                incoming = inbox.next(read) => incoming?,
+            };
+            let message = match incoming {
+                Some(Incoming::Pong) if has_left => return Err(MessagingError::Closed.into()),
                 Some(Incoming::Message(message)) => message,
                 other => {
                     match other {
@@ -158,6 +172,7 @@ impl Subscription {
             };
             if is_message {
                 inbox.receive(&cluster.texts, &String::from_utf8_lossy(&message.payload));
+                inbox.end_batch(number_in_reply(&message, 5).map(|at| at.to_string()).as_deref());
             }
             // An empty answer acknowledges a durable consumer's message, and continues an ordered consumer's flow.
             let needs_answer = answers.is_some() && is_message == ordered.is_none();
@@ -169,7 +184,18 @@ impl Subscription {
     }
 }
 
+/// A part of `$JS.ACK.STREAM.CONSUMER.COUNT.POSITION.NUMBER.TIME.PENDING`. Newer servers add two names at the start.
+fn number_in_reply(message: &Delivery, at: usize) -> Option<u64> {
+    let parts: Vec<_> = message.reply.iter().flat_map(|reply| reply.split('.')).collect();
+    parts.get(if parts.len() > 9 { at + 2 } else { at })?.parse().ok()
+}
+
 impl Subscriber for Subscription {
+    /// A message that is on its way to a durable consumer would otherwise come again only after `ack_wait`.
+    fn leaves_by_itself(&self) -> bool {
+        true
+    }
+
     fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
         Box::pin(self.run(inbox))
     }

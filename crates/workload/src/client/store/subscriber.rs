@@ -36,6 +36,7 @@ impl Listener {
             match serde_json::from_str(&line).map_err(Error::external)? {
                 Feed::Messages { messages, next } => {
                     inbox.confirm();
+                    inbox.declare_resumable();
                     messages
                         .iter()
                         .for_each(|message| inbox.deliver(self.subscription.key, *message));

@@ -1,19 +1,25 @@
 //! Collects what subscribers observe, until it is written to the record.
 
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::Texts;
 use crate::error::MessagingError;
 use crate::{Clock, Error};
-use firedrill_record::history::deliveries::{DAMAGED, Row, SubscriberEvent};
+use firedrill_record::history::deliveries::{Cursor, DAMAGED, Row, SubscriberEvent};
 use firedrill_record::history::{Key, Message, Time};
 
 /// The number of characters that an error shows of a text without a message.
 const EXCERPT_LENGTH: usize = 200;
+/// A longer cursor may be a token, so the record has only its hash.
+const CURSOR_LENGTH: usize = 24;
 
 /// The state of one subscriber.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +36,10 @@ pub(crate) struct Status {
     pub ignored: Option<String>,
     /// A mistake in the scenario that would keep it from resuming.
     pub mistake: Option<Error>,
+    /// Whether it has a cursor or a session.
+    pub can_resume: bool,
+    /// The number of gaps that it still has to fill from the history.
+    pub open_gaps: u32,
 }
 
 /// The observations that are not in the record yet, and the state of each subscriber.
@@ -37,6 +47,9 @@ pub(crate) struct Status {
 pub(crate) struct Observations {
     pub events: Vec<(u32, Time, SubscriberEvent)>,
     pub deliveries: Vec<Row>,
+    pub cursors: Vec<Cursor>,
+    /// The hash of the first cursor of each message. `None`: a second one is recorded, too.
+    first_cursors: HashMap<Message, Option<u64>>,
     pub statuses: Vec<Status>,
     /// Whether a damaged text has been logged.
     pub has_damage: bool,
@@ -69,6 +82,13 @@ pub struct Inbox {
     awaits_pong: bool,
     /// The least delay before the next attempt, as the server requests it.
     pub(crate) retry_after: Duration,
+    /// The messages since the end of the last batch: their number, and the last one.
+    batch: (u32, Option<Message>),
+    /// Whether its cursors are compared with those of other subscribers.
+    pub(crate) has_comparable_cursors: bool,
+    /// Notified of each gap, if the subscriber fills them.
+    pub(crate) gaps: Option<Arc<Notify>>,
+    pub(crate) leaving: CancellationToken,
 }
 
 impl Inbox {
@@ -96,6 +116,10 @@ impl Inbox {
             next_ping: Instant::now(),
             awaits_pong: false,
             retry_after: Duration::ZERO,
+            batch: (0, None),
+            has_comparable_cursors: true,
+            gaps: None,
+            leaving: CancellationToken::new(),
         }
     }
 
@@ -111,7 +135,7 @@ impl Inbox {
     pub(crate) fn begin(&mut self) {
         (self.server, self.has_received, self.awaits_pong) = (None, false, false);
         self.next_ping = Instant::now() + self.heartbeat;
-        self.requested_at = None;
+        (self.requested_at, self.batch) = (None, (0, None));
         self.record(SubscriberEvent::Connecting, |status, _| status.awaits_message = false);
     }
 
@@ -128,6 +152,45 @@ impl Inbox {
             (status.subscribed_at, status.last_error) = (None, Some(error))
         });
         self.has_received
+    }
+
+    /// Records that the subscriber has gone offline.
+    pub(crate) fn leave(&mut self) {
+        (self.is_subscribed, self.leaving) = (false, CancellationToken::new());
+        self.record(SubscriberEvent::Left, |status, _| status.subscribed_at = None);
+    }
+
+    /// A token that is cancelled when the subscriber has to go offline.
+    pub fn leaving(&self) -> CancellationToken {
+        self.leaving.clone()
+    }
+
+    /// Declares that the subscriber has a cursor or a session, so that it can go offline.
+    pub fn declare_resumable(&self) {
+        self.observations.lock().statuses[self.number as usize].can_resume = true;
+    }
+
+    /// Ends the messages that arrived together, with the cursor that came with them. It names a single message.
+    pub fn end_batch(&mut self, cursor: Option<&str>) {
+        let (batch, Some(text)) = (std::mem::take(&mut self.batch), cursor) else { return };
+        let mut all = self.observations.lock();
+        all.statuses[self.number as usize].can_resume = true;
+        let ((1, Some(message)), true) = (batch, self.has_comparable_cursors) else { return };
+        let mut hasher = DefaultHasher::new();
+        text.hash(&mut hasher);
+        let hash = hasher.finish();
+        let is_first = !all.first_cursors.contains_key(&message);
+        let first = all.first_cursors.entry(message).or_insert(Some(hash));
+        if is_first || first.take_if(|first| *first != hash).is_some() {
+            let text = if text.len() > CURSOR_LENGTH { format!("#{hash:x}") } else { text.into() };
+            all.cursors.push(Cursor::new(self.number, self.clock.now(), message, text));
+        }
+    }
+
+    /// Records an answer to a request for events after which a browser would not try again.
+    #[cfg(feature = "http")]
+    pub(in crate::client) fn record_rejection(&self, status: u16) {
+        self.record(SubscriberEvent::Rejected(status), |_, _| {});
     }
 
     /// The name of the only server that the subscriber may use, if it tests one that was restored or added.
@@ -163,7 +226,15 @@ impl Inbox {
     pub fn announce_gap(&mut self, signal: &str) {
         match (self.can_have_gap, self.is_subscribed) {
             (false, _) => {}
-            (true, true) => self.record(SubscriberEvent::Gap(signal.into()), |_, _| {}),
+            (true, true) => {
+                // A server that announces a gap may also number its messages anew.
+                self.has_comparable_cursors = false;
+                let fills = u32::from(self.gaps.is_some());
+                self.record(SubscriberEvent::Gap(signal.into()), |status, _| {
+                    status.open_gaps += fills
+                });
+                self.gaps.iter().for_each(|gaps| gaps.notify_one());
+            }
             (true, false) => self.open_gap = Some(signal.into()),
         }
     }
@@ -174,6 +245,7 @@ impl Inbox {
         (self.has_received, self.has_any_message, self.can_have_gap) = (true, true, true);
         let (now, mut all) = (self.clock.now(), self.observations.lock());
         all.deliveries.push((self.number, now, key, message.sender, message.sequence));
+        self.batch = (self.batch.0.saturating_add(1), (key == self.key).then_some(message));
         if key == self.key {
             all.statuses[self.number as usize].last_message = Some(message);
         }
@@ -218,12 +290,25 @@ impl Inbox {
         self.observations.lock().statuses[self.number as usize].mistake = mistake;
     }
 
+    /// Says whether a compressed stream has had no event yet, to explain why the subscriber receives nothing.
+    #[cfg(feature = "http")]
+    pub(in crate::client) fn expect_events(&self, is_compressed: bool) {
+        if !self.has_any_message {
+            self.set_mistake(is_compressed.then(|| MessagingError::HeldByCompressor.into()));
+        }
+    }
+
     /// Keeps a text without a message, to explain why the subscriber receives nothing.
     pub(in crate::client) fn ignore(&self, text: impl FnOnce() -> String) {
         if !self.has_any_message {
             let excerpt = excerpt(&text());
             self.observations.lock().statuses[self.number as usize].ignored = Some(excerpt);
         }
+    }
+
+    /// Whether a message has arrived on this connection.
+    pub fn has_received(&self) -> bool {
+        self.has_received
     }
 
     /// The interval at which the subscriber tests its connection.

@@ -1,6 +1,6 @@
 //! A publisher that keeps a connection, for any protocol.
 //!
-//! Invariant: a message is sent at most once. It fails only if it was not sent, or if the server refused it.
+//! Invariant: a call sends its message at most once. It fails only if it was not sent, or if the server refused it.
 
 use std::time::Duration;
 
@@ -106,6 +106,10 @@ impl<P: Protocol> Client for Publisher<P> {
                 _ => Outcome::Fail(format!("not a message: {call:?}").into()),
             }
         })
+    }
+
+    fn prepare_resend(&mut self) -> bool {
+        true
     }
 
     fn prefer(&mut self, server: &str) {

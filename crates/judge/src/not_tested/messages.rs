@@ -1,0 +1,52 @@
+//! The users of a messaging service that the subscribers have not stood for.
+
+use super::{NotTestedCode, Passed, text};
+use crate::RunCheck;
+use crate::delivery::resuming::faults_without_backlog;
+use crate::delivery::{DeliveryGuarantee, MessageCheck};
+use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
+use firedrill_record::history::run::Run;
+
+pub(super) fn not_tested(run: &Run, passed: &[Passed]) -> [(NotTestedCode, Option<String>); 2] {
+    [
+        (NotTestedCode::OfflineUsers, offline_users(run, passed)),
+        (NotTestedCode::EventSource, event_source(run)),
+    ]
+}
+
+fn offline_users(run: &Run, passed: &[Passed]) -> Option<String> {
+    let guarantees = passed.iter().filter_map(|(check, _)| match check {
+        RunCheck::Messages(MessageCheck::Delivery(check), _) => Some(check.guarantee),
+        _ => None,
+    });
+    let forbids_losses = guarantees.map(|one| one != DeliveryGuarantee::AtMostOnce).max()?;
+    let faults = Some(faults_without_backlog(run)).filter(|faults| !faults.is_empty())?;
+    let all = run.subscriptions.as_ref()?.additional.iter();
+    let offline = Vec::from_iter(all.filter(|one| one.role == Role::Offline));
+    let has_left =
+        |one: &&Subscriber| one.events.iter().any(|(_, event)| *event == SubscriberEvent::Left);
+    let reason = if offline.is_empty() {
+        text::NO_OFFLINE_SUBSCRIBERS.into()
+    } else if !forbids_losses {
+        return None;
+    } else if offline.iter().all(|one| one.deliveries.is_empty()) {
+        text::OFFLINE_SUBSCRIBERS_REFUSED.into()
+    } else if !offline.iter().any(has_left) {
+        text::NO_CURSOR.into()
+    } else {
+        text::no_backlog(&faults)
+    };
+    Some(format!("users who are offline during a fault: {reason}"))
+}
+
+fn event_source(run: &Run) -> Option<String> {
+    let rejection = |one: &Subscriber| {
+        one.events.iter().find_map(|(_, event)| match event {
+            SubscriberEvent::Rejected(status) => Some(*status),
+            _ => None,
+        })
+    };
+    let subscribers = &run.subscriptions.as_ref()?.subscribers;
+    let statuses = Vec::from_iter(subscribers.iter().filter_map(rejection));
+    Some(text::event_source(statuses.len(), subscribers.len(), *statuses.first()?))
+}

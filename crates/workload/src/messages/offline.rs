@@ -1,0 +1,133 @@
+//! The subscribers that go offline shortly before a fault, and return after it. The others have read each message
+//! before the fault, so only these notice if the system forgets what it had stored.
+//!
+//! Invariant: a subscriber leaves only after it has caught up, so each absence has a cursor or a session to resume.
+
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+
+use super::attempt::Member;
+use super::publishers::Publishers;
+use firedrill_record::history::Time;
+
+const POLL: Duration = Duration::from_millis(50);
+/// How long a subscriber may take to leave in an orderly way.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The subscribers return if their fault is postponed by more than this.
+const POSTPONEMENT: Duration = Duration::from_secs(1);
+
+/// Which subscribers go offline.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Offline {
+    /// How many there are for each channel. With 0, there are no late joiners either.
+    pub each: u32,
+    /// How long before a fault they leave.
+    pub lead: Duration,
+    /// How long they stay away. `None`: until the others have recovered.
+    pub length: Option<Duration>,
+    /// Whether they also leave without a cursor or a session that firedrill knows of.
+    pub is_declared: bool,
+}
+
+/// The state of a drill's faults.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Faults {
+    /// When the next one is due.
+    pub next_at: Option<Time>,
+    /// Whether one has started, and is not healed.
+    pub is_any_active: bool,
+    /// When the latest heal was complete.
+    pub healed_at: Option<Time>,
+}
+
+/// Whether the subscribers have to be away.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Absence {
+    /// The number of the latest absence, from 1.
+    number: u32,
+    /// Its start, until the others have recovered from its faults.
+    since: Option<Time>,
+    /// The latest absence that has ended early, whatever its length.
+    cancelled: u32,
+    /// When the others have last recovered.
+    pub recovered_at: Option<Time>,
+}
+
+impl Absence {
+    /// Returns the next state. `are_back`: whether the others have recovered from a heal at this time.
+    pub fn after(
+        self,
+        faults: Faults,
+        now: Time,
+        lead: Duration,
+        are_back: impl Fn(Time) -> bool,
+    ) -> Absence {
+        let is_due =
+            |lead| faults.is_any_active || faults.next_at.is_some_and(|at| at <= now + lead);
+        // A short fault may begin and end between two calls.
+        let healed_at = faults.healed_at.filter(|at| Some(*at) > self.recovered_at);
+        match (self.since, healed_at) {
+            (_, Some(at)) if !faults.is_any_active && are_back(at) => {
+                Absence { since: None, recovered_at: Some(now), ..self }
+            }
+            (None, _) if is_due(lead) => {
+                Absence { number: self.number + 1, since: Some(now), ..self }
+            }
+            (Some(_), None) if !is_due(lead + POSTPONEMENT) => self.cancel(),
+            _ => self,
+        }
+    }
+
+    /// Lets the subscribers return at once.
+    pub fn cancel(self) -> Absence {
+        Absence { since: None, cancelled: self.number, ..self }
+    }
+}
+
+/// Runs a subscriber that leaves and returns as `absences` says.
+pub(super) async fn come_and_go(
+    mut member: Member,
+    options: Offline,
+    mut absences: watch::Receiver<Absence>,
+    publishers: Publishers,
+) {
+    let (number, recording) = (member.number, member.recording.clone());
+    let (is_orderly, mut last) = (member.subscriber.leaves_by_itself(), 0);
+    loop {
+        let leaving = member.inbox.leaving();
+        let until_leaving = async {
+            loop {
+                let next = absences.wait_for(|next| next.since.is_some() && next.number > last);
+                let Ok(next) = next.await.map(|next| next.number) else { return };
+                let status = recording.status(number);
+                if (status.can_resume || options.is_declared)
+                    && publishers.have_reached(&status, status.subscribed_at)
+                {
+                    last = next;
+                    break;
+                }
+                sleep(POLL).await;
+            }
+            leaving.cancel();
+            if is_orderly {
+                sleep(LEAVE_TIMEOUT).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = until_leaving => {}
+            () = member.stay_subscribed() => {}
+        }
+        member.inbox.leave();
+        let is_over = |now: &Absence| match options.length {
+            Some(_) => now.cancelled >= last,
+            None => now.since.is_none() || now.number > last,
+        };
+        let length = options.length.unwrap_or(Duration::MAX);
+        if let Ok(Err(_)) = timeout(length, absences.wait_for(is_over)).await {
+            return;
+        }
+    }
+}
