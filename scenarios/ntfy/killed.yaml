@@ -40,5 +40,6 @@ faults:
   - {at: 5s, for: 2s, inject: {kill: {nodes: ntfy}}}
 
 checks:
-  - delivery: {guarantee: at-least-once, within: 5s}
+  # A new message can overtake those that a returning subscriber has missed.
+  - delivery: {guarantee: at-least-once, order: none, within: 5s}
   - reconnect: {within: 10s, from: heal}

@@ -51,6 +51,7 @@ fn jetstream_must_still_have_what_it_has_acknowledged() {
         "faults.0.inject={command: {inject: [sh, -c, 'python3 purge.py $(cat address) && touch done'], \
          prove: [test, -e, done], heal: [rm, done]}}",
         "checks=[{delivery: {within: 3s}}]",
+        "workload.client.nats.jetstream={}",
     ];
     drill.run(NATS, &[SHORT, &settings].concat(), 1);
     assert_eq!([drill.figure("unstored_messages"), drill.figure("lost_messages")], [20, 20]);

@@ -268,9 +268,7 @@ impl Inspection<'_> {
         let first_fault = faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
         let first_arrival = arrivals.order.first().and_then(|position| arrivals.times[*position]);
         if first_arrival.is_none_or(|at| first_fault.is_some_and(|fault| at > fault)) {
-            // A system may know only the numbers of the regular subscribers.
-            return problem(Kind::NeverReceived, first_fault.unwrap_or_default())
-                .filter(|_| !self.is_offline());
+            return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
         }
         let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
         if let Some((at, _)) = self.connections.all.last()?.end

@@ -2,6 +2,7 @@
 
 use super::Facts;
 use super::connections::Connections;
+use super::totals::is_member;
 use crate::window::Window;
 use firedrill_record::history::deliveries::{Role, Subscriber};
 use firedrill_record::history::run::Run;
@@ -27,7 +28,8 @@ pub(super) fn has_reconnection(facts: &Facts) -> bool {
 /// Whether faults have disconnected subscribers, and no message had to be replayed to any.
 pub(super) fn is_untested(facts: &Facts) -> bool {
     let needs_replay = |(_, one): (usize, &Subscriber)| {
-        absences(one).into_iter().any(|absence| has_message(facts, one.key, absence))
+        is_member(facts, one)
+            && absences(one).into_iter().any(|absence| has_message(facts, one.key, absence))
     };
     Window::all(facts.record).next().is_some()
         && has_reconnection(facts)

@@ -11,7 +11,8 @@ use super::total_order::{Edge, Graph};
 use super::{DeliveryCheck, Facts, Order, cursors, newcomers, stored};
 use crate::spec::When;
 use crate::timeline::Timeline;
-use firedrill_record::history::deliveries::Role;
+use crate::window::first_injection;
+use firedrill_record::history::deliveries::{Role, Subscriber};
 use firedrill_record::history::{Key, Message, Time};
 
 /// The maximum number of examples of each kind of problem.
@@ -63,6 +64,13 @@ pub struct Totals {
     pub lags: Vec<Histogram<u64>>,
 }
 
+/// Whether the system has taken this subscriber for a member of its channel. It may know only the regular ones.
+pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
+    let (first_fault, first) = (first_injection(facts.record), subscriber.deliveries.first());
+    subscriber.role != Role::Offline
+        || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
+}
+
 pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
     let mut totals = Totals { lags, ..Totals::default() };
@@ -81,7 +89,7 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
                     Some(received[position].map_or(delivery.at, |at| at.min(delivery.at)));
             }
         }
-        for &(number, subscriber) in subscribers {
+        for &(number, subscriber) in subscribers.iter().filter(|(_, one)| is_member(facts, one)) {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
             let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);

@@ -51,7 +51,12 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
         let summary = summary + &text::untested_nodes(newcomers::untested(facts));
         Claim::violations(violations().count()).finding(Code::LostMessage, summary)
     };
-    with_figures(finding.with_evidence(text::evidence(facts, spec, &totals)), facts, &totals)
+    with_figures(
+        finding.with_evidence(text::evidence(facts, spec, &totals)),
+        facts,
+        &totals,
+        may_lose,
+    )
 }
 
 fn code(kind: Kind) -> Code {
@@ -86,7 +91,7 @@ fn about(facts: &Facts, finding: Finding, problem: Option<&Problem>) -> Finding 
     finding
 }
 
-fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals) -> Finding {
+fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals, may_lose: bool) -> Finding {
     let tally = |kind| totals.problems.get(&kind);
     let count = |kind| tally(kind).map_or(0, |tally| tally.count);
     let messages = |kind| tally(kind).map_or(0, |tally| tally.messages.len());
@@ -95,14 +100,20 @@ fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals) -> Finding
         HashSet::from_iter(kinds.iter().filter_map(|kind| tally(*kind)).flat_map(|t| &t.messages))
             .len()
     };
-    let lost = [Kind::Lost, Kind::Unstored, Kind::Unfilled];
-    let missing = [&lost[..], &[Kind::Missed, Kind::MissedOffline]].concat();
+    // Where losses are allowed, those of the history and of offline subscribers would hide the others.
+    let (lost, missed): (&[_], &[_]) = match may_lose {
+        true => (&[Kind::Lost], &[Kind::Missed]),
+        false => {
+            (&[Kind::Lost, Kind::Unstored, Kind::Unfilled], &[Kind::Missed, Kind::MissedOffline])
+        }
+    };
+    let missing = [lost, missed].concat();
     for (name, value) in [
         ("subscribers", facts.subscriptions.subscribers.len()),
         ("acknowledged_messages", facts.publications.acknowledged()),
         ("deliveries", totals.deliveries),
-        ("lost_messages", union(&lost)),
-        ("missed_messages", union(&missing) - union(&lost)),
+        ("lost_messages", union(lost)),
+        ("missed_messages", union(&missing) - union(lost)),
         ("missed_offline_messages", messages(Kind::MissedOffline)),
         ("unstored_messages", messages(Kind::Unstored)),
         ("partly_delivered_messages", messages(Kind::Partial)),

@@ -53,7 +53,7 @@ fn findings_have_their_data() {
     }
 }
 
-fn recorded(name: &str) -> Run {
+pub(super) fn recorded(name: &str) -> Run {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../check/tests/deliveries");
     Run::read(&root.join(name).join(HISTORY_FILE)).unwrap()
 }

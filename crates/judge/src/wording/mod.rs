@@ -3,6 +3,7 @@
 mod deliveries;
 mod drills;
 mod objects;
+mod offline;
 mod recorded;
 
 use std::collections::BTreeSet;
@@ -67,6 +68,7 @@ fn every_code_has_a_snapshot() {
     all.extend(super::actions::tests::all());
     all.extend(super::protection::tests::all());
     all.extend(super::regression::tests::all());
+    all.extend(offline::all());
     all.extend(super::scaling::tests::all());
     all.extend(super::traffic::tests::all());
     all.push(super::judge_tests::outage_after_an_unjudged_fault());

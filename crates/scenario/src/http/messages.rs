@@ -348,7 +348,11 @@ impl HttpClient {
                 && of_keys.iter().any(|n| common.contains(n))
             || publish.frame.is_some() && subscribes_by_key;
         let reads_by_key = self.history.iter().all(|history| {
-            of_keys.iter().any(|name| history.uses(name) != Some(false) || common.contains(name))
+            of_keys.iter().any(|name| {
+                history.uses(name) != Some(false)
+                    || self.is_in_header(name)
+                    || self.frames.is_none() && common.contains(name)
+            })
         });
         for (name, is_by_key) in [
             ("publish", publishes_by_key),

@@ -54,7 +54,7 @@ fn each_mistake_has_one_error() {
             "needs `values`",
         ),
         (WEBSOCKET, "rate:", "offline: 20%, rate:", "`none`, or a mapping"),
-        (WEBSOCKET, "rate:", "offline: {for: 0s}, rate:", "zero"),
+        (WEBSOCKET, "rate:", "offline: {for: 0s}, rate:", "above 0s"),
         (mqtt, "5", "5, websocket: mqtt", "such as `/mqtt`"),
         (WEBSOCKET, ", cursor: $.id", "", "does not say where messages have it"),
         (WEBSOCKET, "?after={cursor}", "", "never sends it"),
