@@ -143,9 +143,10 @@ fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>>
     let mut seen: HashMap<i64, HashSet<usize>> = HashMap::new();
     let mut known: HashMap<i64, (Time, &Operation)> = HashMap::new();
     let mut reported: HashSet<i64> = HashSet::new();
+    let mut duplicated: HashSet<i64> = HashSet::new();
     for (i, (read, values)) in set.reads.iter().enumerate() {
         for element in *values {
-            if !seen.entry(*element).or_default().insert(i) {
+            if !seen.entry(*element).or_default().insert(i) && duplicated.insert(*element) {
                 let operations = vec![*read];
                 violations.push(Violation {
                     kind: ViolationKind::Duplicated,

@@ -31,9 +31,6 @@ const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use an
 const SPREADS_SUBSCRIBERS: &str = "subscribers are spread over the nodes, and try another one \
      after each disconnection, as behind a load balancer; new ones join restored and added nodes";
 
-const RETRIES_ANY_STATUS: &str = "subscribers try again after any error; a browser's EventSource \
-     gives up after a status other than 200, unless the page opens it again";
-
 const NO_DELIVERY_CHECK: &str =
     "no check says whether the messages arrive; to find lost messages, add `delivery`";
 
@@ -103,9 +100,6 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         && has_choice
     {
         notes.push(SPREADS_SUBSCRIBERS.into());
-    }
-    if http.is_some_and(|http| http.subscribe.is_some()) {
-        notes.push(RETRIES_ANY_STATUS.into());
     }
     if workload.is_some_and(|workload| workload.model == Model::Messages)
         && !prepared.scenario.message_checks().any(|check| check.name() == "delivery")

@@ -265,7 +265,10 @@ fn names_http_value(parents: &str, node: &Node) -> bool {
     let Value::Scalar { text, .. } = &node.value else { return false };
     let is_selector = matches!(
         parents.rsplit('.').collect::<Vec<_>>()[..],
-        ["capture", _, "prepare", ..] | ["next", _, "operations", ..]
+        ["capture", _, "prepare" | "operations" | "replies", ..]
+            | ["capture", "login", ..]
+            | ["next", _, "operations", ..]
+            | ["next", "history", ..]
     );
     is_in_http_client(parents) && (is_selector || crate::http::is_only_placeholder(text))
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use foldhash::{HashMap, HashSet};
+use foldhash::HashMap;
 
 use super::connections::Connections;
 use super::interruptions::UNINTERRUPTED;
@@ -68,6 +68,8 @@ pub struct Problem {
     pub other: Option<Message>,
     /// Whether the runner or the client program may be the cause.
     pub is_local: bool,
+    /// The position of a history among the stored ones, if the problem is in that, and not at the subscriber.
+    pub listing: Option<usize>,
 }
 
 /// One subscriber, and the limits for it.
@@ -92,7 +94,7 @@ impl Inspection<'_> {
         // A client that has failed does not know what it had received. It cannot invent messages, though.
         let has_failed = self.connections.local_failure.is_some();
         let is_local = has_failed && (Kind::Disconnected..=Kind::Late).contains(&kind);
-        Problem { kind, subscriber: self.number, message, at, other: None, is_local }
+        Problem { kind, subscriber: self.number, message, at, other: None, is_local, listing: None }
     }
 
     pub fn is_offline(&self) -> bool {
@@ -133,24 +135,28 @@ impl Inspection<'_> {
                 report(problem(Kind::Refused));
             }
             let newest = newest.entry(message.sender).or_insert(publication);
-            if newest.message.sequence < message.sequence {
-                *newest = publication;
-            }
-            let Some(acknowledged) = publication.acknowledged else { continue };
-            let is_overtaken = newest.message != message && acknowledged <= newest.sent;
-            if is_overtaken && self.spec.order == Order::Publisher {
+            if publication.arrives_out_of_order(newest) && self.spec.order == Order::Publisher {
                 report(Problem { other: Some(newest.message), ..problem(Kind::OutOfOrder) });
             }
-            let waited = self.waited(acknowledged, at);
-            if waited > self.spec.within.0 {
-                let (late, excess) = (problem(Kind::Late), waited - self.spec.within.0);
-                let is_local = late.is_local || self.facts.stalled(acknowledged, at) >= excess;
-                report(Problem { is_local, ..late });
+            let Some(acknowledged) = publication.acknowledged else { continue };
+            if let Some(late) = self.lateness(publication, at) {
+                report(late);
             } else if at.since(acknowledged) > self.spec.within.0 && !self.is_offline() {
                 report(problem(Kind::AfterReconnection));
             }
         }
         arrivals
+    }
+
+    /// The problem of a message that has arrived at this time, if that was too late.
+    fn lateness(&self, publication: &Publication, at: Time) -> Option<Problem> {
+        let acknowledged = publication.acknowledged?;
+        let excess = self.waited(acknowledged, at).saturating_sub(self.spec.within.0);
+        (!excess.is_zero()).then(|| {
+            let late = self.problem(Kind::Late, Some((publication.key, publication.message)), at);
+            let is_local = late.is_local || self.facts.stalled(acknowledged, at) >= excess;
+            Problem { is_local, ..late }
+        })
     }
 
     /// The time that counts against `within`, for a message that arrives, or is still missing, at `at`.
@@ -198,14 +204,16 @@ impl Inspection<'_> {
         let (channel, gaps) = (self.channel(), &self.connections.gaps);
         let explained = (!gaps.is_empty()).then(|| gaps::explained(channel, &arrivals.times, gaps));
         let (is_newcomer, fills) = (self.connections.is_newcomer, &self.connections.fills);
-        let filled: HashSet<&Message> = fills.iter().flat_map(|(_, messages)| *messages).collect();
+        // The first read counts.
+        let filled =
+            fills.iter().rev().flat_map(|(_, at, all)| all.iter().map(move |one| (one, *at)));
+        let filled: HashMap<&Message, Time> = filled.collect();
         // A subscriber that has a history to read has filled its gaps when it has read it after the last one.
         let has_history = !is_newcomer && !self.facts.subscriptions.stored.is_empty();
-        let has_filled = fills.last().map(|(from, _)| from) >= gaps.last().map(|(at, _)| at);
-        let is_cut = matches!(
-            self.facts.subscriptions.stored.get(&self.subscriber.key),
-            Some(Stored::Cut(_))
-        );
+        let has_filled = fills.last().map(|(from, ..)| from) >= gaps.last().map(|(at, _)| at);
+        let mut listings = self.facts.subscriptions.stored.iter();
+        let is_cut = listings
+            .any(|one| one.key == self.subscriber.key && matches!(one.stored, Stored::Cut(_)));
         // A message that was already on its way may have been distributed before the subscription.
         let due_from = if is_newcomer { self.newcomer_due_from(arrivals) } else { first.from };
         for (position, publication) in channel.iter().enumerate() {
@@ -226,18 +234,17 @@ impl Inspection<'_> {
                 waited >= self.spec.within.0
             };
             let is_in_gap = explained.as_ref().is_some_and(|all| all[position]);
+            let filled_at = filled.get(&publication.message).copied().filter(|_| is_in_gap);
+            if let Some(late) = filled_at.and_then(|at| self.lateness(publication, at)) {
+                report(late);
+            }
             let kind = match self.facts.subscriptions.drained {
                 end if (is_newcomer || is_unknown) && !end.is_some_and(is_over) => continue,
                 _ if is_in_gap && is_unknown => continue,
-                _ if is_in_gap
-                    && has_history
-                    && !is_cut
-                    && !filled.contains(&publication.message) =>
-                {
-                    if has_filled {
-                        Kind::Unfilled
-                    } else {
-                        Kind::Pending
+                end if is_in_gap && has_history && !is_cut && filled_at.is_none() => {
+                    match has_filled || end.is_some_and(is_over) {
+                        true => Kind::Unfilled,
+                        false => Kind::Pending,
                     }
                 }
                 _ if is_in_gap && !self.counts_gaps() => continue,

@@ -23,8 +23,10 @@ pub struct Connections<'a> {
     pub is_newcomer: bool,
     /// When it went offline.
     pub departures: Vec<Time>,
-    /// Its reads of the history, each with its start.
-    pub fills: Vec<(Time, &'a [Message])>,
+    /// Its reads of the history, each with its start and its end.
+    pub fills: Vec<(Time, Time, &'a [Message])>,
+    /// Why its last read of the history has failed, if it has.
+    pub history_error: Option<&'a str>,
     /// The announced gaps, each with its signal.
     pub gaps: Vec<(Time, &'a str)>,
     /// Why the last connection or attempt has ended.
@@ -44,7 +46,11 @@ impl<'a> Connections<'a> {
                     found.all.push(Connection { from: *at, end: None, node: node.as_deref() });
                 }
                 SubscriberEvent::Gap(signal) => found.gaps.push((*at, signal)),
-                SubscriberEvent::Filled { from, messages } => found.fills.push((*from, messages)),
+                SubscriberEvent::Filled { from, messages } => {
+                    found.fills.push((*from, *at, messages));
+                    found.history_error = None;
+                }
+                SubscriberEvent::NotFilled(error) => found.history_error = Some(error),
                 SubscriberEvent::Left => {
                     found.departures.push(*at);
                     found

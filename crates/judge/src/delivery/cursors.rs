@@ -41,7 +41,15 @@ pub fn check(facts: &Facts, report: impl FnMut(Problem)) {
             let (subscriber, message) =
                 (cursor.subscriber as usize, Some((publication.key, cursor.message)));
             let (kind, at, other) = (Kind::CursorReused, cursor.at, Some(first.message));
-            problems.push(Problem { kind, subscriber, message, at, other, is_local: false });
+            problems.push(Problem {
+                kind,
+                subscriber,
+                message,
+                at,
+                other,
+                is_local: false,
+                listing: None,
+            });
         }
     }
     if facts.subscriptions.cursors.first().is_some_and(|cursor| cursor.at < first_fault) {

@@ -14,6 +14,17 @@ pub struct Publication<'a> {
     pub operation: &'a Operation,
 }
 
+impl<'a> Publication<'a> {
+    /// Whether its publisher sent `newest`, which has arrived before it, after its acknowledgement. Makes `newest` the
+    /// later of the two.
+    pub fn arrives_out_of_order<'b>(&'b self, newest: &mut &'b Publication<'a>) -> bool {
+        if newest.message.sequence < self.message.sequence {
+            *newest = self;
+        }
+        newest.message != self.message && self.acknowledged.is_some_and(|at| at <= newest.sent)
+    }
+}
+
 /// All publications of a record.
 #[derive(Default)]
 pub struct Publications<'a> {

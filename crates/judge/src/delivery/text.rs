@@ -12,7 +12,7 @@ use super::{DeliveryCheck, DeliveryGuarantee, Facts, MODEL, Order, ReconnectChec
 use crate::describe::{self, count};
 use crate::spec::{Since, When};
 use crate::timeline::phase_name;
-use firedrill_record::history::deliveries::{DAMAGED, Role, Stored};
+use firedrill_record::history::deliveries::{DAMAGED, Listing, Role, Stored};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Record, Time};
 
 pub const NO_SUBSCRIBERS: &str = "the record has no subscribers";
@@ -108,6 +108,11 @@ fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
     }
 }
 
+fn history(listing: &Listing) -> String {
+    let node = listing.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+    format!("the history of {}{node}", channel(listing.key))
+}
+
 /// Describes a problem with its message, its subscriber and its fault.
 pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String {
     let Problem { kind, at, .. } = *problem;
@@ -118,7 +123,17 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         connections.last_error.map(|e| format!("; last error: {e}")).unwrap_or_default();
     let own = channel(receiver.key);
     let name = problem.message.map(|(key, id)| message(key, id)).unwrap_or_default();
+    let listing = problem.listing.and_then(|position| facts.subscriptions.stored.get(position));
+    let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
     let what = match kind {
+        Kind::Phantom if listing.is_some() && problem.message == Some(DAMAGED) => {
+            "has a damaged text".into()
+        }
+        Kind::Phantom if listing.is_some() => format!("has {name}, which was never sent"),
+        Kind::WrongChannel if listing.is_some() => format!("has {name} of another channel"),
+        Kind::Refused if listing.is_some() => format!("has the refused {name}"),
+        Kind::Duplicate if listing.is_some() => format!("has {name} twice"),
+        Kind::OutOfOrder if listing.is_some() => format!("has {name} after the later {other}"),
         Kind::NeverReceived => {
             let before = if at > Time::ZERO { " before the first fault" } else { "" };
             return format!("{subscriber} of {own} received nothing{before}{last_error}");
@@ -141,7 +156,11 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         Kind::Lost => format!("and all others never received {name}"),
         Kind::Missed | Kind::MissedOffline => format!("never received {name}"),
         Kind::Unstored => format!("lacks {name}"),
-        Kind::Unfilled => format!("missed {name} in an announced gap, and the history lacked it"),
+        Kind::Unfilled => {
+            let why = connections.history_error.map(|error| format!("could not be read: {error}"));
+            let why = why.as_deref().unwrap_or("lacked it");
+            format!("missed {name} in an announced gap, and the history {why}")
+        }
         Kind::Partial => format!("never received {name}, which others did"),
         Kind::CursorReused => {
             let mut cursors = facts.subscriptions.cursors.iter().filter(|cursor| cursor.at == at);
@@ -149,7 +168,6 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
                 cursors.find(|cursor| Some(cursor.message) == problem.message.map(|m| m.1));
             let text =
                 cursor.map(|cursor| cursor.text.escape_debug().to_string()).unwrap_or_default();
-            let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
             format!("received {name} with the cursor {text}, which had named {other}")
         }
         Kind::InGap => format!("missed {name} in an announced gap"),
@@ -159,7 +177,6 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
         Kind::Duplicate => format!("received {name} again at {at}"),
         Kind::Late | Kind::AfterReconnection => format!("received {name} only at {at}"),
         Kind::OutOfOrder => {
-            let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
             format!("received {name} at {at}, after the later {other}")
         }
     };
@@ -177,7 +194,7 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
     });
     let when = publication.map_or(at, |publication| publication.sent);
     let fault = relative_to(fault_of(facts, problem), when);
-    let subject = if kind == Kind::Unstored { format!("the history of {own}") } else { subscriber };
+    let subject = listing.map_or(subscriber, history);
     format!("{subject} {what}{} ({fault})", origin.unwrap_or_default())
 }
 
@@ -186,6 +203,17 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
     let messages = count(tally.messages.len(), "message");
     let subscribers = count(tally.subscribers, "subscriber");
     Some(match kind {
+        Kind::Phantom if tally.subscribers == 0 => {
+            "the history has a text that was never sent".into()
+        }
+        Kind::WrongChannel if tally.subscribers == 0 => {
+            format!("{messages} in the history of another channel")
+        }
+        Kind::Refused if tally.subscribers == 0 => format!("{messages} stored although refused"),
+        Kind::Duplicate if tally.subscribers == 0 => format!("{messages} twice in the history"),
+        Kind::OutOfOrder if tally.subscribers == 0 => {
+            format!("{messages} out of the publisher's order in the history")
+        }
         Kind::Phantom => format!("{} of a text that was never sent", deliveries(tally.count)),
         Kind::WrongChannel => format!("{messages} received on another channel"),
         Kind::Refused => format!("{messages} received although refused"),
@@ -274,13 +302,15 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
     for (key, cycle) in totals.cycles.iter().take(1) {
         let sent = facts.publications.channel(*key);
         lines.extend(cycle.iter().map(|&Edge { subscriber: number, first, second }| {
-            let (at, connections) = (sent[second].sent, Connections::of(facts.subscriber(number)));
+            let at = sent[second].sent;
             let [first, second] = [first, second].map(|i| message(*key, sent[i].message));
-            let subscriber = subscriber(number, &connections, at);
-            format!(
-                "{subscriber} received {first} before {second} ({})",
-                describe::place(facts.record, at)
-            )
+            let observer = match number.checked_sub(facts.subscribers().count()) {
+                Some(position) => history(&facts.subscriptions.stored[position]) + " has",
+                None => {
+                    subscriber(number, &Connections::of(facts.subscriber(number)), at) + " received"
+                }
+            };
+            format!("{observer} {first} before {second} ({})", describe::place(facts.record, at))
         }));
     }
     lines.extend(totals.gaps.iter().take(EXAMPLES).map(|(number, at, signal)| {
@@ -314,15 +344,13 @@ pub fn undisturbed(facts: &Facts) -> &'static str {
     }
 }
 
-pub fn incomplete_history(key: Key, stored: &Stored) -> String {
-    match stored {
-        Stored::Unreadable(error) => {
-            format!("the history of {} could not be read: {error}", channel(key))
-        }
-        _ => format!(
-            "the history of {} lacks messages, but it seems cut at {}, because a further one does not \
-             make it longer; add or correct `next`, or raise the limit in the request",
-            channel(key),
+pub fn incomplete_history(listing: &Listing) -> String {
+    match &listing.stored {
+        Stored::Unreadable(error) => format!("{} could not be read: {error}", history(listing)),
+        stored => format!(
+            "{} lacks messages, but it seems cut at {}, because a further one does not make it longer; \
+             add or correct `next`, or raise the limit in the request",
+            history(listing),
             stored.messages().len()
         ),
     }

@@ -5,7 +5,8 @@
 
 use foldhash::HashMap;
 
-/// A subscriber received one message before another. Messages are positions in the channel.
+/// A subscriber received one message before another. Messages are positions in the channel. The histories have
+/// the numbers after those of the subscribers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Edge {
     pub subscriber: usize,

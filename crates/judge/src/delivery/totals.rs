@@ -28,7 +28,7 @@ pub struct Tally {
     pub certain: usize,
     pub messages: HashSet<(Key, Message)>,
     pub subscribers: usize,
-    last_subscriber: Option<usize>,
+    last_observer: Option<(usize, Option<usize>)>,
     /// The earliest problem of the first few subscribers; those with a certain cause come first.
     pub examples: Vec<Problem>,
 }
@@ -37,8 +37,9 @@ impl Tally {
     fn add(&mut self, problem: Problem) {
         self.count += 1;
         self.messages.extend(problem.message);
-        let is_new = self.last_subscriber.replace(problem.subscriber) != self.last_subscriber;
-        self.subscribers += usize::from(is_new);
+        let observer = Some((problem.subscriber, problem.listing));
+        let is_new = std::mem::replace(&mut self.last_observer, observer) != observer;
+        self.subscribers += usize::from(is_new && problem.listing.is_none());
         if !problem.is_local && self.certain == 0 {
             self.examples.clear();
         }
@@ -117,10 +118,17 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
             }
             totals.deliveries += subscriber.deliveries.len();
         }
+        let listings = facts.subscriptions.stored.iter().enumerate();
+        for (position, _) in listings.filter(|(_, listing)| listing.key == key) {
+            let report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
+            let order = stored::check(facts, spec, position, report);
+            if spec.order == Order::Total {
+                graph.add(all.len() + position, &order);
+            }
+        }
         totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
     }
     let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
-    stored::check(facts, &mut report);
     cursors::check(facts, &mut report);
     newcomers::locked_out(facts, spec).into_iter().for_each(report);
     totals

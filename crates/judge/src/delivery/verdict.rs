@@ -42,8 +42,8 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
         Finding::new(Code::NotDrained, text::problem(facts, spec, problem))
     } else if let Some(problem) = unsure(Kind::Untested) {
         Finding::new(Code::TooShort, text::problem(facts, spec, problem))
-    } else if let Some((key, stored)) = stored::incomplete(facts).filter(|_| !may_lose) {
-        Finding::new(Code::HistoryUnread, text::incomplete_history(key, stored))
+    } else if let Some(listing) = stored::incomplete(facts).filter(|_| !may_lose) {
+        Finding::new(Code::HistoryUnread, text::incomplete_history(listing))
     } else if !may_lose && resuming::is_untested(facts) {
         Finding::new(Code::ResumeUntested, text::NO_REPLAY)
     } else {

@@ -6,7 +6,7 @@ use crate::delivery::MessageCheck;
 use crate::fixtures::{ms, unknown};
 use crate::{Code, Finding};
 use firedrill_record::history::deliveries::{
-    Cursor, Delivery, Entry, Role, Stored, SubscriberEvent, Subscriptions,
+    Cursor, DAMAGED, Delivery, Entry, Listing, Role, Stored, SubscriberEvent, Subscriptions,
 };
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, Message};
@@ -56,6 +56,10 @@ fn add_offline(
     }
 }
 
+fn store(all: &mut Subscriptions, stored: Stored) {
+    all.stored.push(Listing::new(0, stored));
+}
+
 fn gap() -> Option<SubscriberEvent> {
     Some(SubscriberEvent::Gap("trimmed".into()))
 }
@@ -80,11 +84,11 @@ pub(super) fn all() -> Vec<Finding> {
             add_offline(all, sent, 2..4, gap());
             let filled = SubscriberEvent::Filled { from: ms(5_001.0), messages: sent[3..].into() };
             all.additional[0].events.push((ms(5_020.0), filled));
-            all.stored.insert(0, Stored::All(sent.into()));
+            store(all, Stored::All(sent.into()));
         }),
-        judge("", |all, sent, _| _ = all.stored.insert(0, Stored::All(sent[3..].into()))),
-        judge("", |all, sent, _| _ = all.stored.insert(0, Stored::Cut(sent[6..].into()))),
-        judge("", |all, _, _| _ = all.stored.insert(0, Stored::Unreadable("status 500".into()))),
+        judge("", |all, sent, _| store(all, Stored::All(sent[3..].into()))),
+        judge("", |all, sent, _| store(all, Stored::Cut(sent[6..].into()))),
+        judge("", |all, _, _| store(all, Stored::Unreadable("status 500".into()))),
         judge("", |all, _, _| {
             all.add(Entry::Additional { key: 0, role: Role::LateJoiner });
             let refused =
@@ -107,10 +111,7 @@ fn correct_systems_still_pass() {
         ("resumes", judge("", |all, sent, _| add_offline(all, sent, 0..0, None))),
         ("is no member", judge("", |all, sent, _| add_offline(all, sent, 0..99, None))),
         ("may lose", judge(at_most_once, |all, sent, _| add_offline(all, sent, 2..4, None))),
-        (
-            "expires",
-            judge("", |all, sent, _| _ = all.stored.insert(0, Stored::Newest(sent[3..].into()))),
-        ),
+        ("expires", judge("", |all, sent, _| store(all, Stored::Newest(sent[3..].into())))),
         ("shares cursors", judge("", |all, sent, _| cursors(all, sent, |at| at % 2))),
         ("has no total order", judge("", withhold)),
         ("may lose a part", judge(at_most_once, withhold)),
@@ -121,6 +122,49 @@ fn correct_systems_still_pass() {
             "{name}: {finding:?}"
         );
     }
+}
+
+#[test]
+fn history_is_judged_like_a_subscriber() {
+    type Change = fn(&mut Listing, &mut Vec<Message>);
+    let (once, total) = (r#", "guarantee": "exactly-once""#, r#", "order": "total""#);
+    let rows: [(&str, Change, &str); 7] = [
+        (total, |_, _| {}, "delivered to"),
+        (once, |_, all| all.push(all[3]), "the history of channel 0 on n2 has message 0-0-3 twice"),
+        ("", |_, all| all.swap(3, 4), "has message 0-0-3 after the later message 0-0-4"),
+        (total, |_, all| all.swap(3, 4), "on n2 has message 0-0-4 before message 0-0-3"),
+        ("", |_, all| all[3].sequence = 99, "has message 0-0-99, which was never sent"),
+        ("", |_, all| _ = all.remove(3), "the history of channel 0 on n2 lacks message 0-0-3"),
+        ("", |one, _| one.strays.push(DAMAGED), "has a damaged text"),
+    ];
+    for (check, change, text) in rows {
+        let finding = judge(check, |all, sent, _| {
+            let (mut listing, mut messages) = (Listing::new(0, Stored::All(vec![])), sent.to_vec());
+            change(&mut listing, &mut messages);
+            (listing.node, listing.stored) = (Some("n2".into()), Stored::All(messages));
+            store(all, Stored::All(sent.into()));
+            all.stored.push(listing);
+        });
+        assert!(format!("{finding:?}").contains(text), "{text}: {finding:?}");
+        assert_eq!(finding.code == Code::Ok, text == "delivered to", "{finding:?}");
+    }
+}
+
+#[test]
+fn gap_must_be_filled_in_time() {
+    let with = |at, event: fn(&[Message]) -> SubscriberEvent| {
+        judge("", |all, sent, _| {
+            add_offline(all, sent, 2..4, gap());
+            all.additional[0].events.push((ms(at), event(sent)));
+            store(all, Stored::All(sent.into()));
+        })
+    };
+    let filled =
+        |sent: &[Message]| SubscriberEvent::Filled { from: ms(5_001.0), messages: sent.into() };
+    assert_eq!([5_900.0, 6_100.0].map(|at| with(at, filled).code), [Code::Ok, Code::LateMessage]);
+    let refused = with(5_020.0, |_| SubscriberEvent::NotFilled("status 403".into()));
+    assert_eq!(refused.code, Code::LostMessage);
+    assert!(refused.evidence[0].contains("could not be read: status 403"), "{refused:?}");
 }
 
 #[test]

@@ -5,7 +5,6 @@
 //! Invariant: [`Subscriptions::drained`] is set only if the file is complete. A missing line could hide a duplicate, or
 //! look like a loss.
 
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -39,8 +38,8 @@ pub struct Subscriptions {
     pub additional: Vec<Subscriber>,
     /// The cursors that came with messages: for each message the first one, and one that differs.
     pub cursors: Vec<Cursor>,
-    /// What the server had stored at the end, by channel. Empty if the client cannot read that.
-    pub stored: BTreeMap<Key, Stored>,
+    /// What the servers had stored at the end. Empty if the client cannot read that.
+    pub stored: Vec<Listing>,
     /// The intervals in which the runner was too busy to receive at once, in order.
     pub stalls: Vec<(Time, Time)>,
     /// The end of the drain. `None`: the drill ended early, so missing messages might still have arrived.
@@ -102,6 +101,29 @@ impl Cursor {
     }
 }
 
+/// The history of a channel.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Listing {
+    /// The channel.
+    pub key: Key,
+    /// The node that was asked. `None`: any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// The messages of the channel, the oldest first.
+    pub stored: Stored,
+    /// The messages of other channels, and damaged ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strays: Vec<(Key, Message)>,
+}
+
+impl Listing {
+    /// Creates a history that has only messages of its channel.
+    pub fn new(key: Key, stored: Stored) -> Listing {
+        Listing { key, node: None, stored, strays: vec![] }
+    }
+}
+
 /// The result of reading a channel's stored messages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -148,6 +170,8 @@ pub enum SubscriberEvent {
         /// The messages of that history.
         messages: Vec<Message>,
     },
+    /// A read of the history has failed, for this reason.
+    NotFilled(String),
     /// The server has answered a request for events with this status, after which a browser does not try again.
     Rejected(u16),
     /// The subscriber has closed its connection, to go offline.
@@ -213,7 +237,7 @@ pub enum Entry {
     /// Cursors.
     Cursors(Vec<Cursor>),
     /// The stored messages of a channel, at the end.
-    Stored(Key, Stored),
+    Stored(Listing),
     /// Changes of subscriptions, each with its subscriber.
     Events(Vec<(u32, Time, SubscriberEvent)>),
     /// Deliveries.
@@ -271,7 +295,7 @@ impl Subscriptions {
                 self.additional.push(Subscriber { key, role, ..Subscriber::default() });
             }
             Entry::Cursors(cursors) => self.cursors.extend(cursors),
-            Entry::Stored(key, stored) => _ = self.stored.insert(key, stored),
+            Entry::Stored(listing) => self.stored.push(listing),
             Entry::Events(events) => {
                 for (number, at, event) in events {
                     if let Some(subscriber) = self.subscriber_mut(number) {

@@ -426,6 +426,11 @@ impl Driver for Http {
         self.history_of(Arc::default())
     }
 
+    fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        let at = |node: &NodeId| Some((node.clone(), self.reader(self.user_at(node)?)?));
+        self.service.nodes.iter().filter_map(at).collect()
+    }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             self.run_prepare().await.map_err(client_error)?;

@@ -140,6 +140,10 @@ pub trait Driver: Send + Sync {
     fn history(&self) -> Option<Box<dyn subscriber::History>> {
         None
     }
+    /// Like [`Driver::history`], at each node that may have a history of its own.
+    fn histories(&self) -> Vec<(NodeId, Box<dyn subscriber::History>)> {
+        vec![]
+    }
     /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
     fn servers(&self) -> Vec<subscriber::Server> {
         vec![]

@@ -93,6 +93,10 @@ pub enum AnswerError {
     NextIsNoUrl(String),
     #[error("the next page was not found")]
     PageGone,
+    #[error(
+        "a later page has the status {0}; if that means the end of the list, set `not_found: {0}`"
+    )]
+    PageRefused(u16),
     #[error("`next` leads to a page that was already read")]
     PageLoop,
     #[error("the list has more than {pages} pages or {} MiB", .bytes >> 20)]

@@ -7,9 +7,10 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use firedrill::history::deliveries::Stored;
+use firedrill::history::deliveries::{Listing, Stored};
 use firedrill::history::run::Run;
 use firedrill::history::{Call, Key, Message, Reply};
+use firedrill::inventory::NodeId;
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{History, Inbox, Subscriber};
 use futures::future::BoxFuture;
@@ -40,6 +41,10 @@ pub enum Defect {
     ForgetsAtCrash,
     /// The history lacks the messages from the time of a fault, although subscribers get them.
     LosesHistory,
+    /// The history on the normal path is complete, but that of a gateway lacks them.
+    LosesLocalHistory,
+    /// The history has them twice.
+    RepeatsHistory,
     /// After a fault, only the subscribers from before it can connect.
     LocksOutNewUsers,
     /// After a crash, the IDs of the messages start again at 1.
@@ -55,7 +60,7 @@ pub enum Defect {
     StallsUntilHeal,
 }
 
-pub const DELIVERY_DEFECTS: [Defect; 10] = [
+pub const DELIVERY_DEFECTS: [Defect; 12] = [
     Defect::Loses,
     Defect::Duplicates,
     Defect::Reorders,
@@ -66,7 +71,11 @@ pub const DELIVERY_DEFECTS: [Defect; 10] = [
     Defect::ReusesIds,
     Defect::SplitsRoom,
     Defect::KeepsCopies,
+    Defect::LosesLocalHistory,
+    Defect::RepeatsHistory,
 ];
+const HISTORY_DEFECTS: [Defect; 3] =
+    [Defect::LosesHistory, Defect::LosesLocalHistory, Defect::RepeatsHistory];
 pub const RECONNECT_DEFECTS: [Defect; 3] =
     [Defect::SlowReconnect, Defect::NeverReconnects, Defect::StallsUntilHeal];
 
@@ -172,8 +181,10 @@ impl Behavior for Broker {
         Box::new(Connection { broker: self, platform, key, cursor, last: None, is_odd })
     }
 
-    fn history(self: Arc<Self>) -> Option<Box<dyn History>> {
-        self.setup.has_history.then(|| Box::new(Archive(self)) as _)
+    fn history(self: Arc<Self>, node: Option<&NodeId>) -> Option<Box<dyn History>> {
+        let is_local = node.is_some() && self.has(Defect::LosesLocalHistory);
+        let loses = is_local || self.has(Defect::LosesHistory);
+        self.setup.has_history.then(|| Box::new(Archive { broker: self, loses }) as _)
     }
 }
 
@@ -183,16 +194,23 @@ impl Broker {
     }
 }
 
-struct Archive(Arc<Broker>);
+struct Archive {
+    broker: Arc<Broker>,
+    loses: bool,
+}
 
 impl History for Archive {
-    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Stored, Error>> {
-        let log = self.0.log.lock().unwrap();
-        let is_kept = |entry: &&Entry| {
-            entry.key == key && !(entry.is_in_fault && self.0.has(Defect::LosesHistory))
+    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Listing, Error>> {
+        let log = self.broker.log.lock().unwrap();
+        let copies = |entry: &Entry| match entry.is_in_fault {
+            true if self.loses => 0,
+            true if self.broker.has(Defect::RepeatsHistory) => 2,
+            _ => 1,
         };
-        let stored = Stored::All(log.iter().filter(is_kept).map(|entry| entry.message).collect());
-        Box::pin(async { Ok(stored) })
+        let own = log.iter().filter(|entry| entry.key == key);
+        let stored =
+            Stored::All(own.flat_map(|entry| vec![entry.message; copies(entry)]).collect());
+        Box::pin(async move { Ok(Listing::new(key, stored)) })
     }
 }
 
@@ -276,7 +294,7 @@ impl Subscriber for Connection {
     }
 
     fn history(&mut self) -> Option<Box<dyn History>> {
-        self.broker.clone().history()
+        self.broker.clone().history(None)
     }
 }
 
@@ -301,7 +319,8 @@ impl Simulation for Setup {
                 Some(Defect::Loses) if dice.chance(0.5) => None,
                 _ => Some(Cursors::OfChannel),
             },
-            has_history: is(Defect::LosesHistory) || defect.is_none() && dice.chance(0.5),
+            has_history: HISTORY_DEFECTS.into_iter().any(is)
+                || defect.is_none() && dice.chance(0.5),
             announces_gaps: (is(Defect::LosesHistory) || defect.is_none()) && dice.chance(0.3),
             resends: is(Defect::KeepsCopies) || defect.is_none() && dice.chance(0.3),
             order: if is(Defect::SplitsRoom) || defect.is_none() && dice.chance(0.3) {
@@ -353,7 +372,9 @@ impl Simulation for Setup {
         // Each fault should expose the first two, whether or not a subscriber was away at the right time.
         let loses = broker.has(Defect::Loses)
             || broker.has(Defect::ForgetsAtCrash)
-            || broker.has(Defect::LosesHistory) && has(|entry| entry.is_in_fault);
+            || (broker.has(Defect::LosesHistory) || broker.has(Defect::LosesLocalHistory))
+                && has(|entry| entry.is_in_fault);
+        let repeats = broker.has(Defect::RepeatsHistory) && has(|entry| entry.is_in_fault);
         let violations = damage.reordered
             + usize::from(is_deaf || broker.has(Defect::ReusesIds) && has(|entry| entry.epoch > 0))
             + if self.guarantee == "at-most-once" {
@@ -361,7 +382,11 @@ impl Simulation for Setup {
             } else {
                 usize::from(loses) + damage.partial
             }
-            + if self.guarantee == "at-least-once" { 0 } else { damage.duplicated };
+            + if self.guarantee == "at-least-once" {
+                0
+            } else {
+                damage.duplicated + usize::from(repeats)
+            };
         // Only a new message shows that a subscriber is back, and the channels take turns at random.
         let pause = 8_000.0 * f64::from(self.channels) / self.schedule.rate;
         let mut reconnect = truth_of_time(self.failover, self.reconnect_limit, BACKOFF + pause);

@@ -45,7 +45,8 @@ pub trait Behavior: Send + Sync {
         panic!("the system has no subscribers")
     }
 
-    fn history(self: Arc<Self>) -> Option<Box<dyn History>> {
+    /// Its history on the normal path, or at a node.
+    fn history(self: Arc<Self>, _: Option<&NodeId>) -> Option<Box<dyn History>> {
         None
     }
 
@@ -278,7 +279,12 @@ impl Driver for Platform {
     }
 
     fn history(&self) -> Option<Box<dyn History>> {
-        self.behavior.clone().history()
+        self.behavior.clone().history(None)
+    }
+
+    fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        let at = |node: &NodeId| Some((node.clone(), self.behavior.clone().history(Some(node))?));
+        self.inventory.ids().filter_map(at).collect()
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {

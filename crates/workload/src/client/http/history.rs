@@ -2,6 +2,7 @@
 //!
 //! Invariant: a list that the service may have cut is marked, so that its missing messages are not called lost.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +18,10 @@ use super::prepare::Attempts;
 use super::session::Session;
 use super::template::text_of;
 use super::{Http, User};
-use crate::client::subscriber::History;
+use crate::client::subscriber::{History, Texts};
 use crate::error::{Error, MappingError};
-use firedrill_record::history::Key;
-use firedrill_record::history::deliveries::Stored;
+use firedrill_record::history::deliveries::{Listing, Stored};
+use firedrill_record::history::{Key, Message};
 
 /// How long a text may take to appear in the history.
 const GRACE: Duration = Duration::from_secs(5);
@@ -29,36 +30,97 @@ const POLL_PAUSE: Duration = Duration::from_millis(250);
 struct Reader {
     user: User,
     messaging: Arc<Messaging>,
-    /// The number of texts that it has published.
-    remarks: u32,
 }
 
 /// The answers to one read.
-struct Listing {
-    /// All values, one in each line.
-    text: String,
-    has_pages: bool,
+struct Answers {
+    /// The values of each page.
+    pages: Vec<Vec<String>>,
     answer: Answer,
+}
+
+/// A message with its channel.
+type Found = (Key, Message);
+
+impl Answers {
+    fn count(&self, text: &str) -> usize {
+        self.pages.iter().flatten().map(|value| value.matches(text).count()).sum()
+    }
+
+    /// The messages, the oldest first. `has_values`: each value is one message, and not a whole answer.
+    fn messages(&self, texts: &Texts, has_values: bool) -> Vec<Found> {
+        let (mut pages, mut previous) = (vec![], HashSet::new());
+        for page in &self.pages {
+            let mut found = vec![];
+            for value in page {
+                found.extend(without_repeats(texts.find(value).collect(), has_values));
+            }
+            // A page may begin with the end of the previous one.
+            let overlap = found.iter().take_while(|one| previous.contains(*one)).count();
+            previous = found.iter().copied().collect();
+            pages.push(found.split_off(overlap));
+        }
+        oldest_first(&pages)
+    }
+}
+
+/// Removes the repeats of messages that a value has in several fields: all of them if it is a single message, and
+/// otherwise as many as each message has.
+fn without_repeats(mut found: Vec<Found>, is_single: bool) -> Vec<Found> {
+    let mut counts: HashMap<Found, usize> = HashMap::new();
+    found.iter().for_each(|one| *counts.entry(*one).or_default() += 1);
+    let fields = counts.values().copied().min().filter(|_| !is_single).unwrap_or(usize::MAX);
+    counts.clear();
+    found.retain(|one| {
+        let count = counts.entry(*one).or_default();
+        *count += 1;
+        (*count - 1).is_multiple_of(fields)
+    });
+    found
+}
+
+/// Joins pages. Services put the newest or the oldest message first, in a page and among the pages, so this takes the
+/// order that contradicts the publishers least.
+fn oldest_first(pages: &[Vec<Found>]) -> Vec<Found> {
+    let join = |(reverses_pages, reverses_each)| {
+        let mut pages = pages.to_vec();
+        pages.iter_mut().filter(|_| reverses_each).for_each(|page| page.reverse());
+        if reverses_pages {
+            pages.reverse();
+        }
+        pages.concat()
+    };
+    let inversions = |all: &Vec<Found>| {
+        let mut last = HashMap::new();
+        let is_inverted =
+            |(_, one): &&Found| last.insert(one.sender, one.sequence) > Some(one.sequence);
+        all.iter().filter(is_inverted).count()
+    };
+    let orders = [(false, false), (true, true), (true, false), (false, true)];
+    orders.into_iter().map(join).min_by_key(inversions).unwrap_or_default()
 }
 
 impl Http {
     /// A reader that uses this session, if the scenario has the request.
     pub(super) fn history_of(&self, session: Arc<Session>) -> Option<Box<dyn History>> {
+        self.reader(self.user_of(session, false).ok()?)
+    }
+
+    pub(super) fn reader(&self, user: User) -> Option<Box<dyn History>> {
         let messaging = self.service.messaging.clone().filter(|m| m.history.is_some())?;
-        Some(Box::new(Reader { user: self.user_of(session, false).ok()?, messaging, remarks: 0 }))
+        Some(Box::new(Reader { user, messaging }))
     }
 }
 
 impl User {
-    async fn read_history(&mut self, read: &Operation, key: Key) -> Result<Listing, RequestError> {
+    async fn read_history(&mut self, read: &Operation, key: Key) -> Result<Answers, RequestError> {
         let read =
             &Operation { result: read.result.clone().or(Some(Selector::body())), ..read.clone() };
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let Pages { values, answer } =
             self.read_pages(Query { read, key, arguments: &[], is_list: true, limit }).await?;
-        let has_pages = values.iter().filter(|page| !page.is_empty()).count() > 1;
-        let text = values.iter().flatten().map(|value| text_of(value) + "\n").collect();
-        Ok(Listing { text, has_pages, answer })
+        let pages = values.iter().map(|page| page.iter().map(text_of).collect()).collect();
+        Ok(Answers { pages, answer })
     }
 
     /// Reads a history until it has a text, or the time for that is over.
@@ -67,11 +129,11 @@ impl User {
         read: &Operation,
         key: Key,
         text: &str,
-    ) -> Result<Listing, RequestError> {
+    ) -> Result<Answers, RequestError> {
         let deadline = Instant::now() + GRACE;
         loop {
             let listing = self.read_history(read, key).await?;
-            if listing.text.contains(text) || Instant::now() >= deadline {
+            if listing.count(text) > 0 || Instant::now() >= deadline {
                 return Ok(listing);
             }
             sleep(POLL_PAUSE).await;
@@ -88,7 +150,7 @@ impl User {
         let mut attempts = Attempts::new("history".into());
         loop {
             match self.await_text(read, 0, text).await {
-                Ok(listing) if listing.text.contains(text) => return Ok(()),
+                Ok(listing) if listing.count(text) > 0 => return Ok(()),
                 Ok(listing) => {
                     return Err(attempts.error(MappingError::NotInHistory, Some(&listing.answer)));
                 }
@@ -99,28 +161,78 @@ impl User {
 }
 
 impl Reader {
-    async fn read_stored(&mut self, key: Key, is_final: bool) -> Result<Stored, Error> {
+    async fn read_stored(&mut self, key: Key, is_final: bool) -> Result<Listing, Error> {
         let (service, messaging) = (Arc::clone(&self.user.service), Arc::clone(&self.messaging));
         let (read, texts) = (messaging.history.as_ref().ok_or(Error::Unsupported)?, &service.texts);
-        let listing = self.user.read_history(read, key).await.map_err(|failure| failure.error)?;
-        let own = texts.find(&listing.text).filter(|(other, _)| *other == key);
-        let messages: Vec<_> = own.map(|(_, message)| message).collect();
-        if !is_final || listing.has_pages {
-            return Ok(Stored::All(messages));
+        let mut answers =
+            self.user.read_history(read, key).await.map_err(|failure| failure.error)?;
+        let mut is_cut = false;
+        if is_final {
+            // A list that has lost messages still grows, and one that is cut does not. When it has this text, it is
+            // also as new as the last message.
+            let remark = format!("ends {key}.{:08x}", rand::random::<u32>());
+            let text = self.user.publish_remark(&messaging, key, &remark).await?;
+            let later = self.user.await_text(read, key, &text).await;
+            let later = later.map_err(|failure| failure.error)?;
+            let has_pages = answers.pages.iter().filter(|page| !page.is_empty()).count() > 1;
+            is_cut = !has_pages && later.count(texts.run()) <= answers.count(texts.run());
+            answers = if is_cut { answers } else { later };
         }
-        // A list that has lost messages still grows, and one that is cut does not.
-        self.remarks += 1;
-        let remark = format!("ends {key}.{}", self.remarks);
-        let text = self.user.publish_remark(&messaging, key, &remark).await?;
-        let longer =
-            self.user.await_text(read, key, &text).await.map_err(|failure| failure.error)?;
-        let [before, after] = [&listing, &longer].map(|one| one.text.matches(texts.run()).count());
-        Ok(if after > before { Stored::All(messages) } else { Stored::Cut(messages) })
+        let found = answers.messages(texts, read.result.is_some());
+        let (own, strays): (Vec<_>, _) = found.into_iter().partition(|(other, _)| *other == key);
+        let own = own.into_iter().map(|(_, message)| message).collect();
+        let mut listing =
+            Listing::new(key, if is_cut { Stored::Cut(own) } else { Stored::All(own) });
+        listing.strays = strays;
+        Ok(listing)
     }
 }
 
 impl History for Reader {
-    fn read(&mut self, key: Key, is_final: bool) -> BoxFuture<'_, Result<Stored, Error>> {
+    fn read(&mut self, key: Key, is_final: bool) -> BoxFuture<'_, Result<Listing, Error>> {
         Box::pin(self.read_stored(key, is_final))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads pages in which each digit is a message, and a space separates values.
+    fn read(pages: &[&str], has_values: bool) -> String {
+        let texts = Texts::random();
+        let text = |digit: char| {
+            texts.text(0, Message { sender: 0, sequence: digit.to_digit(10).unwrap() }) + ","
+        };
+        let page =
+            |page: &&str| page.split(' ').map(|one| one.chars().map(text).collect()).collect();
+        let answers =
+            Answers { pages: pages.iter().map(page).collect(), answer: Answer::of("", &[]) };
+        answers
+            .messages(&texts, has_values)
+            .iter()
+            .map(|(_, one)| one.sequence.to_string())
+            .collect()
+    }
+
+    #[test]
+    fn layout_of_pages_is_no_duplicate_and_no_disorder() {
+        for pages in [
+            ["1 2 3", "4 5 6"],
+            ["6 5 4", "3 2 1"],
+            ["4 5 6", "1 2 3"],
+            ["1 2 3", "3 4 5 6"],
+            ["11 2 3", "4 55 6"],
+        ] {
+            assert_eq!(read(&pages, true), "123456", "{pages:?}");
+        }
+        assert_eq!(read(&["112233"], false), "123");
+    }
+
+    #[test]
+    fn duplicates_and_disorder_remain() {
+        assert_eq!(read(&["1 1 2 2"], true), "1122");
+        assert_eq!(read(&["1 3 2 4 5"], true), "13245");
+        assert_eq!(read(&["11222233"], false), "1223");
     }
 }

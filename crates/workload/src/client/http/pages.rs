@@ -102,7 +102,16 @@ impl User {
         let (mut parts, mut first) = (Vec::<Part>::new(), None);
         let (mut page, mut visited, mut bytes) = (None, HashSet::new(), 0);
         let answer = loop {
-            let (part, exists, answer) = self.read_page(query, page.take()).await?;
+            let is_counted = matches!(page, Some(Page::Count(..)));
+            let (part, exists, answer) = match self.read_page(query, page.take()).await {
+                Err(RequestError { answer: Some(answer), .. })
+                    if is_counted && matches!(answer.status, 400 | 416 | 422) =>
+                {
+                    let error = AnswerError::PageRefused(answer.status);
+                    return Err(query.read.malformed(*answer, error));
+                }
+                result => result?,
+            };
             bytes += answer.body.len();
             // Page 1 is the first one again, unless the service counts from 0. A later one that repeats is the last.
             let is_repeated = matches!(part.page, Some(Page::Count(..)))

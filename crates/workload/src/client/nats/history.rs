@@ -16,7 +16,7 @@ use super::{ANSWER_TIMEOUT, Cluster};
 use crate::client::subscriber::{History, Route};
 use crate::error::Error;
 use firedrill_record::history::Key;
-use firedrill_record::history::deliveries::Stored;
+use firedrill_record::history::deliveries::{Listing, Stored};
 
 pub(super) struct Reader {
     pub cluster: Arc<Cluster>,
@@ -80,7 +80,7 @@ impl Reader {
 }
 
 impl History for Reader {
-    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Stored, Error>> {
-        Box::pin(self.read_stored(key))
+    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Listing, Error>> {
+        Box::pin(async move { Ok(Listing::new(key, self.read_stored(key).await?)) })
     }
 }

@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 
 use crate::Error;
 use firedrill_record::history::Key;
-use firedrill_record::history::deliveries::Stored;
+use firedrill_record::history::deliveries::Listing;
 pub use inbox::Inbox;
 pub(crate) use inbox::{Observations, Status};
 pub(super) use route::Route;
@@ -42,5 +42,5 @@ pub trait Subscriber: Send {
 pub trait History: Send + Sync {
     /// Makes one attempt to read those of a channel. `is_final`: the load is over, so the reader may test whether the
     /// list is complete.
-    fn read(&mut self, key: Key, is_final: bool) -> BoxFuture<'_, Result<Stored, Error>>;
+    fn read(&mut self, key: Key, is_final: bool) -> BoxFuture<'_, Result<Listing, Error>>;
 }
