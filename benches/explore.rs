@@ -34,6 +34,7 @@ impl System {
     /// The seconds that the search and the random drills take.
     fn measure(&self, seed: u64) -> [f64; 2] {
         let home = Home::new();
+        std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
         let searched = until_failure(|turn| {
             let resume = if turn > 0 { "--resume" } else { "" };
             self.command(&home, &format!("explore --trials 1 --seed {seed} {resume}"))
@@ -80,7 +81,9 @@ fn main() {
         set: vec![],
         lengths: "1s..10s",
     };
-    for system in bugs.chain([sentinel]).filter(|system| system.name.contains(&filter)) {
+    let fallback =
+        System { name: "fallback", scenario: "fallback.yaml", set: vec![], lengths: "1s..3s" };
+    for system in bugs.chain([sentinel, fallback]).filter(|system| system.name.contains(&filter)) {
         let times = map_parallel(SEEDS.len(), &SEEDS, |seed| system.measure(*seed));
         let [searched, random] = [0, 1].map(|method| {
             let mut all = Vec::from_iter(times.iter().map(|pair| pair[method]));

@@ -135,8 +135,7 @@ fn drill_elsewhere_is_dead_only_when_its_lock_has_expired() {
     let run = nodes.home.run_folder().file_name().unwrap().display().to_string();
     in_next_job(&engine, &format!("heal --forget {run}")).expect(2, &["still running"]);
     assert!(is_paused(&nodes, "n1"));
-    drill.signal(Signal::KILL);
-    drill.end();
+    nodes.home.kill_all(drill);
     // The step after a cancelled one may have its folder, but not its processes.
     let heal = || nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end();
     heal().expect(0, &["waiting to see whether this drill still runs", "unpaused"]);

@@ -241,3 +241,23 @@ fn clear_text_is_found_between_containers_and_in_volumes() {
     home.run("run s.yaml --yes")
         .expect(1, &["links (a to b)", "data: a:/var/lib/redis/", "ok    no-plaintext 2"]);
 }
+
+#[test]
+fn files_outside_volumes_are_searched() {
+    let Some(home) = home() else { return };
+    let script = "(sleep 1; redis-cli monitor | tee /run/app/a.log >/var/log/b.log) & \
+                  exec redis-server --protected-mode no --appendonly yes --dir /opt";
+    let service = "image: firedrill/redis, user: root, tmpfs: [/run/app]";
+    home.write(
+        "compose.yaml",
+        &format!("version: '2.4'\nservices:\n  a: {{{service}, entrypoint: [sh, -c, '{script}']}}"),
+    );
+    home.write(
+        "s.yaml",
+        "name: clear\ntarget: {docker: {compose: compose.yaml, ports: {client: 6379}}}\n\
+         workload: {client: redis, model: set, rate: 40/s}\nduration: 5s\n\
+         checks: [{no-plaintext: {in: [logs]}}, {erasure: {within: 1s, in: [data]}}]\n",
+    );
+    home.run("run s.yaml --yes")
+        .expect(1, &["logs: a:/run/app/a.log", "logs: a:/var/log/b.log", "still in the data"]);
+}

@@ -259,7 +259,7 @@ for question in map(json.loads, sys.stdin):
     if call is None:
         reply = {"unsupported": True}
     elif call["f"] == "read":
-        reply = {"ok": {"value": None}}
+        reply = {"fail": "it stores nothing"}
     else:
         reply = {"ok": {"swapped": False} if call["f"] == "cas" else "done"}
     print(json.dumps({"id": question["id"], **reply}), flush=True)

@@ -94,8 +94,8 @@ workload: {client: etcd, model: register, workers: 10, rate: 50/s, keys: 5, time
 #[test]
 fn client_without_member_states_makes_redundancy_inconclusive() {
     let home = Home::new();
-    // Answers each call with a constant, and supports no other request.
-    let client = r#"read -r hello; i=0; while read -r line; do i=$((i+1)); case $line in
+    // Answers each call with a constant, and supports no other request. It uses no node, so it avoids the test of that.
+    let client = r#"read -r hello; case $hello in *1000000*) exit;; esac; i=0; while read -r line; do i=$((i+1)); case $line in
       *call*) echo "{\"id\":$i,\"ok\":{\"value\":null}}";; *) echo "{\"id\":$i,\"unsupported\":true}";; esac; done"#;
     home.write("client", client);
     let scenario = format!(

@@ -7,6 +7,7 @@
 pub mod files;
 mod names;
 mod redaction;
+mod tokens;
 pub mod url;
 
 use std::fmt;
@@ -20,6 +21,7 @@ pub use names::is_secret;
 pub use redaction::{
     Snapshot, exempt, has_known_secrets, json_secrets, remember, scrub, scrub_bytes, spans,
 };
+pub use tokens::remember_token;
 pub use url::credentials;
 
 /// Replaces a secret value in output.

@@ -20,3 +20,16 @@ pub enum SslMode {
     /// Always, with a certificate from a trusted authority for the server's name.
     VerifyFull,
 }
+
+/// Which users a database lets in without TLS.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PlaintextAccess {
+    /// The user that has asked.
+    Open,
+    /// Others, by this rule or account.
+    OpenToOthers(String),
+    /// None.
+    Closed,
+    /// Not the user that has asked. It cannot read the rules for the others.
+    ClosedToUser,
+}

@@ -33,6 +33,11 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
             ports: items("ports").chain(items("expose")).filter_map(container_port).collect(),
             is_published: items("ports").next().is_some(),
             env: env.map(|(name, found)| (name.clone(), value(found))).collect(),
+            restart: raw["restart"].as_str().unwrap_or_default().split(':').take(1).collect(),
+            health_check: match &raw["healthcheck"]["test"] {
+                Value::Array(words) => Vec::from_iter(words.iter().map(as_text)).join(" "),
+                other => other.as_str().unwrap_or_default().into(),
+            },
             services: vec![],
             labels: service.labels,
             name: service.name,

@@ -33,7 +33,34 @@ pub(super) async fn examine(
         network_mode: Some("none".into()),
         ..AgentSpec::bare()
     };
-    let command = vec!["agent-data".into(), json!([folders, marks, destroys]).to_string()];
+    run_helper((api, run, image), host, json!([folders, marks, destroys])).await
+}
+
+/// Searches folders of a running container that have no source to mount, through its first process. `folders` are their
+/// names and paths.
+pub(super) async fn search_in_container(
+    helper: (&Api, &str, &str),
+    container: &str,
+    folders: &[(String, String)],
+    marks: &Marks,
+) -> Result<Examined, Error> {
+    let folders =
+        Vec::from_iter(folders.iter().map(|(name, path)| (name, format!("/proc/1/root{path}"))));
+    let host = HostConfig {
+        pid_mode: Some(format!("container:{container}")),
+        cap_add: Some(vec!["DAC_OVERRIDE".into(), "SYS_PTRACE".into()]),
+        network_mode: Some("none".into()),
+        ..AgentSpec::bare()
+    };
+    run_helper(helper, host, json!([folders, marks, false])).await
+}
+
+async fn run_helper(
+    (api, run, image): (&Api, &str, &str),
+    host: HostConfig,
+    order: serde_json::Value,
+) -> Result<Examined, Error> {
+    let command = vec!["agent-data".into(), order.to_string()];
     let helper = Helper { run, image, name: "data", command, host };
     let output = helper.run(api).await?;
     serde_json::from_str(&output).map_err(|_| Error::HelperExited { code: 0, output })

@@ -30,6 +30,7 @@ mod client_agent;
 mod components;
 mod compose;
 mod compose_output;
+mod container_files;
 mod crash;
 mod data_helper;
 mod discover;

@@ -115,13 +115,25 @@ impl Member {
         let mounts = Vec::from_iter(
             volumes.into_iter().map(|v| (format!("{}:{}", self.id, v.path), v.name)),
         );
-        Ok(examine(
-            (&context.api, &context.options.run, &context.image),
-            &mounts,
-            marks,
-            keep.is_some(),
-        )
-        .await?)
+        let helper = (&context.api, context.options.run.as_str(), context.image.as_str());
+        let mut examined = examine(helper, &mounts, marks, keep.is_some()).await?;
+        examined.scan.add(self.search_own_files(context, marks).await?);
+        Ok(examined)
+    }
+
+    /// Searches the logs in its writable mounts, and in its own file system.
+    async fn search_log_files(&self, context: &Context, marks: &Marks) -> Result<Scan, Error> {
+        let (api, container) = (&context.api, self.container());
+        let mounts = api.inspect_container(&container, None).await?.mounts.into_iter().flatten();
+        let mounts = mounts.filter(|mount| mount.rw == Some(true)).filter_map(|mount| {
+            let path = mount.destination.filter(|path| path != BACKUPS)?;
+            let source = mount.name.or(mount.source).filter(|source| !source.is_empty())?;
+            Some((format!("{}:{path}", self.id), source))
+        });
+        let helper = (api, context.options.run.as_str(), context.image.as_str());
+        let mut scan = examine(helper, &Vec::from_iter(mounts), marks, false).await?.scan;
+        scan.add(self.search_own_files(context, marks).await?);
+        Ok(scan)
     }
 
     async fn load_data(&self, context: &Context, folder: PathBuf) -> Result<(), NodeError> {
@@ -311,6 +323,23 @@ impl Storage for Volumes {
                 .await
                 .map_err(|error| member.error(error))
         })
+    }
+
+    fn search_log_files<'a>(
+        &'a self,
+        node: &'a NodeId,
+        marks: &'a Marks,
+    ) -> BoxFuture<'a, Result<Scan, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let scan = member.search_log_files(&target.context, marks).await;
+            scan.map_err(|error| member.error(NodeError::from(error)))
+        })
+    }
+
+    fn sees_all_files(&self) -> bool {
+        true
     }
 
     fn search_links<'a>(&'a self, marks: &'a Marks) -> BoxFuture<'a, Scan> {

@@ -1,6 +1,8 @@
-//! The order of a search: single faults, pairs, and then random mixes without end. Only the seed decides it, so shards
-//! agree on it without talking to each other.
+//! The order of a search: single faults, pairs, and then random mixes without end. Only the seed decides the
+//! position of a trial, so shards agree on it without talking to each other. Each shard takes its own positions by
+//! their priority, which depends on the traffic that it has measured.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,8 @@ use firedrill_scenario::fault::SeededRng;
 
 /// How many pairs are tried for each single fault. All pairs would leave no time for mixes.
 const PAIRS_PER_FAULT: usize = 2;
+/// The highest rank of the single faults that come before the first pairs: kills and partitions.
+const FIRST_RANK: u8 = 1;
 /// Pairs consist of this many faults of the lowest ranks.
 const PAIRED_MAX: usize = 100;
 /// The fewest and the most faults of a mix.
@@ -55,6 +59,8 @@ pub(crate) struct Order<'a> {
     seed: u64,
     /// The single faults and the pairs.
     listed: Vec<Schedule>,
+    /// The positions of the first pair for any two groups.
+    first_pairs: std::ops::Range<usize>,
 }
 
 impl<'a> Order<'a> {
@@ -74,9 +80,51 @@ impl<'a> Order<'a> {
         let mut schedule = |steps| Schedule { steps, seed: draw.below(1 << 32) };
         let mut listed: Vec<_> =
             singles.iter().map(|cell| schedule(vec![step(cell, false)])).collect();
-        let pairs = pairs.into_iter().map(schedule).filter(|pair| is_worthwhile(space, pair));
-        listed.extend(pairs.take(PAIRS_PER_FAULT * cells.len()));
-        Order { space, seed, listed }
+        let (across, others): (Vec<_>, Vec<_>) =
+            pairs.into_iter().map(schedule).partition(|pair| groups_at_once(space, pair).is_some());
+        // Any two groups get a pair before some get a second one.
+        let mut queues: BTreeMap<_, Vec<Schedule>> = BTreeMap::new();
+        across
+            .into_iter()
+            .rev()
+            .for_each(|pair| queues.entry(groups_at_once(space, &pair)).or_default().push(pair));
+        let mut round = || {
+            let next = |queue: &mut Vec<Schedule>| {
+                std::iter::from_fn(|| queue.pop()).find(|pair| is_worthwhile(space, pair))
+            };
+            Some(Vec::from_iter(queues.values_mut().filter_map(next)))
+                .filter(|round| !round.is_empty())
+        };
+        listed.extend(round().into_iter().flatten());
+        let (first_pairs, end) = (cells.len()..listed.len(), (1 + PAIRS_PER_FAULT) * cells.len());
+        let room = end.saturating_sub(listed.len());
+        listed.extend(std::iter::from_fn(round).flatten().take(room * 2 / 3));
+        let room = end.saturating_sub(listed.len());
+        listed.extend(others.into_iter().filter(|pair| is_worthwhile(space, pair)).take(room));
+        Order { space, seed, listed, first_pairs }
+    }
+
+    /// Positions of a lower priority are tried earlier. `calls`: the groups that have called others, each with such a
+    /// group.
+    pub fn priority(&self, position: usize, calls: &BTreeSet<&(String, String)>) -> (u8, u8) {
+        let Some(schedule) = self.listed.get(position) else { return (4, 0) };
+        if let [single] = schedule.steps[..] {
+            return (
+                if self.space.matrix.cells[single.cell].rank <= FIRST_RANK { 0 } else { 2 },
+                0,
+            );
+        }
+        let Some([a, b]) = groups_at_once(self.space, schedule) else { return (3, 3) };
+        let has = |caller: &str, server: &str| {
+            calls.iter().any(|call| call.0 == caller && call.1 == server)
+        };
+        // A caller of both may use one in place of the other.
+        let has_common_caller = calls
+            .iter()
+            .any(|(caller, _)| caller != a && caller != b && has(caller, a) && has(caller, b));
+        let is_linked = has(a, b) || has(b, a) || calls.is_empty();
+        let distance = if has_common_caller { 0 } else { 2 - u8::from(is_linked) };
+        (if distance < 2 && self.first_pairs.contains(&position) { 1 } else { 3 }, distance)
     }
 
     pub fn get(&self, position: usize) -> Proposal {
@@ -115,6 +163,24 @@ impl<'a> Order<'a> {
         }
         mix
     }
+}
+
+/// The groups of two faults that overlap, if each is on one node of another group.
+fn groups_at_once<'a>(space: &'a Space, pair: &Schedule) -> Option<[&'a str; 2]> {
+    let [first, second @ Step { overlaps: true, .. }] = &pair.steps[..] else { return None };
+    let group = |step: &Step| {
+        let subject = Some(space.subject(step.cell)).filter(|subject| subject.size() == 1)?;
+        let has_all =
+            |nodes: &Vec<_>| subject.alternatives.iter().flatten().all(|node| nodes.contains(node));
+        space
+            .topology
+            .groups
+            .iter()
+            .find(|(_, nodes)| has_all(nodes))
+            .map(|(name, _)| name.as_str())
+    };
+    let (a, b) = (group(first)?, group(second)?);
+    (a != b).then_some([a.min(b), a.max(b)])
 }
 
 /// Rounds down to tenths of a second.

@@ -86,9 +86,13 @@ impl<'a> Search<'a> {
     pub fn next(&self, trials: &[Trial], running: &[Proposal]) -> Option<Proposal> {
         let mut all = self.shrink_all(trials);
         let may_search = all.is_empty() || !self.stops_at_failure;
-        // A running system must not fail again. Shrinking comes before the last count of the recurrence.
+        // A running system must not fail again.
         all.retain(|_| self.space.support.is_fresh);
-        all.sort_by_key(|(finding, _)| finding.is_minimal);
+        // Findings are confirmed first, in turn. Shrinking comes before the last count of the recurrence.
+        all.sort_by_key(|(finding, _)| match finding.reproduced {
+            ..2 => (0, finding.runs),
+            _ => (1, usize::from(finding.is_minimal)),
+        });
         let is_needed = |(next, runs): &(Proposal, usize)| {
             running.iter().filter(|other| other.schedule == next.schedule).count() < *runs
         };
@@ -126,8 +130,11 @@ impl<'a> Search<'a> {
         };
         let positions = (self.shard.index as usize - 1..).step_by(self.shard.count as usize);
         // The limit ends the search if all remaining mixes have a failed part.
-        let open = positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200);
-        open.map(|position| self.order.get(position)).find(is_new)
+        let mut open =
+            Vec::from_iter(positions.filter(is_open).take(4 * self.space.matrix.cells.len() + 200));
+        let calls = trials.iter().flat_map(|trial| &trial.calls).collect();
+        open.sort_by_cached_key(|position| self.order.priority(*position, &calls));
+        open.into_iter().map(|position| self.order.get(position)).find(is_new)
     }
 
     /// Shrinks each failure that no earlier one explains. A failure that did not recur explains only its own faults.

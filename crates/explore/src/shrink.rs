@@ -4,7 +4,7 @@
 
 use crate::order::rounded;
 use crate::trial::Failure;
-use crate::{Proposal, Schedule, Space, Stage, Trial};
+use crate::{Doubt, Proposal, Schedule, Space, Stage, Trial};
 use firedrill_record::quantity::Span;
 
 /// The most runs of one schedule.
@@ -13,6 +13,8 @@ const RUNS_MAX: usize = 10;
 const ESTIMATE_FAILURES: usize = 3;
 /// How often a schedule must fail to be confirmed.
 const CONFIRMATIONS: usize = 2;
+/// A candidate is dropped if this many of its first three runs have no verdict, unless the machine was the cause.
+const DOUBTS_MAX: usize = 2;
 /// A candidate is rejected when its passes would be at most this likely at the estimated rate.
 const SIGNIFICANCE: f64 = 0.05;
 
@@ -93,11 +95,18 @@ pub(crate) fn shrink(
     let (passes, mut rejected) = (passes_to_reject(estimate.failures, estimate.passes), vec![]);
     loop {
         let is_open = |candidate: &Schedule| {
-            !rejected.iter().any(|other| is_shortened(candidate, other))
+            let has_verdict = !candidate.steps.is_empty() || !failure.needs_fault();
+            has_verdict
+                && !rejected.iter().any(|other| is_shortened(candidate, other))
                 && space.plan(candidate).is_ok()
         };
         let Some(candidate) = candidates(space, &schedule).into_iter().find(is_open) else { break };
+        let runs = trials.iter().filter(|trial| trial.proposal.schedule == candidate);
+        let runs =
+            runs.filter(|trial| !matches!(trial.doubt(), Some(Doubt::Busy | Doubt::NotStarted)));
+        let doubts = runs.take(DOUBTS_MAX + 1).filter(|trial| trial.doubt().is_some()).count();
         match count(&candidate, CONFIRMATIONS, passes) {
+            _ if doubts >= DOUBTS_MAX => rejected.push(candidate),
             (Tally { failures: CONFIRMATIONS, .. }, _) => schedule = candidate,
             (_, 0) => rejected.push(candidate),
             (_, missing) => {

@@ -24,6 +24,21 @@ target: {docker: {project: shop, ports: {client: 80}}}
 workload: {client: http, model: requests, rate: 10/s}
 checks: [{recovery: {within: 30s}}]
 ";
+const CHAT: &str = "name: s
+target:
+  local:
+    groups:
+      api: &three {count: 3, command: [server]}
+      cache: *three
+      db: *three
+      mail: *three
+      search: *three
+workload: {client: http, model: requests, rate: 10/s, group: api}
+checks: [{recovery: {within: 5s}}]
+explore: {faults: [kill, pause, reset]}
+";
+/// The traffic between the groups of `CHAT`.
+const CALLS: [(&str, &str); 2] = [("api", "cache"), ("api", "db")];
 const SURVIVED: Outcome =
     Outcome::Survived { recovery: None, after_outage: false, ignored: vec![] };
 
@@ -43,6 +58,10 @@ fn try_space(text: &str) -> Result<&'static Space<'static>, String> {
         Target::Local(local) => (local.inventory(), true),
         _ => (shop("api1 api2 db1 db2 db3 lb"), false),
     };
+    for node in inventory.ids().filter(|_| text == CHAT) {
+        let group = node.as_str().trim_end_matches(char::is_numeric);
+        scenario.members.entry(group.into()).or_default().push(node.clone());
+    }
     let support = Support { is_fresh, cannot: &|_, _| None, accept: &|_| Ok(()) };
     let space = Space::new(scenario, Box::leak(Box::new(inventory)), support);
     Ok(Box::leak(Box::new(space.map_err(|error| error.render())?)))
@@ -77,6 +96,7 @@ fn explore(
             proposal,
             outcome,
             groups: BTreeSet::new(),
+            calls: CALLS.map(|(caller, server)| (caller.into(), server.into())).into(),
             folder: "trials/x".into(),
             ended_s,
         });
@@ -428,4 +448,42 @@ fn service_that_is_down_at_the_end_has_not_survived() {
     )
     .unwrap();
     assert!(matches!(Outcome::of(&report, false), Outcome::Inconclusive(Doubt::Suspect, _)));
+}
+
+#[test]
+fn groups_with_a_common_caller_fail_at_once_first() {
+    for seed in 0..5 {
+        let search = explore(space(CHAT), seed, "1/1", 30, |_| SURVIVED);
+        let position =
+            search.trials.iter().position(|trial| trial.proposal.stage == Stage::Pair).unwrap();
+        let pairs = &describe(&search)[position..position + 3];
+        assert!(position < search.matrix.cells.len() / 2, "{position}");
+        assert!(pairs.iter().all(|pair| pair.contains("meanwhile")), "{pairs:?}");
+        assert!(pairs[0].contains("cache") && pairs[0].contains("db"), "{pairs:?}");
+        assert!(pairs[1..].iter().all(|pair| pair.contains("api")), "{pairs:?}");
+    }
+}
+
+#[test]
+fn candidate_without_a_verdict_is_dropped_and_new_finding_is_confirmed_first() {
+    let (space, mut runs) = (space(STORE), 0);
+    let search = explore(space, 1, "1/1", 60, |schedule| match schedule.steps.first() {
+        Some(step) if step.length < Span::secs(2) => {
+            Outcome::Inconclusive(Doubt::Unmeasured, "short".into())
+        }
+        Some(step) if is(space, step, "kill") => failed(Code::Duplicate),
+        Some(step) if is(space, step, "pause the leader") => {
+            runs += 1;
+            failed(Code::LostWrite)
+        }
+        _ => SURVIVED,
+    });
+    let trials = describe(&search);
+    let doubtful = search.trials.iter().zip(&trials).filter(|(trial, _)| trial.doubt().is_some());
+    for (_, faults) in doubtful {
+        assert_eq!(trials.iter().filter(|other| *other == faults).count().max(2), 2, "{trials:#?}");
+    }
+    let found = trials.iter().position(|faults| faults.starts_with("pause the leader")).unwrap();
+    assert_eq!(trials[found], trials[found + 1]);
+    assert!(runs > 1 && search.findings[0].schedule.steps[0].length < Span::secs(4));
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Schedule, Space};
 use firedrill_judge::key_figures::{Figure, Metric};
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::traffic::{Party, Traffic};
 use firedrill_report::{CaseReport, RunReport, Status};
 
 /// Codes of checks that do not apply to a trial's faults.
@@ -50,6 +51,9 @@ pub struct Trial {
     pub outcome: Outcome,
     /// The groups whose nodes its faults affected.
     pub groups: BTreeSet<String>,
+    /// The groups that have called others, each with such a group.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub calls: BTreeSet<(String, String)>,
     /// The folder of its run, relative to that of the search.
     pub folder: String,
     /// When it ended, in seconds of the search.
@@ -99,6 +103,12 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// Whether its check has no verdict without a fault.
+    pub(crate) fn needs_fault(&self) -> bool {
+        let name = self.check.split(' ').next().unwrap_or_default();
+        ["recovery", "redundancy", "reconnect", "data-loss"].contains(&name)
+    }
+
     /// Whether both are the same kind of failure. One defect shows as any of several codes, by chance.
     pub(crate) fn is_like(&self, other: &Failure) -> bool {
         let family = |code| match code {
@@ -135,7 +145,23 @@ impl Trial {
             .filter(|(_, nodes)| nodes.iter().any(|node| victims.contains(node.as_str())));
         let groups = groups.map(|(name, _)| name.clone()).collect();
         let outcome = Outcome::of(report, space.expects_outage(&proposal.schedule));
-        Trial { proposal, outcome, groups, folder, ended_s }
+        Trial { proposal, outcome, groups, calls: BTreeSet::new(), folder, ended_s }
+    }
+
+    /// Adds the traffic of its run.
+    pub fn add_traffic(&mut self, space: &Space, traffic: &Traffic) {
+        let group = |party: &Party| {
+            let node = party.node()?;
+            space
+                .topology
+                .groups
+                .iter()
+                .find(|(_, nodes)| nodes.contains(node))
+                .map(|(name, _)| name.clone())
+        };
+        let routes = traffic.all().flows().into_iter();
+        self.calls
+            .extend(routes.filter_map(|(route, _)| group(&route.caller).zip(group(&route.server))));
     }
 
     /// Its failure of the same kind as `other`, if it has one.

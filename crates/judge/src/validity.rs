@@ -71,7 +71,8 @@ pub fn nodes(record: &Record, allowed: bool) -> Finding {
                 .during(describe::overlapping(record, event.at, event.at))
         }
     };
-    finding.with_evidence(deaths.iter().map(died))
+    let remedy = (finding.code == Code::NodeDied).then(|| text::ALLOW_DEATHS.to_string());
+    finding.with_evidence(deaths.iter().map(died).chain(remedy))
 }
 
 /// Returns the node deaths that firedrill did not cause, and how each node died.

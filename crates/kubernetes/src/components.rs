@@ -79,6 +79,10 @@ fn component(
     let words = items(container, "command").chain(items(container, "args")).filter_map(text);
     let env = items(container, "env").filter_map(|v| Some((text(&v["name"])?, text(&v["value"]))));
     let labels = metadata["labels"].as_object().into_iter().flatten();
+    let probe = &container["readinessProbe"]["httpGet"];
+    let named = items(container, "ports").find(|port| port["name"] == probe["port"]);
+    let port = named.map_or(&probe["port"], |port| &port["containerPort"]);
+    let health_check = text(&probe["path"]).map(|path| format!("http://localhost:{port}{path}"));
     Component {
         name: name.into(),
         kind,
@@ -93,5 +97,7 @@ fn component(
             .collect(),
         labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
         env: env.collect(),
+        restart: "always".into(),
+        health_check: health_check.unwrap_or_default(),
     }
 }

@@ -76,10 +76,17 @@ pub enum Error {
 pub(crate) enum TlsFlaw {
     #[error("does not offer TLS")]
     NotOffered,
+    #[error(
+        "does not offer TLS, and redirects to another path with HTTPS, as a login does; a \
+         redirect counts only if it keeps the path"
+    )]
+    RedirectsElsewhere,
     #[error("accepts clients without TLS")]
     Plaintext,
     #[error("accepts replication without TLS")]
     PlainReplication,
+    #[error("accepts clients without TLS: {0}")]
+    PlainRule(String),
     #[error("accepts {0}")]
     OldVersion(&'static str),
     #[error("has a certificate that is valid only until {0}")]
@@ -93,6 +100,31 @@ pub(crate) enum TlsFlaw {
          the probe needs `protocol: mysql`, and a client `mysql` that can log in"
     )]
     HandshakeLimit,
+    #[error("begins TLS in another way; set `protocol: {0}`")]
+    OtherProtocol(&'static str),
+    #[error(
+        "does not begin with TLS, and speaks a protocol that firedrill does not know; it may start \
+         TLS later: set `protocol`, or use a probe `command`"
+    )]
+    NotTls,
+    #[error(
+        "speaks a protocol that firedrill does not know, so a closed connection does not show that \
+         it refuses clients without TLS; set `plaintext: allowed`, and test that with a probe \
+         `command`"
+    )]
+    UnknownProtocol,
+    #[error(
+        "answers a request without TLS with an error or a redirect that may not be due to the \
+         missing TLS; set `server_name` to a host that it serves"
+    )]
+    UnclearAnswer,
+    #[error("only redirects to HTTPS, so it has no certificate; name the `port` of HTTPS")]
+    OnlyRedirects,
+    #[error(
+        "refuses the user {user} of the database {database} also with TLS, so its refusal shows \
+         nothing; set `user` and `database` to those of the application"
+    )]
+    LoginRefused { user: String, database: String },
     #[error("has no address at this port")]
     NoAddress,
     #[error("does not answer in time")]
@@ -105,10 +137,23 @@ pub(crate) enum TlsFlaw {
 
 impl TlsFlaw {
     pub fn is_violation(&self) -> bool {
-        use TlsFlaw::{Certificate, Expires, NotOffered, OldVersion, PlainReplication, Plaintext};
-        matches!(
+        use TlsFlaw::*;
+        let is_plain = matches!(
             self,
-            NotOffered | Plaintext | PlainReplication | OldVersion(_) | Expires(_) | Certificate(_)
-        )
+            NotOffered | RedirectsElsewhere | Plaintext | PlainReplication | PlainRule(_)
+        );
+        is_plain || matches!(self, OldVersion(_) | Expires(_) | Certificate(_))
+    }
+
+    /// Whether another attempt may have another result.
+    pub fn is_transient(&self) -> bool {
+        use TlsFlaw::*;
+        let is_of_settings = matches!(self, OtherProtocol(_) | OnlyRedirects | LoginRefused { .. });
+        !self.is_violation() && !is_of_settings && !matches!(self, HandshakeLimit | UnclearAnswer)
+    }
+
+    /// The first violation, or else the first flaw.
+    pub fn worst(all: impl Iterator<Item = TlsFlaw>) -> Option<TlsFlaw> {
+        all.min_by_key(|flaw| !flaw.is_violation())
     }
 }

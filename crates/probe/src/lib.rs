@@ -48,7 +48,9 @@ pub use command::Program;
 pub use error::Error;
 pub use tcp::Port;
 
+use firedrill_record::history::protection::TlsLimit;
 use firedrill_record::history::{SampleValue, Timing};
+use firedrill_record::inventory::NodeId;
 
 /// The result of a probe at one time.
 #[derive(Debug, Clone, PartialEq)]
@@ -76,6 +78,11 @@ pub trait Probe: Debug + Send + Sync {
 
     /// Marks the start of an injection, or the end of its heal.
     fn mark_fault(&self, _is_active: bool) {}
+
+    /// Returns what the samples of a probe `tls` have not tested.
+    fn tls_limits(&self) -> Vec<(NodeId, TlsLimit)> {
+        vec![]
+    }
 
     /// Returns how the samples follow the system, as far as that is known without asking a server.
     fn estimated_timing(&self) -> Timing {

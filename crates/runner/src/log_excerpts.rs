@@ -130,7 +130,8 @@ fn read_log(folder: &Path, node: &str) -> Option<Vec<u8>> {
     Some(text)
 }
 
-fn time_of(line: &[u8]) -> Option<Timestamp> {
+/// The time that Docker or Kubernetes has put before a line.
+pub(crate) fn time_of(line: &[u8]) -> Option<Timestamp> {
     std::str::from_utf8(line.split(|byte| *byte == b' ').next()?).ok()?.trim_end().parse().ok()
 }
 

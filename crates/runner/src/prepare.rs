@@ -180,8 +180,11 @@ fn read_rates(scenario: &mut Scenario, file: &Path) -> Result<(), Vec<Diagnostic
     let Some(source) = rate.file.clone() else { return Ok(()) };
     let (next_to, here) = (file.with_file_name(&source.file.value), Path::new(&source.file.value));
     let path = if !next_to.exists() && here.exists() { here } else { &next_to };
-    let text = encoding::read(path).map_err(|error| error.to_string());
-    let read = text.and_then(|text| source.parse(&text).map_err(|error| error.to_string()));
+    let content = std::fs::File::open(path).map_err(|error| error.to_string());
+    let read = content.and_then(|content| {
+        firedrill_scenario::RatePlan::read(source.clone(), content)
+            .map_err(|error| error.to_string())
+    });
     *rate = read.map_err(|why| {
         vec![scenario.sources.diagnose(
             source.file.place,
@@ -189,7 +192,6 @@ fn read_rates(scenario: &mut Scenario, file: &Path) -> Result<(), Vec<Diagnostic
             None,
         )]
     })?;
-    rate.file = Some(source);
     Ok(())
 }
 

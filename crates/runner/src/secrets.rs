@@ -127,7 +127,12 @@ pub fn warn(scenario: &Scenario) {
     let clear: Vec<_> = clear.collect();
     let Some(first) = clear.first() else { return };
     let place = |place: Place| scenario.sources.label(place);
-    let others: Vec<String> = clear[1..].iter().map(|clear| place(clear.place)).collect();
+    // Overrides all have the same place.
+    let others = clear[1..].iter().map(|clear| match place(clear.place) {
+        label if label == "--set" => clear.path.clone(),
+        label => label,
+    });
+    let others: Vec<String> = others.collect();
     let others = match others.is_empty() {
         true => String::new(),
         false => format!(" (also: {})", others.join(", ")),

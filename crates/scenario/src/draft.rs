@@ -8,7 +8,7 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use recognize::{DraftGroup, Password};
+use recognize::{DraftGroup, Importance, Password};
 
 /// A Compose service, a Deployment or a StatefulSet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,6 +27,10 @@ pub struct Component {
     pub ports: Vec<u16>,
     /// Whether it publishes a port on the host.
     pub is_published: bool,
+    /// Its restart policy as Compose names it, such as `on-failure`. Empty if it has none.
+    pub restart: String,
+    /// The command of its health check as one text, or the URL of its readiness probe.
+    pub health_check: String,
     /// The ports of the Kubernetes Services that select it, as `NAME:PORT`, each with its `targetPort`.
     pub services: Vec<(String, Option<u16>)>,
     /// Its labels.
@@ -57,13 +61,39 @@ pub struct Draft {
 
 /// No component has a port for the clients.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "found neither an HTTP port nor a known database in {}; declare the port of your service \
-     (`ports` or `expose` in a Compose file, `containerPort` in a pod), or start from \
-     `firedrill new --target docker`",
-    if .0.is_empty() { "this system".into() } else { .0.join(", ") }
-)]
-pub struct NoEntryPoint(Vec<String>);
+pub enum NoEntryPoint {
+    /// These components declare no port.
+    #[error(
+        "found neither an HTTP port nor a known database in {}; declare the port of your service \
+         (`ports` or `expose` in a Compose file, `containerPort` in a pod), or start from \
+         `firedrill new --target docker`",
+        if .0.is_empty() { "this system".into() } else { .0.join(", ") }
+    )]
+    NoPorts(Vec<String>),
+    /// These ports are declared.
+    #[error(
+        "firedrill cannot tell which client fits {}; start from `firedrill new --target docker`, \
+         and choose one of `firedrill list clients`",
+        .0.join(", ")
+    )]
+    OtherProtocols(Vec<String>),
+}
+
+impl NoEntryPoint {
+    fn of(all: &[Component]) -> NoEntryPoint {
+        let ports =
+            all.iter().flat_map(|one| one.ports.iter().map(|port| format!("{}:{port}", one.name)));
+        match Vec::from_iter(ports) {
+            ports if ports.is_empty() => {
+                NoEntryPoint::NoPorts(all.iter().map(|one| one.name.clone()).collect())
+            }
+            ports => NoEntryPoint::OtherProtocols(ports),
+        }
+    }
+}
+
+/// How many groups get a fault. Each takes 25 s.
+const FAULTS_MAX: usize = 6;
 
 /// Writes a text as a YAML scalar that also works inside braces and brackets.
 fn quote(text: &str) -> String {
@@ -78,7 +108,7 @@ fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
 }
 
 const HEAD: &str = "\
-# A first drill of this system: each group of nodes loses one member.
+# A first drill of this system: the groups that matter most each lose one member.
 #
 #   firedrill plan FILE     shows which faults the drill would inject, where and when
 #   firedrill run FILE      runs the drill, checks the results, and writes a report
@@ -87,8 +117,8 @@ const HEAD: &str = "\
 const HTTP_WORKLOAD: &str = r#"  model: requests
   client:
     http:
-      requests: [{get: /}]      # replace it with a request that uses the whole system
-      status: 200-499           # until then, 404 counts, but redirects or 401 alone do not
+      # Replace it with a request that uses the whole system. Its status must be 2xx.
+      requests: [{get: PATH}]
   # To ask whether acknowledged writes are lost, use these lines and the check `lost-writes`:
   # model: set
   # client:
@@ -105,8 +135,11 @@ impl Draft {
         origin: &Origin,
         components: &[Component],
     ) -> Result<Draft, NoEntryPoint> {
-        let groups = recognize::groups(components, matches!(origin, Origin::Compose(_)));
-        let names = || NoEntryPoint(components.iter().map(|c| c.name.clone()).collect());
+        let is_compose = matches!(origin, Origin::Compose(_));
+        let (jobs, services): (Vec<_>, Vec<_>) =
+            components.iter().cloned().partition(|one| is_compose && one.is_job());
+        let groups = recognize::groups(&services, is_compose);
+        let names = || NoEntryPoint::of(components);
         let http = recognize::entry_point(&groups);
         let databases = || groups.iter().filter(|group| group.database.is_some());
         let entry = http.map(|(group, _)| group).or(databases().next()).ok_or_else(names)?;
@@ -134,13 +167,22 @@ impl Draft {
         }
         draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
         match clients.first().filter(|_| http.is_none()) {
-            None => draft.text += HTTP_WORKLOAD,
+            None => {
+                let host = recognize::routed_host(components, entry);
+                let headers = host
+                    .map(|host| format!(", headers: {{Host: {}}}", quote(host)))
+                    .unwrap_or_default();
+                let path =
+                    http.and_then(|(group, port)| group.components.first()?.health_path(port));
+                draft.text +=
+                    &HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers));
+            }
             Some((_, (_, client))) => {
                 let group = quote(&entry.name);
                 draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
             }
         }
-        draft.faults_and_checks(&groups, http.is_none());
+        draft.faults_and_checks(&groups, &jobs, entry, http.is_none());
         Ok(draft)
     }
 
@@ -220,14 +262,38 @@ impl Draft {
         )
     }
 
-    fn faults_and_checks(&mut self, groups: &[DraftGroup], has_data: bool) {
+    fn faults_and_checks(
+        &mut self,
+        groups: &[DraftGroup],
+        jobs: &[Component],
+        entry: &DraftGroup,
+        has_data: bool,
+    ) {
         self.text += "\n# See `firedrill list faults`.\nfaults:\n";
-        for (i, group) in groups.iter().enumerate() {
+        let mut groups =
+            Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
+        groups.sort_by_key(|(importance, _)| *importance);
+        let count = groups
+            .iter()
+            .take(FAULTS_MAX)
+            .filter(|(importance, _)| *importance < Importance::Tool)
+            .count();
+        for (i, (_, group)) in groups.iter().enumerate() {
             let nodes =
                 format!("{}/{}", group.name, if group.is_cluster() { "leader" } else { "one" });
-            let (at, nodes) = (5 + 25 * i, quote(&nodes));
-            self.text +=
-                &format!("  - {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}}}}}}}\n");
+            if i == count {
+                self.text += "  # The other groups. Remove the `#` to drill them, too.\n";
+            }
+            let (mark, at, nodes) = (if i < count { "" } else { "# " }, 5 + 25 * i, quote(&nodes));
+            self.text += &format!(
+                "  {mark}- {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}}}}}}}\n"
+            );
+        }
+        if !jobs.is_empty() {
+            let names = list(jobs.iter().map(|job| &job.name));
+            self.text += &format!(
+                "  # These seem to be jobs that end by themselves, so they get no fault: {names}\n"
+            );
         }
         self.text += "\n# Each fault waits until the system has recovered from the one before.\n\
                       steady_state: {before: each}\nblast_radius: {nodes: 1}\n\n\
@@ -236,7 +302,13 @@ impl Draft {
         if has_data {
             self.text += "  - lost-writes\n";
         }
-        for group in groups.iter().filter(|group| group.is_cluster()) {
+        let mut components = groups.iter().flat_map(|(_, group)| &group.components);
+        if components.any(|one| !["", "no"].contains(&one.restart.as_str())) {
+            self.text += "  # Programs may exit while another one is down, and are then \
+                restarted. Lower it to what you accept.\n";
+            self.text += &format!("  - node-deaths: {{max: {}}}\n", 5 * count);
+        }
+        for (_, group) in groups[..count].iter().filter(|(_, group)| group.is_cluster()) {
             self.text +=
                 &format!("  - redundancy: {{group: {}, within: 60s}}\n", quote(&group.name));
         }

@@ -49,6 +49,13 @@ impl Backup {
     }
 }
 
+impl Initialize {
+    /// Whether a command of `initialize` has the placeholders of a node. Without `{data}`, they are text there.
+    pub fn uses_data(&self) -> bool {
+        placeholders_in(&self.run).contains(&Variable::Data)
+    }
+}
+
 impl RestoreStep {
     /// Its command.
     pub fn command(&self) -> Initialize {
@@ -140,6 +147,14 @@ impl Scenario {
     pub fn searches(&self, place: Place) -> bool {
         self.protection_checks().any(|check| match check.value {
             ProtectionCheck::NoPlaintext(check) => check.places.contains(&place),
+            _ => false,
+        })
+    }
+
+    /// Whether a check searches this place for erased elements.
+    pub fn erases_in(&self, place: Place) -> bool {
+        self.protection_checks().any(|check| match check.value {
+            ProtectionCheck::Erasure(check) => check.places.contains(&place),
             _ => false,
         })
     }

@@ -36,12 +36,16 @@ pub struct ClearTextSecret {
 /// Values of HTTP requests that are no secrets, whatever their field is called.
 const PLACEHOLDERS: &[&str] = &["{id}", "{key}"];
 
+/// Words in the names of variables that are settings.
+const SETTINGS: &str = "mode type format policy strategy role profile env bug bugs host bind \
+    region zone tz lang log acks cache timeout interval delay max min size bytes limit";
+
 /// The fields with the URL or the path of a request that firedrill sends.
 const ADDRESSES: &[&str] = &["url", "proxy", "prometheus"];
 const HTTP_PATHS: &[&str] = &["path", "get", "head", "post", "put", "patch", "delete"];
 
-/// Finds the secrets in a tree. `text` is its source, and `path` the path to it. In an override (`--set`), all
-/// environment variables of a node are secret.
+/// Finds the secrets in a tree. `text` is its source, and `path` the path to it. In an override (`--set`), the
+/// environment variables of a node are secret whatever their names are, unless their values are plain settings.
 pub fn find(root: &Node, text: &str, path: &str, is_override: bool) -> Redactions {
     let mut search = Search { text, is_override, ..Search::default() };
     let (parents, name) = path.rsplit_once('.').unwrap_or(("", path));
@@ -125,7 +129,9 @@ impl<'a> Search<'a> {
         // The URL of a Slack webhook is its only protection.
         let named = is_secret(name) || name == "url" && parents.ends_with("slack");
         let named = named && !names_http_value(parents, node);
-        let is_sensitive = is_node_env || named;
+        let is_setting =
+            matches!(&node.value, Value::Scalar { text, .. } if is_setting(name, text));
+        let is_sensitive = is_node_env && !is_setting || named;
         match &node.value {
             _ if node.is_null() => {}
             Value::Map(entries) if is_sensitive && is_reference(entries) => {}
@@ -142,8 +148,7 @@ impl<'a> Search<'a> {
             {
                 let is_redacted = text == REDACTED;
                 self.clear_text.push(ClearTextSecret { path, place: node.place, is_redacted });
-                // A short value such as in `--set MODE=fast` is probably an ordinary word, which must stay readable
-                // in the output.
+                // A short value may be an ordinary word, which must stay readable in the output.
                 if named || text.len() >= 8 {
                     self.values.push(text.clone());
                 }
@@ -271,6 +276,24 @@ fn names_http_value(parents: &str, node: &Node) -> bool {
             | ["next", "history", ..]
     );
     is_in_http_client(parents) && (is_selector || crate::http::is_only_placeholder(text))
+}
+
+/// Whether a variable is too plain for a password: it has a short word or a short number with its unit, or a name such
+/// as `MODE`.
+fn is_setting(name: &str, text: &str) -> bool {
+    let is_word =
+        |text: &str| text.bytes().all(|byte| byte.is_ascii_alphabetic() || b"-%/".contains(&byte));
+    let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || "-.,".contains(c));
+    let is_short = match text.len() - unit.len() {
+        0 => text.len() < 8,
+        digits => digits < 8 && unit.len() <= 3,
+    };
+    let name = name.to_lowercase();
+    let is_named =
+        name.rsplit('_').next().is_some_and(|last| SETTINGS.split(' ').any(|word| word == last));
+    let may_be_secret =
+        ["pw", "pass", "cred", "salt", "seed"].iter().any(|part| name.contains(part));
+    !may_be_secret && (is_short && is_word(unit) || is_named && !text.contains(['@', ':']))
 }
 
 fn is_in_http_client(parents: &str) -> bool {

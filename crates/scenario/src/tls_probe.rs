@@ -31,9 +31,13 @@ pub struct TlsProbe {
     /// Whether the nodes may accept clients without TLS. Default: refused.
     #[serde(default)]
     plaintext: Plaintext,
+    /// The user as which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
+    pub user: Option<String>,
+    /// The database for which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
+    pub database: Option<String>,
     /// A PEM file with the authorities that must have signed their certificates. Default: any.
     ca: Option<std::path::PathBuf>,
-    /// A PEM file with the probe's own certificate. Needs `key`.
+    /// A PEM file with the probe's own certificate. Needs `key`. Default: that of the nodes' client.
     cert: Option<std::path::PathBuf>,
     /// A PEM file with the key of `cert`.
     key: Option<std::path::PathBuf>,
@@ -48,7 +52,7 @@ pub struct TlsProbe {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum TlsProtocol {
-    /// At once, as with HTTPS, Redis and etcd.
+    /// At once, as with HTTPS, Redis and etcd, or after the greeting of NATS.
     Direct,
     /// After PostgreSQL's negotiation.
     Postgres,
@@ -116,6 +120,11 @@ impl TlsProbe {
         [&mut self.ca, &mut self.cert, &mut self.key].into_iter().flatten()
     }
 
+    /// Whether it has a requirement for certificates or versions that is not the default.
+    pub fn needs_certificate(&self) -> bool {
+        self.ca.is_some() || !self.valid_for.0.is_zero() || self.min_version != TlsVersion::V12
+    }
+
     /// Whether the nodes must refuse clients without TLS.
     pub fn refuses_plaintext(&self) -> bool {
         self.plaintext == Plaintext::Refused
@@ -134,6 +143,7 @@ impl TlsProbe {
     /// How TLS begins.
     pub fn protocol(&self, scenario: &Scenario) -> TlsProtocol {
         self.protocol.unwrap_or(match self.client(scenario).filter(|_| self.port == "client") {
+            _ if self.user.is_some() || self.database.is_some() => TlsProtocol::Postgres,
             Some(ClientSpec::Postgres(_)) => TlsProtocol::Postgres,
             Some(ClientSpec::Mysql(_)) => TlsProtocol::Mysql,
             _ => TlsProtocol::Direct,

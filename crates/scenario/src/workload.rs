@@ -209,6 +209,19 @@ impl ClientSpec {
         }
     }
 
+    /// Its options for TLS, if it has any.
+    pub fn tls(&self) -> Option<&TlsOptions> {
+        match self {
+            ClientSpec::Mqtt(client) => client.tls.as_ref(),
+            ClientSpec::Nats(client) => client.tls.as_ref(),
+            ClientSpec::Etcd(client) => client.tls.as_ref(),
+            ClientSpec::Redis(client) => client.tls.as_ref(),
+            ClientSpec::Postgres(client) => client.tls.as_ref(),
+            ClientSpec::Mysql(client) => client.tls.as_ref(),
+            _ => self.http()?.tls.as_ref(),
+        }
+    }
+
     /// Like [`ClientSpec::http`], to change the options.
     pub fn http_mut(&mut self) -> Option<&mut HttpClient> {
         match self {

@@ -30,6 +30,21 @@ pub trait Storage: Send + Sync {
         destroys: Option<&'a [String]>,
     ) -> BoxFuture<'a, Result<Examined, TargetError>>;
 
+    /// Searches the log files that a node writes. `marks` has that goal. Only files that are known to be the node's
+    /// count as examined bytes.
+    fn search_log_files<'a>(
+        &'a self,
+        node: &'a NodeId,
+        marks: &'a Marks,
+    ) -> BoxFuture<'a, Result<Scan, TargetError>> {
+        Box::pin(async { Ok(self.examine(node, marks, None).await?.scan) })
+    }
+
+    /// Whether [`Storage::search_log_files`] sees all files that a node can write.
+    fn sees_all_files(&self) -> bool {
+        false
+    }
+
     /// Searches the traffic between nodes from the first call on, and returns the result since the last one.
     fn search_links<'a>(&'a self, marks: &'a Marks) -> BoxFuture<'a, Scan>;
 

@@ -30,8 +30,13 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         RunCheck::Protection(check, _) => {
             let defects: &[_] = match check.name() {
                 "data-loss" => &[backups::Defect::LaggingBackup, backups::Defect::ReusesSnapshot],
-                "erasure" | "revocation" => &[backups::Defect::ForgetsRemovals],
-                "no-plaintext" => &[backups::Defect::ClearText],
+                "erasure" => &[backups::Defect::ForgetsRemovals, backups::Defect::SoftDeletes],
+                "revocation" => &[backups::Defect::ForgetsRemovals],
+                "no-plaintext" => &[
+                    backups::Defect::ClearText,
+                    backups::Defect::EncodedText,
+                    backups::Defect::LogsValues,
+                ],
                 name => panic!("{name} needs a defect"),
             };
             defects.iter().copied().map(Defect::Backups).collect()

@@ -56,6 +56,51 @@ async fn every_model_works_with_a_real_mariadb() {
     every_model_works(Product::Mariadb).await;
 }
 
+/// Percona XtraDB Cluster refuses that level. This proxy makes MariaDB do so, and counts the locking reads.
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_lock_their_reads_if_serializable_is_refused() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let Some(mut servers) = Servers::new(Product::Mariadb, 1) else { return };
+    servers.start(0, &[]);
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (port, server) = (listener.local_addr().unwrap().port(), servers.ports[0]);
+    let (locks, counted) = tokio::sync::mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let server = tokio::net::TcpStream::connect(("127.0.0.1", server)).await.unwrap();
+            let ((mut requests, mut client), (mut answers, mut server)) =
+                (client.into_split(), server.into_split());
+            tokio::spawn(async move { tokio::io::copy(&mut answers, &mut client).await });
+            let (locks, mut packet) = (locks.clone(), Vec::with_capacity(1 << 16));
+            tokio::spawn(async move {
+                while let Ok(1..) = requests.read_buf(&mut packet).await {
+                    if packet.ends_with(b"SERIALIZABLE") {
+                        *packet.last_mut().unwrap() = b'X';
+                    } else if packet.ends_with(b"LOCK IN SHARE MODE") {
+                        locks.send(()).unwrap();
+                    }
+                    server.write_all(&packet).await.unwrap();
+                    packet.clear();
+                }
+            });
+        }
+    });
+    let login = Login {
+        sslmode: firedrill::workload::client::ssl_mode::SslMode::Disable,
+        ..Login::default()
+    };
+    let driver = servers::driver(&[port], login, Model::Bank, 20 * SECOND);
+    driver.prepare().await.unwrap();
+    let mut client = driver.client(0).unwrap();
+    ok(&mut client, Call::Transfer { from: 0, to: 1, amount: 30 }).await;
+    let steps = [Step::Append { key: 0, value: 7 }, Step::Read { key: 0 }];
+    assert_eq!(
+        ok(&mut client, Call::Txn { steps: steps.into() }).await,
+        Reply::Txn([None, Some(vec![7])].into())
+    );
+    assert_eq!(counted.len(), 1);
+}
+
 async fn every_model_works(product: Product) {
     let Some(mut servers) = Servers::new(product, 1) else { return };
     // With these settings, a client that relies on the defaults would never commit.

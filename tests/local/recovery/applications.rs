@@ -35,7 +35,7 @@ fn each_node_is_asked_for_credentials() {
     let operations = "grant: {post: '/add/t/{password}'}, revoke: {post: '/del/t/{password}'}, \
                       use: {get: '/t/{password}'}";
     let home = drill("access", operations, "{revocation: {within: 1s}}");
-    assert!(home.read("j.json").contains("n3 refused credential"));
+    assert_case(&home, "revocation", "revoked-access", "n3 accepted credential");
     let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
     let answers =
         record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());

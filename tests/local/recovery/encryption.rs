@@ -12,6 +12,70 @@ fn postgres_with_tls_sends_no_clear_text() {
 }
 
 #[test]
+fn postgres_must_refuse_all_users_without_tls() {
+    let (other, own) = ("host postgres app all trust", "hostssl all postgres all trust");
+    let rows = [
+        (
+            format!("{own}\\n{other}"),
+            "postgres",
+            1,
+            "line 2 of pg_hba.conf allows that for the user `app`",
+        ),
+        (
+            format!("hostssl all drill all trust\\n{other}"),
+            "drill",
+            0,
+            "TLS for other users than `drill`",
+        ),
+        (other.into(), "drill", 3, "refuses the user drill of the database postgres also with TLS"),
+    ];
+    for (rules, user, exit_code, text) in rows {
+        let Some(home) = home("psql") else { return };
+        let prepare = format!(
+            "initialize=[{{retry: true, run: [psql, 'postgresql://postgres@{{nodes.primary.client}}', -c, 'create user drill']}}, \
+             {{run: [sh, -c, 'cd {{data}}/data && printf \"{rules}\\n\" >pg_hba.conf && sleep 1 && kill -HUP $(head -n 1 postmaster.pid)']}}]"
+        );
+        let probe = format!("probes.0.tls={{user: {user}, timeout: 4s}}");
+        home.write(
+            "s.yaml",
+            &home
+                .read("scenarios/disaster-recovery/postgres-encryption.yaml")
+                .replace("workload:", "#"),
+        );
+        let settings = [
+            "target.local.nodes={primary: dc1}",
+            "faults=[]",
+            "duration=3s",
+            "checks=[{probe: {name: tls}}]",
+            &prepare,
+            &probe,
+        ];
+        home.start_command(super::command(&home, "s.yaml", &settings)).end().expect(exit_code, &[]);
+        assert!(home.read("j.json").contains(text), "{rules}: {}", home.read("j.json"));
+    }
+}
+
+#[test]
+fn nats_begins_tls_after_its_greeting() {
+    let Some(home) = home("nats-server") else { return };
+    certificates::make(&home.path(""));
+    home.write(
+        "s.yaml",
+        "name: tls\nduration: 2s\ntarget: {local: {nodes: {mq: dc1}, ports: [client], command: [nats-server, -c, nats.conf, -a, \
+         '{listen.client.host}', -p, '{listen.client.port}']}}\nprobes: [{name: tls, tls: {timeout: 4s}}]\nchecks: [{probe: {name: tls}}]\n",
+    );
+    let tls = "tls {cert_file: server.pem, key_file: server.key}";
+    for (config, code, text) in [
+        (tls.into(), 0, "ok    probe"),
+        (format!("{tls}\nallow_non_tls: true"), 1, "accepts clients without TLS"),
+        (String::new(), 1, "does not offer TLS"),
+    ] {
+        home.write("nats.conf", &format!("{config}\nmax_payload: 1024\n"));
+        run(&home, "s.yaml", &[]).expect(code, &[text]);
+    }
+}
+
+#[test]
 fn postgres_without_tls_has_clear_text_in_links_data_and_archives() {
     let Some(home) = home("psql") else { return };
     let places = "checks.1.no-plaintext.in=[links, data, backups, logs]";
@@ -149,13 +213,16 @@ fn probes_do_not_make_mariadb_block_their_address() {
         (format!("tcp: {{address: '127.0.0.1:{port}'}}"), "", 0),
         (tls.into(), "", 0),
         (tls.into(), client, 0),
-        (tls.replace("mysql", "direct"), "", 1),
+        (tls.replace("mysql", "direct"), "", 3),
     ] {
         let probes = format!(
             "probes: [{{name: p, every: 100ms, {probe}}}]\nchecks: [{{probe: {{name: p}}}}]"
         );
         home.write("s.yaml", &format!("{target}\n{client}\n{probes}\n"));
-        run(&home, "s.yaml", &[]).expect(code, &[]);
+        match code {
+            0 => run(&home, "s.yaml", &[]).expect(0, &[]),
+            _ => home.run("run s.yaml").expect(code, &["set `protocol: mysql`"]),
+        };
         let [broken, logins] =
             [("error.log", "user: 'unauthenticated'"), ("general.log", "Connect\tdrill@")].map(
                 |(log, text)| {
@@ -170,6 +237,31 @@ fn probes_do_not_make_mariadb_block_their_address() {
 
 mod long {
     use super::*;
+
+    #[test]
+    fn mariadb_accounts_must_all_require_tls() {
+        let Some(home) = home("mariadbd") else { return };
+        certificates::make(&home.path(""));
+        let options = "--ssl-cert=\"$PWD/server.pem\" --ssl-key=\"$PWD/server.key\"";
+        let script = home.read("scenarios/mariadb/server").replace("--sync-binlog=1", options);
+        home.write(
+            "s.yaml",
+            "name: tls\nduration: 3s\ntarget: {local: {nodes: {db: dc1}, ports: [client], ready: {timeout: 2m}, command: [sh, server, '1', \
+             '{listen.client.host}', '{listen.client.port}', '{data}', none]}}\nworkload: {client: {mysql: {user: drill, password: \
+             drill-password}}, model: set, rate: 10/s}\nprobes: [{name: tls, tls: {timeout: 10s}}]\nchecks: [{probe: {name: tls}}]\n",
+        );
+        let reader = "GRANT SELECT ON mysql.* TO drill;\nDROP USER IF EXISTS root@'127.0.0.1';\nCREATE USER replica";
+        for (grant, code, text) in [
+            ("CREATE USER replica".to_string(), 0, "part-of-tls"),
+            (reader.into(), 1, "'replica'@'%'"),
+            (format!("{reader} REQUIRE SSL"), 0, "ok    probe"),
+        ] {
+            let script = script.replace("'drill-password';", "'drill-password' REQUIRE SSL;");
+            home.write("server", &script.replace("CREATE USER replica", &grant));
+            let output = run(&home, "s.yaml", &[]).expect(code, &[text]);
+            assert_eq!(output.out.contains("part-of-tls"), text == "part-of-tls");
+        }
+    }
 
     #[test]
     fn replication_must_require_tls() {

@@ -4,6 +4,7 @@ mod access;
 mod applications;
 mod copies;
 mod encryption;
+mod remains;
 mod restores;
 
 use std::process::{Child, Command, Stdio};

@@ -205,8 +205,8 @@ struct Connection {
     counts: Option<[u64; 3]>,
 }
 
-/// Adds the routes between nodes that use Unix sockets. Their traffic is unknown, so a node that has other callers there
-/// is not measured.
+/// Adds the routes between nodes that use Unix sockets. Their traffic is unknown, so a node that has other callers
+/// there is not measured.
 fn add_unix_connections(reading: &mut Reading, members: &[Member]) {
     // A kernel may lack this listing.
     let all = sockets::unix_connections().unwrap_or_default();

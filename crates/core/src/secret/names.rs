@@ -25,7 +25,7 @@ pub fn is_secret(name: &str) -> bool {
         return false;
     }
     SECRET_TERMS.iter().any(|word| name.contains(word))
-        || matches!(last, "pass" | "pwd" | "auth" | "authorization" | "cookie")
+        || matches!(last, "pass" | "pw" | "pwd" | "pin" | "auth" | "authorization" | "cookie")
         || last == "key" && parts.len() > 1
         || name.len() < 12 && strsim::damerau_levenshtein(&name, "password") <= 2
 }

@@ -14,7 +14,7 @@ use parking_lot::RwLock;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::{REDACTED, url};
+use super::{REDACTED, tokens, url};
 
 /// Shorter values are not searched for.
 const LENGTH_MIN: usize = 4;
@@ -186,7 +186,7 @@ fn forms(value: &str) -> Vec<(String, bool)> {
 
 /// Whether there is anything to search for.
 pub fn has_known_secrets() -> bool {
-    !REGISTRY.read().forms.is_empty()
+    !REGISTRY.read().forms.is_empty() || tokens::is_any_known()
 }
 
 /// Returns the positions of known secrets in a text, in order and without overlaps.
@@ -204,7 +204,13 @@ pub fn spans(text: &str) -> Vec<Range<usize>> {
             }
         }
     }
+    found.extend(tokens::spans(text));
     found.sort_by_key(|span| span.start);
+    found.dedup_by(|next, previous| {
+        let overlaps = next.start < previous.end;
+        previous.end = if overlaps { previous.end.max(next.end) } else { previous.end };
+        overlaps
+    });
     found
 }
 

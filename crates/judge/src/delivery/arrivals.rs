@@ -278,8 +278,13 @@ impl Inspection<'_> {
             return problem(Kind::NeverReceived, first_fault.unwrap_or_default());
         }
         let (end, within) = (self.facts.subscriptions.drained?, self.spec.within.0);
+        // Without messages, the backoff only grows. So a subscriber that has lasted until the last one may stay away.
+        let last = self.channel().iter().rposition(|one| one.acknowledged.is_some());
+        let has_last = last.is_some_and(|position| arrivals.times[position].is_some());
+        let load_end = self.facts.record.load.and_then(|load| load.ended).filter(|_| has_last);
         if let Some((at, _)) = self.connections.all.last()?.end
             && end.since(at) >= within
+            && load_end.is_none_or(|load_end| at <= load_end)
         {
             return problem(Kind::Disconnected, at);
         }

@@ -1,4 +1,4 @@
-//! Finds a cursor that names another message after a fault, as when IDs start again at 1. A user who resumes from it
+//! Finds a cursor that names another message after a fault, as when IDs start again at 1. A client that resumes from it
 //! skips messages.
 //!
 //! Cursors may also count within one subscription, or be times that several messages share. So they are judged only if

@@ -42,7 +42,7 @@ pub fn check(
         let (message, listing) = (Some((key, message)), Some(position));
         report(Problem { kind, subscriber, message, at, other, is_local: false, listing });
     };
-    if matches!(stored, Stored::All(_) | Stored::Newest(_)) {
+    if is_complete(facts, listing) {
         missing(facts, listing).for_each(|one| report(Kind::Unstored, (*key, one.message), None));
     }
     for &(key, message) in strays {
@@ -76,24 +76,41 @@ pub fn check(
     if order.len() > newest.len() { order } else { vec![] }
 }
 
-/// A history that lacks messages, and that may not be complete. That of a node counts only if the node has served a
-/// publisher or a subscriber after the last heal, unlike a standby.
-pub fn incomplete<'a>(facts: &Facts<'a>) -> Option<&'a Listing> {
+/// Whether a history has all that its server has. One that does not grow is not cut by a limit if a complete one of its
+/// channel is longer.
+fn is_complete(facts: &Facts, listing: &Listing) -> bool {
+    let is_longer = |other: &Listing| {
+        matches!(other.stored, Stored::All(_))
+            && other.key == listing.key
+            && other.stored.messages().len() > listing.stored.messages().len()
+    };
+    match listing.stored {
+        Stored::Cut(_) => facts.subscriptions.stored.iter().any(is_longer),
+        Stored::Unreadable(_) => false,
+        _ => true,
+    }
+}
+
+/// The histories that count, with their positions. That of a node counts only if the node has served a publisher or a
+/// subscriber after the last heal, unlike a standby.
+pub fn in_use<'a>(facts: &Facts<'a>) -> Vec<(usize, &'a Listing)> {
     let heals = facts.record.faults.iter().filter_map(|fault| fault.healed.as_ref());
     let healed = heals.map(|heal| heal.effective).max();
-    let has_served = |node: &str| {
-        let later = facts.record.operations.iter().filter(|o| Some(o.invoked) > healed);
-        let mut acknowledged = later.filter(|o| o.outcome.is_ok());
-        acknowledged.any(|o| o.node.as_ref().is_some_and(|other| other.as_str() == node))
-            || facts.subscribers().any(|(_, subscriber)| {
-                let connections = Connections::of(subscriber).all;
-                let is_later = |end: Option<_>| end.is_none_or(|(at, _)| Some(at) > healed);
-                connections.iter().any(|one| one.node == Some(node) && is_later(one.end))
-            })
-    };
-    facts.subscriptions.stored.iter().find(|listing| {
-        matches!(listing.stored, Stored::Cut(_) | Stored::Unreadable(_))
-            && missing(facts, listing).next().is_some()
-            && listing.node.as_deref().is_none_or(has_served)
-    })
+    let later =
+        facts.record.operations.iter().filter(|o| Some(o.invoked) > healed && o.outcome.is_ok());
+    let mut nodes: HashSet<&str> = later.filter_map(|o| Some(o.node.as_ref()?.as_str())).collect();
+    for (_, subscriber) in facts.subscribers() {
+        let connections = Connections::of(subscriber).all.into_iter();
+        let later = connections.filter(|one| one.end.is_none_or(|(at, _)| Some(at) > healed));
+        nodes.extend(later.filter_map(|one| one.node));
+    }
+    let all = facts.subscriptions.stored.iter().enumerate();
+    all.filter(|(_, listing)| listing.node.as_deref().is_none_or(|node| nodes.contains(node)))
+        .collect()
+}
+
+/// A history that lacks messages, and that may not be complete.
+pub fn incomplete<'a>(facts: &Facts<'a>) -> Option<&'a Listing> {
+    let mut all = in_use(facts).into_iter().map(|(_, listing)| listing);
+    all.find(|listing| !is_complete(facts, listing) && missing(facts, listing).next().is_some())
 }

@@ -26,7 +26,7 @@ pub const TOO_FEW_MESSAGES: &str =
 pub const NOT_INTERRUPTED: &str = "no fault disconnected a subscriber or stopped its messages, so \
      nothing shows that they can reconnect; inject a fault into the nodes that serve them";
 pub const NO_REPLAY: &str = "subscribers were disconnected, but no message was acknowledged while \
-     one was away, so nothing shows that they can resume; raise `rate` or `reconnect.backoff`, set \
+     one was away, so resuming is untested; raise `rate` or `reconnect.backoff`, set \
      `offline`, or allow losses with `guarantee: at-most-once`";
 
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
@@ -348,8 +348,8 @@ pub fn incomplete_history(listing: &Listing) -> String {
     match &listing.stored {
         Stored::Unreadable(error) => format!("{} could not be read: {error}", history(listing)),
         stored => format!(
-            "{} lacks messages, but it seems cut at {}, because a further one does not make it longer; \
-             add or correct `next`, or raise the limit in the request",
+            "{} lacks messages, but it seems cut at {}, because a further one does not make it \
+             longer; add or correct `next`, or raise the limit in the request",
             history(listing),
             stored.messages().len()
         ),

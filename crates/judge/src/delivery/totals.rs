@@ -8,7 +8,7 @@ use hdrhistogram::Histogram;
 use super::arrivals::{Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::total_order::{Edge, Graph};
-use super::{DeliveryCheck, Facts, Order, cursors, newcomers, stored};
+use super::{DeliveryCheck, Facts, Order, cursors, stored};
 use crate::spec::When;
 use crate::timeline::Timeline;
 use crate::window::first_injection;
@@ -65,6 +65,12 @@ pub struct Totals {
     pub lags: Vec<Histogram<u64>>,
 }
 
+impl Totals {
+    pub fn add(&mut self, problem: Problem) {
+        self.problems.entry(problem.kind).or_default().add(problem);
+    }
+}
+
 /// Whether the system has taken this subscriber for a member of its channel. It may know only the regular ones.
 pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
     let (first_fault, first) = (first_injection(facts.record), subscriber.deliveries.first());
@@ -76,6 +82,7 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
     let lags = PHASES.iter().filter_map(|_| Histogram::new(3).ok()).collect();
     let mut totals = Totals { lags, ..Totals::default() };
     let timeline = Timeline::from_record(facts.record);
+    let listings = stored::in_use(facts);
     let mut all: Vec<_> = facts.subscribers().collect();
     all.sort_by_key(|(_, subscriber)| subscriber.key);
     for subscribers in all.chunk_by(|(_, a), (_, b)| a.key == b.key) {
@@ -93,7 +100,7 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
         for &(number, subscriber) in subscribers.iter().filter(|(_, one)| is_member(facts, one)) {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
-            let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
+            let mut report = |problem| totals.add(problem);
             let arrivals = inspection.check_deliveries(&mut report);
             inspection.check_losses(&arrivals, &received, &mut report);
             inspection.check_presence(&arrivals).into_iter().for_each(report);
@@ -118,18 +125,14 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
             }
             totals.deliveries += subscriber.deliveries.len();
         }
-        let listings = facts.subscriptions.stored.iter().enumerate();
-        for (position, _) in listings.filter(|(_, listing)| listing.key == key) {
-            let report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
-            let order = stored::check(facts, spec, position, report);
+        for &(position, _) in listings.iter().filter(|(_, listing)| listing.key == key) {
+            let order = stored::check(facts, spec, position, |problem| totals.add(problem));
             if spec.order == Order::Total {
                 graph.add(all.len() + position, &order);
             }
         }
         totals.cycles.extend(graph.cycle(channel.len()).map(|cycle| (key, cycle)));
     }
-    let mut report = |p: Problem| totals.problems.entry(p.kind).or_default().add(p);
-    cursors::check(facts, &mut report);
-    newcomers::locked_out(facts, spec).into_iter().for_each(report);
+    cursors::check(facts, |problem| totals.add(problem));
     totals
 }

@@ -11,7 +11,8 @@ use crate::{Code, Finding, describe};
 
 /// Judges a run.
 pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
-    let totals = count(facts, spec);
+    let mut totals = count(facts, spec);
+    newcomers::locked_out(facts, spec).into_iter().for_each(|problem| totals.add(problem));
     let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
     let is_overloaded = facts.is_overloaded();
     let is_certain = |(kind, tally): &(&Kind, &Tally)| {

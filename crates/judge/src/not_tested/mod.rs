@@ -9,6 +9,8 @@ mod tests;
 mod text;
 mod traffic;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -51,6 +53,8 @@ pub enum NotTestedCode {
     OfflineUsers,
     /// Subscribers tried again after an answer at which a browser's `EventSource` gives up.
     EventSource,
+    /// A probe `tls` could ask for only one user, or for only some paths.
+    PartOfTls,
 }
 
 impl NotTestedCode {
@@ -69,6 +73,7 @@ impl NotTestedCode {
             NotTestedCode::ServicePath => "service-path",
             NotTestedCode::OfflineUsers => "offline-users",
             NotTestedCode::EventSource => "event-source",
+            NotTestedCode::PartOfTls => "part-of-tls",
         }
     }
 }
@@ -99,6 +104,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::RestoreSize, restore_size(run, &passed)),
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
+        (NotTestedCode::PartOfTls, part_of_tls(run)),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     let all =
@@ -231,6 +237,18 @@ fn unknown_outcomes(run: &Run, passed: &[Passed]) -> Option<String> {
     let additions = run.record.operations.iter().filter(|o| matches!(o.call, Call::Add { .. }));
     let count = additions.filter(|o| matches!(o.outcome, Outcome::Unknown(_))).count();
     (count > 0).then(|| text::unknown_additions(count))
+}
+
+fn part_of_tls(run: &Run) -> Option<String> {
+    let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for observation in &run.protection {
+        if let Observation::TlsLimit { node, limit, .. } = observation {
+            all.entry(limit).or_default().insert(node);
+        }
+    }
+    let parts =
+        Vec::from_iter(all.into_iter().map(|(limit, nodes)| text::part_of_tls(limit, nodes)));
+    (!parts.is_empty()).then(|| parts.join("; "))
 }
 
 /// The injected faults, each with the start of its injection.

@@ -6,6 +6,7 @@ use super::Shortfall;
 use crate::describe::{self, count as count_of};
 use crate::traffic::text::{self, names};
 use firedrill_record::history::FaultSpan;
+use firedrill_record::history::protection::TlsLimit;
 use firedrill_record::inventory::NodeId;
 
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
@@ -108,4 +109,20 @@ pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
     let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));
     parts.collect::<Vec<_>>().join("; ")
+}
+
+pub fn part_of_tls(limit: &TlsLimit, nodes: BTreeSet<&NodeId>) -> String {
+    let nodes = names(nodes);
+    match limit {
+        TlsLimit::User(user) => format!(
+            "TLS for other users than `{user}`: only that one was tried at {nodes}, because the \
+             login cannot read the server's rules, or the server has not loaded them"
+        ),
+        _ => {
+            format!(
+                "other paths without TLS, and the server to which they lead: the port of {nodes} \
+                 answers such requests, with a redirect to HTTPS"
+            )
+        }
+    }
 }

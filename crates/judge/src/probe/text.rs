@@ -57,7 +57,7 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
         (_, Some(fault), _) => {
             format!("resolution {resolution}, which can miss an outage by {fault}; {sample_more}")
         }
-        _ if share.inside.is_empty() => format!("no sample{phase}"),
+        _ if share.inside.is_empty() => format!("no sample{phase}: {OBSERVE_LONGER}"),
         (Code::ProbeWithoutData, _, Some(first)) => format!(
             "{} of {samples}{phase} have no result, the first at {}: {}; required {required}",
             unknown.count() + 1,

@@ -4,12 +4,14 @@
 //! |---|---|
 //! | [`restores`] | the cases of backups and restores, and what other checks must know of them |
 //! | `writes` | which acknowledged writes are missing, and which fault lost them |
+//! | `remains` | the erased elements that are still in data and backups |
 //! | `data_loss`, `erasure`, `revocation`, `plaintext` | one check each |
 
 mod data_loss;
 mod erasure;
 mod facts;
 mod plaintext;
+mod remains;
 pub mod restores;
 mod revocation;
 #[cfg(test)]
@@ -36,6 +38,8 @@ pub enum ProtectionCheck {
     DataLoss(DataLoss),
     /// Removed elements stay removed: on each replica, after a failover, and after a restore. Makes the workload remove
     /// elements.
+    #[serde(deserialize_with = "erasure")]
+    #[schemars(with = "Erasure")]
     Erasure(Deadline),
     /// Revoked credentials stay revoked, granted ones keep working, and requests without one are refused.
     Revocation(Deadline),
@@ -55,13 +59,46 @@ pub struct DataLoss {
     pub backup_interval: Option<Span>,
 }
 
-/// The parameters of `erasure` and `revocation`.
+/// The parameters of `revocation`, and of `erasure` after they have been read.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Deadline {
     /// How long after its acknowledgement the change must be in effect everywhere.
     pub within: Span,
+    /// Where `erasure` also searches for erased elements.
+    #[serde(skip)]
+    pub places: Vec<Place>,
+}
+
+/// The parameters of `erasure`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Erasure {
+    /// How long after its acknowledgement a removal must be in effect everywhere.
+    within: Span,
+    /// Where to search for erased elements, too: `data` and `backups`. Default: only the API is asked.
+    #[serde(default, rename = "in")]
+    places: Vec<ErasurePlace>,
+}
+
+/// A place in which erased elements may remain.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum ErasurePlace {
+    /// The nodes' data folders or volumes, at the end.
+    Data,
+    /// The files of each backup.
+    Backups,
+}
+
+fn erasure<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Deadline, D::Error> {
+    let Erasure { within, places } = Erasure::deserialize(deserializer)?;
+    let convert = |place| match place {
+        ErasurePlace::Data => Place::Data,
+        ErasurePlace::Backups => Place::Backups,
+    };
+    Ok(Deadline { within, places: places.into_iter().map(convert).collect() })
 }
 
 /// The parameters of `no-plaintext`.
@@ -115,7 +152,9 @@ impl ProtectionCheck {
                 Finding::new(Code::ModelUnsupported, text::other_model(self, model))
             }
             ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
-            ProtectionCheck::Erasure(check) => erasure::check(run, check.within),
+            ProtectionCheck::Erasure(check) => {
+                remains::add(run, check, erasure::check(run, check.within))
+            }
             ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
             ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
         }

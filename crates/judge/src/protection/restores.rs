@@ -12,6 +12,7 @@ use crate::{Case, CaseKind, Code, Finding, Verdict, describe};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, FaultSpan, Outcome, Reply, Stage, Time};
+use firedrill_record::inventory::NodeId;
 
 /// Describes the last backup before a fault, with its age and its files.
 pub fn describe_backup(run: &Run, fault: &FaultSpan) -> Vec<String> {
@@ -80,8 +81,39 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
         .collect()
 }
 
-/// The run without the removed elements, and without those that a disaster lost if `data-loss` judges them
-/// (`is_judged`). Also returns a remark. `None`: there are no such elements.
+/// The IDs of the reads that nodes answered while their restore was still running.
+fn reads_during_restores(run: &Run, faults: &[Injected]) -> HashSet<u64> {
+    let operations = || run.record.operations.iter();
+    let mut reads = HashSet::new();
+    for fault in faults.iter().filter(|fault| fault.is_disaster()) {
+        let started_at = run.protection.iter().find_map(|observation| match observation {
+            Observation::RestoreStep { fault: id, name, from, .. }
+                if *id == fault.span.id && name == "start" =>
+            {
+                Some(*from)
+            }
+            _ => None,
+        });
+        let continues = steps(run, fault.span).last().is_some_and(|step| step.name != "start");
+        let Some(started_at) = started_at.filter(|_| continues) else { continue };
+        let is_restored = |node: &NodeId| fault.span.nodes.contains(node);
+        // Otherwise the clients reach the restored nodes through others.
+        let is_direct = operations().any(|o| o.node.as_ref().is_some_and(is_restored));
+        let during = operations().filter(|o| {
+            o.call.is_read()
+                && o.outcome.is_ok()
+                && o.invoked < fault.to
+                && o.returned > Some(started_at)
+        });
+        reads.extend(
+            during.filter(|o| !is_direct || o.node.as_ref().is_none_or(is_restored)).map(|o| o.id),
+        );
+    }
+    reads
+}
+
+/// The run without the removed elements, the reads during restores, and the elements that a disaster lost if
+/// `data-loss` judges them (`is_judged`). Also returns a remark. `None`: nothing is left out.
 pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run, String)> {
     let (mut absent, faults) = (writes::removed(run), injected(&run.record));
     let (removed, mut lost) = (absent.len(), 0);
@@ -99,16 +131,20 @@ pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run
             _ => None,
         }));
     }
-    if absent.is_empty() {
+    let reads = reads_during_restores(run, &faults);
+    if absent.is_empty() && reads.is_empty() {
         return None;
     }
-    Some((without(run, &absent), text::left_out(removed, lost)))
+    Some((without(run, &absent, &reads), text::left_out(removed, lost, reads.len())))
 }
 
-fn without(run: &Run, absent: &HashSet<(u32, i64)>) -> Run {
+fn without(run: &Run, absent: &HashSet<(u32, i64)>, reads: &HashSet<u64>) -> Run {
     let mut run = run.clone();
     for operation in run.record.operations.iter_mut().filter(|o| o.stage != Stage::Replica) {
         match (&operation.call, &mut operation.outcome) {
+            (_, outcome) if reads.contains(&operation.id) => {
+                *outcome = Outcome::Fail(text::LEFT_OUT.into())
+            }
             (Call::Insert { key, element }, outcome) if absent.contains(&(*key, *element)) => {
                 *outcome = Outcome::Fail(text::LEFT_OUT.into());
             }

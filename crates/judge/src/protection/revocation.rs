@@ -46,11 +46,23 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
     });
     let last: BTreeMap<_, _> = last.collect();
     let is_lost = |used: &&Use| !used.is_accepted && granted.contains_key(&used.credential);
-    let lost: Vec<&Use> = last.values().filter(is_lost).collect();
+    let refused: Vec<&Use> = last.values().filter(is_lost).collect();
+    let refused_keys = BTreeSet::from_iter(refused.iter().map(|used| used.credential));
+    let kept = granted.iter().filter(|(key, _)| !refused_keys.contains(key));
+    let kept: Vec<Time> = kept.map(|(_, at)| *at).collect();
+    let (newer, lost): (Vec<&Use>, Vec<&Use>) = refused
+        .into_iter()
+        .partition(|used| is_after_backup(run, &faults, &kept, granted[&used.credential]));
+    let is_empty_restore = faults
+        .iter()
+        .rfind(|fault| fault.is_disaster())
+        .is_some_and(|disaster| !newer.is_empty() && kept.iter().all(|at| *at > disaster.from));
     let accepted: Vec<&(Use, Time)> = late.iter().filter(|(used, _)| used.is_accepted).collect();
     let count = |all: &mut dyn Iterator<Item = Key>| all.collect::<BTreeSet<_>>().len();
     let accepted_count = count(&mut accepted.iter().map(|(used, _)| used.credential));
     let lost_count = count(&mut lost.iter().map(|used| used.credential));
+
+    let newer_count = count(&mut newer.iter().map(|used| used.credential));
 
     let cause = |used: &Use| last_before(&faults, used.operation.invoked);
     let violation = |code, summary: String, used: &Use| {
@@ -88,12 +100,13 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
     let finding = match (violations.next(), unread, faults.iter().find(|fault| !is_tested(fault))) {
         (Some(first), ..) => first.with_evidence(violations.map(|other| other.summary)),
         _ if late.is_empty() || granted.is_empty() => {
-            Finding::new(Code::NoSuccess, text::no_revocation(error))
+            Finding::new(Code::NoSuccess, text::no_revocation(revoked.len(), error))
         }
         (_, Some(key), _) => Finding::new(Code::NotReadAtEnd, text::credential_unread(key, error)),
         (.., Some(fault)) => Finding::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
             .during(Some(fault.span))
             .with_evidence(error.map(text::error)),
+        _ if is_empty_restore => Finding::new(Code::NoSuccess, text::NO_GRANT_RESTORED),
         _ if have_ceased(
             &faults,
             revoked.values().copied(),
@@ -112,19 +125,26 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
                     revoked.len(),
                     late.len(),
                     anonymous().count(),
-                    granted.len(),
+                    granted.len() - newer_count,
                     within,
-                ),
+                ) + &text::lost_grants(newer_count),
             ),
         },
     };
-    let backup =
-        faults.iter().rfind(|f| f.is_disaster()).and_then(|f| facts::latest_backup(run, f.span));
-    let oldest = lost.iter().map(|used| granted[&used.credential]).min();
-    let are_newer = backup.zip(oldest).is_some_and(|(backup, at)| at > backup.from);
     finding
-        .with_evidence(are_newer.then(|| text::NEWER_GRANTS.to_string()))
         .with_figure("revoked_credentials", revoked.len() as f64)
         .with_figure("revoked_credentials_accepted", accepted_count as f64)
         .with_figure("granted_credentials_refused", lost_count as f64)
+        .with_figure("granted_credentials_after_backup", newer_count as f64)
+}
+
+/// Whether a grant of this time came between a backup and the disaster that restored it. With continuous archiving, the
+/// backup ends at the newest of the grants that were `kept`.
+fn is_after_backup(run: &Run, faults: &[Injected], kept: &[Time], granted_at: Time) -> bool {
+    faults.iter().filter(|fault| fault.is_disaster()).any(|disaster| {
+        let destroyed_at = disaster.span.healed.as_ref().map_or(disaster.to, |heal| heal.issued);
+        let newest = kept.iter().copied().filter(|at| *at < disaster.from).max();
+        let backup = facts::latest_backup(run, disaster.span).map(|backup| backup.from);
+        (backup.or(newest).unwrap_or_default()..destroyed_at).contains(&granted_at)
+    })
 }

@@ -1,5 +1,7 @@
 //! Tests of the checks of data protection.
 
+mod backups;
+
 use super::*;
 use crate::fixtures::{done, kill, ms, put, record, unknown, whole};
 use crate::{Budget, Case, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
@@ -67,7 +69,7 @@ fn removal(element: i64, second: f64, outcome: Outcome) -> Observation {
 const DISASTER: [(&str, f64); 1] = [("disaster", 70.5)];
 const LOSS: ProtectionCheck =
     ProtectionCheck::DataLoss(DataLoss { at_most: Span::secs(30), backup_interval: None });
-const WITHIN: Deadline = Deadline { within: Span::secs(5) };
+const WITHIN: Deadline = Deadline { within: Span::secs(5), places: vec![] };
 
 fn losses() -> Vec<(Code, Finding)> {
     let lost = |range: std::ops::RangeInclusive<i64>| move |element| !range.contains(&element);
@@ -341,10 +343,10 @@ fn each_history_has_its_verdict() {
     not-read-at-end: the copy of fault 1: restore-copy was never read
     lost-write: `insert 3 into k0` was acknowledged at 3.010 s, and lost without any fault
     ok: no acknowledged write lost, allowed 30s, by fault 1: disaster
-    ok: none of 1 erased element was read later than 5s after its removal
+    ok: none of 1 erased element was read later than 5s after its removal; only the API was asked, so storage and backups may still have them, as after a soft delete: `in: [data, backups]` searches those
     erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.000 s, was read 36.000 s later, after fault 1: disaster
     no-success: no removal was acknowledged; the last error: timed out
-    ok: none of 1 erased element was read later than 5s after its removal
+    ok: none of 1 erased element was read later than 5s after its removal; only the API was asked, so storage and backups may still have them, as after a soft delete: `in: [data, backups]` searches those
     erased-data-found: 1 of 1 erased element read later than 5s: element 3 of k0, erased at 65.000 s, was read on n2 5.100 s later, before any fault
     too-short: no earlier removal was tested after fault 1: disaster; start it later, or shorten `within`
     not-read-at-end: k0 was not read after the time limit of its last removal
@@ -355,9 +357,9 @@ fn each_history_has_its_verdict() {
     anonymous-access: the system accepted a request without a credential at 101.000 s, after fault 1: kill
     revoked-access: 1 revoked credential accepted later than 5s: the system accepted credential 2, revoked at 10.010 s, 90.990 s later, after fault 1: kill
     access-lost: 1 of 1 granted credential still refused at the end: the system refused credential 1, after fault 1: kill
-    no-success: no revoked credential was tried after the time limit; the last error: timed out
-    no-success: no revoked credential was tried after the time limit
-    ok: found none of the drill's values in 50 kB of backups; this does not prove encryption: firedrill sees neither other encodings and compression than gzip and zstd, nor whether disks are encrypted
+    no-success: no revocation succeeded; the last error: timed out
+    no-success: no revoked credential was accepted or refused after the time limit
+    ok: found none of the drill's values in 50 kB of backups; this does not prove encryption: firedrill sees only common encodings, gzip and zstd, and not whether disks are encrypted
     plaintext-found: the drill's values are in clear text in backups (dump.gz)
     not-examined: there was nothing to examine in backups
     not-examined: not all backups could be examined: dump.gz: permission denied

@@ -1,6 +1,8 @@
 //! The sentences of the checks of data protection.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod searches;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::facts::{self, Cause, Loss, Sighting, Step, UnluckyLoss, Use};
@@ -8,10 +10,11 @@ use super::writes::Write;
 use super::{Injected, ProtectionCheck, injected};
 use crate::describe::{self, count};
 use crate::names::Names;
-use firedrill_record::history::protection::{Place, Source};
+use firedrill_record::history::protection::Source;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Key, Outcome, Record, Time};
 use firedrill_record::quantity::Span;
+pub(super) use searches::*;
 
 pub(super) const REMOVAL: &str = "removal";
 pub(super) const REVOCATION: &str = "revocation";
@@ -23,8 +26,8 @@ const ARCHIVE_GAP: &str = "the backup folder changed after the oldest missing wr
  the archive may be missing, or was not replayed";
 pub(super) const INTERRUPTED: &str = "a backup was still running when it was interrupted";
 pub(super) const NO_BACKUP: &str = "no backup finished; let the drill run longer";
-pub(super) const NEWER_GRANTS: &str =
-    "all refused credentials are newer than the latest backup: replay the grants, too";
+pub(super) const NO_GRANT_RESTORED: &str = "the restore brought back no credential, so it does \
+ not show that revoked ones stay revoked; make the backup later";
 pub(super) const NO_FAULT: &str = "no fault was injected";
 pub(super) const NO_WRITE: &str = "no write was acknowledged, so there was nothing to find";
 pub(super) const LEFT_OUT: &str = "removed, or lost in a restore";
@@ -322,42 +325,12 @@ pub(super) fn revoked(
     )
 }
 
-pub(super) fn plaintext(found: &BTreeSet<(Place, &str)>) -> String {
-    let mut first: Vec<_> = found.iter().collect();
-    first.dedup_by_key(|(place, _)| *place);
-    let first = Vec::from_iter(first.iter().map(|(place, name)| format!("{place} ({name})")));
-    format!("the drill's values are in clear text in {}", first.join(", "))
-}
-
-pub(super) fn places(found: &BTreeSet<(Place, &str)>) -> Vec<String> {
-    let lines = found.iter().map(|(place, name)| format!("{place}: {name}"));
-    lines.filter(|_| found.len() > 1).take(40).collect()
-}
-
-pub(super) fn skipped(place: Place, why: &str) -> String {
-    format!("not all {place} could be examined: {why}")
-}
-
-pub(super) fn nothing_examined(place: Place) -> String {
-    format!("there was nothing to examine in {place}")
-}
-
-pub(super) fn no_plaintext(examined: &BTreeMap<Place, u64>) -> String {
-    let all = Vec::from_iter(
-        examined.iter().map(|(place, bytes)| format!("{} of {place}", size(*bytes))),
-    );
-    format!(
-        "found none of the drill's values in {}; this does not prove encryption: firedrill sees \
-         neither other encodings \
-         and compression than gzip and zstd, nor whether disks are encrypted",
-        all.join(", ")
-    )
-}
-
-pub(super) fn left_out(removed: usize, lost: usize) -> String {
+pub(super) fn left_out(removed: usize, lost: usize, reads: usize) -> String {
     let lost = (lost > 0)
         .then(|| format!(", and {} that `data-loss` judges", count(lost, "lost element")));
-    format!("without {}{}", count(removed, "removed element"), lost.unwrap_or_default())
+    let reads = (reads > 0).then(|| format!(", and {} during a restore", count(reads, "read")));
+    let others = lost.unwrap_or_default() + &reads.unwrap_or_default();
+    format!("without {}{others}", count(removed, "removed element"))
 }
 
 pub(super) fn erased(all: usize, failed: usize, within: Span) -> String {
@@ -368,6 +341,16 @@ pub(super) fn erased(all: usize, failed: usize, within: Span) -> String {
         "none of {all} was read later than {within} after its removal{}",
         failed.unwrap_or_default()
     )
+}
+
+pub(super) fn lost_grants(lost: usize) -> String {
+    match lost {
+        0 => String::new(),
+        _ => format!(
+            ", without {} from after the backup that a restore lost",
+            count(lost, "credential")
+        ),
+    }
 }
 
 pub(super) fn last_error(record: &Record) -> Option<&str> {
@@ -389,8 +372,13 @@ pub(super) fn ceased(change: &str, why: Option<&str>) -> String {
     with_error(format!("no {change} succeeded after the last heal"), why)
 }
 
-pub(super) fn no_revocation(why: Option<&str>) -> String {
-    with_error("no revoked credential was tried after the time limit".into(), why)
+pub(super) fn no_revocation(revoked: usize, why: Option<&str>) -> String {
+    let text = match (revoked, why) {
+        (0, None) => "no credential was revoked; raise `rate`, or let the drill last longer",
+        (0, Some(_)) => "no revocation succeeded",
+        _ => "no revoked credential was accepted or refused after the time limit",
+    };
+    with_error(text.into(), why)
 }
 
 pub(super) fn credential_unread(key: Key, why: Option<&str>) -> String {
@@ -448,15 +436,6 @@ pub(super) fn newer_copy(fault: Injected, age: Duration) -> String {
          restore ended",
         name(fault),
         time(age)
-    )
-}
-
-pub(super) fn little_traffic(bytes: u64, writes: usize) -> String {
-    format!(
-        "{} on the links are too few for {}: do the nodes replicate, through their \
-         `{{address.PORT}}`?",
-        size(bytes),
-        count(writes, "write")
     )
 }
 

@@ -118,8 +118,8 @@ impl<'a> NetworkFault<'a> {
     }
 
     /// A route on which an outside host carried the load to a node, past this fault: it is meant for the clients of
-    /// that node, for a node that called that host, or for a link that did not carry the load, although its other end had
-    /// the load, too.
+    /// that node, for a node that called that host, or for a link that did not carry the load, although its other end
+    /// had the load, too.
     fn spared_caller(&self) -> Option<&'a Route> {
         let (busy, is_idle) = (busy_routes(self.run, self.period()), self.is_idle());
         busy.iter().copied().find(|route| {

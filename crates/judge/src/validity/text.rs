@@ -11,6 +11,8 @@ pub const NOT_MEASURED: &str =
 
 pub const NO_END: &str = "the record has no end: the runner died during the drill";
 
+pub const ALLOW_DEATHS: &str = "if nodes are meant to exit and be restarted, add the check \
+     `node-deaths: {max: N}`; with `max: 0`, a death fails the drill";
 pub const NO_DEATH: &str = "no node died unexpectedly";
 
 pub const NO_OPERATION: &str = "the clients invoked no operation";

@@ -151,6 +151,39 @@ fn history_is_judged_like_a_subscriber() {
 }
 
 #[test]
+fn history_that_does_not_grow_is_complete_if_another_one_is_longer() {
+    let code = |node: &str| {
+        let finding = judge("", |all, sent, _| {
+            let mut frozen = Listing::new(0, Stored::Cut(sent[..5].into()));
+            frozen.node = Some(node.into());
+            store(all, Stored::All(sent.into()));
+            all.stored.push(frozen);
+        });
+        finding.code
+    };
+    assert_eq!(["n2", "standby"].map(code), [Code::LostMessage, Code::Ok]);
+}
+
+#[test]
+fn histories_that_are_all_cut_prove_no_loss() {
+    let finding = judge("", |all, sent, _| {
+        store(all, Stored::Cut(sent[5..].into()));
+        all.stored.push(Listing::new(0, Stored::Cut(sent[6..].into())));
+    });
+    assert_eq!(finding.code, Code::HistoryUnread);
+}
+
+#[test]
+fn disconnection_after_the_load_is_harmless_with_all_messages() {
+    let finding = judge("", |all, _, _| {
+        let closed = SubscriberEvent::Disconnected { reason: "expired".into(), is_local: false };
+        all.subscribers[0].events.push((ms(30_000.0), closed));
+        all.drained = Some(ms(60_000.0));
+    });
+    assert_eq!(finding.code, Code::Ok);
+}
+
+#[test]
 fn gap_must_be_filled_in_time() {
     let with = |at, event: fn(&[Message]) -> SubscriberEvent| {
         judge("", |all, sent, _| {
@@ -194,6 +227,6 @@ fn findings_are_described() {
         subscriber 1 (connected to n2) received message 0-0-9 with the cursor 1, which had named message 0-0-1; publisher 0 sent it via n2 at 4.600 s, acknowledged at 4.610 s (600 ms after the heal of fault 1: kill n1)
     orders-differ: 1 message of unknown outcome received by only some subscribers; in all 31 acknowledged messages for 4 subscribers
         subscriber 0 (connected to n2) never received message 0-0-10, which others did; publisher 0 sent it via n2 at 5.100 s, outcome unknown (1.100 s after the heal of fault 1: kill n1)
-    resume-untested: subscribers were disconnected, but no message was acknowledged while one was away, so nothing shows that they can resume; raise `rate` or `reconnect.backoff`, set `offline`, or allow losses with `guarantee: at-most-once`
+    resume-untested: subscribers were disconnected, but no message was acknowledged while one was away, so resuming is untested; raise `rate` or `reconnect.backoff`, set `offline`, or allow losses with `guarantee: at-most-once`
     ");
 }

@@ -36,6 +36,28 @@ pub enum Observation {
     /// A search for the drill's own values in so many `bytes`. It `found` them in these files or links, and could not
     /// read those in `skipped`.
     Scan { place: Place, bytes: u64, found: Vec<String>, skipped: Vec<String> },
+    /// A search for the elements of sets, in the data at the time `from`, or in a backup that began then. It found
+    /// these `removed` ones, each in a file, and counts the `others`. It could not read the files in `skipped`.
+    Remains {
+        place: Place,
+        from: Time,
+        removed: Vec<(Key, i64, String)>,
+        others: u64,
+        skipped: Vec<String>,
+    },
+    /// A probe `tls` has tested a node only in part.
+    TlsLimit { probe: String, node: NodeId, limit: TlsLimit },
+}
+
+/// The part of a node's encryption that a probe has tested.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum TlsLimit {
+    /// It refuses this user without TLS.
+    User(String),
+    /// Its port redirects to HTTPS.
+    Redirect,
 }
 
 /// What answered a read.

@@ -45,8 +45,14 @@ fn client(spec: ClientSpec, run: String) -> GroupClient {
         spec,
         ClientSpec::Store | ClientSpec::Etcd(_) | ClientSpec::Redis(_) | ClientSpec::Exec(_)
     );
-    let options =
-        DriverOptions { model: Model::Set, keys: 1, timeout: TIMEOUT, resends: false, run };
+    let options = DriverOptions {
+        model: Model::Set,
+        keys: 1,
+        timeout: TIMEOUT,
+        resends: false,
+        has_labels: false,
+        run,
+    };
     GroupClient { name, driver: make_driver(spec, options), prepare_writes, key }
 }
 

@@ -93,6 +93,7 @@ impl Converter<'_> {
             users: client.users,
             login_captures: login.map(|step| step.captures).unwrap_or_default(),
             resends: workload.resends(),
+            has_labels: false,
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,
             operations: self.operations(workload.model)?,

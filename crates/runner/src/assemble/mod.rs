@@ -27,6 +27,7 @@ use firedrill_consistency::streaming::Streaming;
 use firedrill_http::tls::Tls;
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::{RunCheck, Scope, ScopedCheck, Spec, spec};
+use firedrill_record::history::protection::Place;
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::{self as scenario, ClientSpec, Hook, Scenario};
@@ -67,11 +68,12 @@ pub fn scenario_driver(
     let Some(workload) = scenario.workload.clone() else {
         return Box::new(|_| Ok(Arc::new(NoClients)));
     };
-    let is_marked = scenario.has_disaster() || scenario.has_check("no-plaintext");
+    let has_labels = [Place::Data, Place::Backups].iter().any(|place| scenario.erases_in(*place));
+    let is_marked = has_labels || scenario.has_disaster() || scenario.has_check("no-plaintext");
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
     let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());
-    let inner = workload_driver(workload, renewal, &name);
+    let inner = workload_driver(workload, renewal, &name, has_labels);
     match model {
         Model::Access => {
             Box::new(move |book| Ok(Arc::new(WithAccess::new(inner(book)?, book, &run, timeout))))
@@ -85,17 +87,30 @@ fn workload_driver(
     workload: scenario::Workload,
     renewal: Option<std::num::NonZeroU64>,
     run: &str,
+    has_labels: bool,
 ) -> MakeDriver {
     let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
         return Box::new(move |book| {
-            let (options, api) = http::options(&client, &workload)?;
+            let (options, mut api) = http::options(&client, &workload)?;
+            api.has_labels = has_labels;
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
     let (resends, run) = (workload.resends(), run.into());
-    make_driver(workload.client.value, DriverOptions { model, keys, timeout, resends, run })
+    make_driver(
+        workload.client.value,
+        DriverOptions { model, keys, timeout, resends, has_labels, run },
+    )
+}
+
+#[cfg(feature = "postgres")]
+fn postgres_login(client: scenario::PostgresClient) -> postgres::Login {
+    let sslmode = client.mode();
+    let scenario::PostgresClient { user, password, database, sslmode: _, tls } = client;
+    let (password, tls) = (password.map(|password| password.value), tls.map(tls_config));
+    postgres::Login { user, password, database, sslmode, tls: tls.unwrap_or_default() }
 }
 
 /// The options that all drivers have.
@@ -107,6 +122,12 @@ struct DriverOptions {
     /// Whether writes are sent again.
     #[cfg_attr(not(feature = "nats"), expect(dead_code))]
     resends: bool,
+    /// Whether the elements of sets are stored as texts.
+    #[cfg_attr(
+        not(any(feature = "etcd", feature = "mysql", feature = "postgres", feature = "redis")),
+        expect(dead_code)
+    )]
+    has_labels: bool,
     /// The name that separates its data from that of other runs and clients.
     run: String,
 }
@@ -130,7 +151,8 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
             }
             #[cfg(feature = "etcd")]
             ClientSpec::Etcd(client) => {
-                let etcd = etcd::Etcd::new(book, model, keys, timeout, &run)?;
+                let etcd = etcd::Etcd::new(book, model, keys, timeout, &run)?
+                    .with_labels(options.has_labels);
                 let scenario::EtcdClient { username, password, tls } = client;
                 let login = username.zip(password.map(|password| password.value));
                 Arc::new(etcd.with_access(login, tls.map(tls_config).as_ref())?)
@@ -145,21 +167,21 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
                     redis::Login { username, password: Some(password.value) }
                 });
                 let (sentinel, tls) = (sentinel.unwrap_or_default(), tls.map(tls_config));
-                let options = redis::Options { master, login, sentinel, tls };
-                Arc::new(redis::Redis::new(book, options, timeout, &run)?)
+                let access = redis::Options { master, login, sentinel, tls };
+                Arc::new(
+                    redis::Redis::new(book, access, timeout, &run)?.with_labels(options.has_labels),
+                )
             }
             #[cfg(feature = "mysql")]
-            ClientSpec::Mysql(client) => {
-                Arc::new(mysql::driver(client, book, model, keys, timeout, &run)?)
-            }
+            ClientSpec::Mysql(client) => Arc::new(
+                mysql::driver(client, book, model, keys, timeout, &run)?
+                    .with_labels(options.has_labels),
+            ),
             #[cfg(feature = "postgres")]
             ClientSpec::Postgres(client) => {
-                let sslmode = client.mode();
-                let scenario::PostgresClient { user, password, database, sslmode: _, tls } = client;
-                let password = password.map(|password| password.value);
-                let tls = tls.map(tls_config).unwrap_or_default();
-                let login = postgres::Login { user, password, database, sslmode, tls };
-                Arc::new(postgres::Postgres::new(book, login, model, keys, timeout, &run)?)
+                let login = postgres_login(client);
+                let postgres = postgres::Postgres::new(book, login, model, keys, timeout, &run)?;
+                Arc::new(postgres.with_labels(options.has_labels))
             }
             ClientSpec::Exec(client) => {
                 let env = client.env.into_iter().map(|(name, secret)| (name, secret.value));
@@ -192,24 +214,13 @@ fn tls(client: &scenario::HttpClient) -> Option<Tls> {
 
 /// What is wrong with the TLS options of a client, and with the files that they name.
 pub(super) fn tls_error(client: &ClientSpec) -> Option<String> {
-    let (options, tls) = match client {
-        ClientSpec::Http(http) => (http.tls.as_ref(), tls(http)),
-        ClientSpec::Websocket(websocket) => (websocket.0.tls.as_ref(), tls(&websocket.0)),
-        ClientSpec::Mqtt(mqtt) => (mqtt.tls.as_ref(), mqtt.tls.clone().map(tls_config)),
-        ClientSpec::Nats(nats) => (nats.tls.as_ref(), nats.tls.clone().map(tls_config)),
-        ClientSpec::Etcd(etcd) => (etcd.tls.as_ref(), etcd.tls.clone().map(tls_config)),
-        ClientSpec::Redis(redis) => (redis.tls.as_ref(), redis.tls.clone().map(tls_config)),
-        ClientSpec::Postgres(postgres) => match postgres.validate() {
-            Err(error) => return Some(error.to_string()),
-            Ok(()) => (postgres.tls.as_ref(), postgres.tls.clone().map(tls_config)),
-        },
-        ClientSpec::Mysql(mysql) => match mysql.validate() {
-            Err(error) => return Some(error.to_string()),
-            Ok(()) => (mysql.tls.as_ref(), mysql.tls.clone().map(tls_config)),
-        },
-        _ => return None,
+    let conflict = match client {
+        ClientSpec::Postgres(postgres) => postgres.validate().err(),
+        ClientSpec::Mysql(mysql) => mysql.validate().err(),
+        _ => None,
     };
-    let conflict = options.and_then(|options| options.validate().err());
+    let conflict = conflict.or_else(|| client.tls()?.validate().err());
+    let tls = client.http().map_or_else(|| client.tls().cloned().map(tls_config), tls);
     conflict.map(|error| error.to_string()).or_else(|| Some(tls?.config().err()?.to_string()))
 }
 

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+
 use firedrill_record::inventory::AddressBook;
 use firedrill_scenario::MysqlClient;
 use firedrill_workload::Model;
 use firedrill_workload::client::ClientError;
-use firedrill_workload::client::mysql::{Login, Mysql};
+use firedrill_workload::client::mysql::{Login, Mysql, log_in};
 
 /// Returns the driver for the nodes in `book`. `keys` is the number of bank accounts.
 pub(super) fn driver(
@@ -29,11 +31,13 @@ fn login(client: MysqlClient) -> Login {
 
 /// The client's login, for the probe `tls`.
 pub(super) fn probe_login(client: MysqlClient) -> firedrill_probe::tls::Login {
-    Box::new(move |address, tries_plaintext| {
-        let login = login(client.clone());
-        let accepts = async move {
-            firedrill_workload::client::mysql::log_in(login, &address, tries_plaintext).await
-        };
-        Box::pin(async { accepts.await.map_err(|error| error.to_string()) })
-    })
+    let user = client.user.clone();
+    let attempt =
+        Box::new(move |(address, tries_plaintext): (String, bool)| -> BoxFuture<'static, _> {
+            let login = login(client.clone());
+            Box::pin(async move {
+                log_in(login, &address, tries_plaintext).await.map_err(|error| error.to_string())
+            })
+        });
+    firedrill_probe::tls::Login { user, attempt }
 }

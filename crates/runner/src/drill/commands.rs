@@ -39,13 +39,14 @@ impl Drill {
             return Ok(());
         }
         self.emit(EventKind::Stage(Stage::Initialize));
-        let purpose = Purpose {
-            stage: Stage::Initialize,
-            target: self.target.as_ref(),
-            nodes: &[],
-            are_down: false,
-        };
+        let all = Vec::from_iter(self.options.plan.inventory.ids().cloned());
         for command in &self.options.initialize {
+            let purpose = Purpose {
+                stage: Stage::Initialize,
+                target: self.target.as_ref(),
+                nodes: if command.uses_data() { &all } else { &[] },
+                are_down: false,
+            };
             let result =
                 self.run_command(command, purpose, systems, self.stop.soft.cancelled()).await;
             result.ok_or(Abort::Interrupted)?.map_err(Abort::Initialize)?;
@@ -138,7 +139,8 @@ impl Drill {
         Ok(selector.choose(nodes)?.into_iter().map(Some).collect())
     }
 
-    /// Replaces `{backups}`, and the placeholders of the node. In `initialize`, the latter are text.
+    /// Replaces `{backups}`, and the placeholders of the node. In `initialize`, the latter are text unless the command
+    /// has `{data}`.
     async fn fill_for_node(
         &self,
         argv: &[String],
@@ -154,7 +156,7 @@ impl Drill {
                     .protection
                     .as_ref()
                     .map(|options| backups_in(&options.paths.data).display().to_string()),
-                _ if purpose.stage == Stage::Initialize => continue,
+                _ if purpose.stage == Stage::Initialize && purpose.nodes.is_empty() => continue,
                 Variable::Name => node.map(NodeId::to_string),
                 Variable::Zone => {
                     node.and_then(|node| Some(inventory.get(node.as_str())?.zone.clone()))

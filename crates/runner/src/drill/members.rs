@@ -5,6 +5,7 @@
 //! Invariant: between two records of a member, every poll returned the state in the first one. [`Watch::end`] records
 //! all members again, so that the record shows when polling ended.
 
+mod data;
 mod roster;
 
 use std::collections::BTreeMap;
@@ -17,9 +18,10 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::events::Bus;
+use data::{Comparison, Reads};
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
-use firedrill_record::history::{MemberStatus, Membership, NodeEvent, NodeEventKind, Time};
+use firedrill_record::history::{Call, MemberStatus, Membership, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::{Driver, MEMBER_STATUS_TIMEOUT};
 pub(super) use roster::Roster;
@@ -39,6 +41,8 @@ struct PollSummary {
     full_since: Option<Time>,
     /// The client does not support this query, so polling is pointless.
     is_unsupported: bool,
+    /// Whether the latest poll began after the load.
+    is_quiet: bool,
     /// The first member that is not caught up, with its state.
     degraded: Option<String>,
 }
@@ -62,27 +66,43 @@ pub(super) struct Watch {
     stop: CancellationToken,
     summary: watch::Receiver<PollSummary>,
     task: JoinHandle<Vec<NodeId>>,
+    reads: watch::Sender<Reads>,
+    /// Whether it polls the system of the workload.
+    has_load: bool,
 }
 
 impl Watch {
     /// Starts to poll these nodes, except for those that are known not to be members. `group`: the group whose own
-    /// client `driver` is.
+    /// client `driver` is. `calls`: the reads of what the drill writes.
     pub(super) fn start(
         nodes: Vec<NodeId>,
         roster: Arc<Roster>,
         driver: Arc<dyn Driver>,
         bus: Arc<Bus>,
         group: Option<String>,
+        calls: Vec<Call>,
     ) -> Watch {
+        let (reads, has_load) =
+            (watch::Sender::new(Reads { calls, is_quiet: false }), group.is_none());
+        let mut current = reads.subscribe();
         let (sender, summary) = watch::channel(PollSummary::default());
         let stop = CancellationToken::new();
-        let mut poller =
-            Poller { nodes, roster, driver, bus, group, known: BTreeMap::new(), last: None };
+        let mut poller = Poller {
+            nodes,
+            roster,
+            driver,
+            bus,
+            group,
+            known: BTreeMap::new(),
+            last: None,
+            comparison: Comparison::default(),
+        };
         let until = stop.clone();
         let task = runtime::spawn(async move {
             while !until.is_cancelled() {
                 let before = sender.borrow().full_since;
-                let summary = poller.poll(before).await;
+                let reads = current.borrow_and_update().clone();
+                let summary = poller.poll(before, &reads).await;
                 let is_unsupported = summary.is_unsupported;
                 sender.send_replace(summary);
                 if is_unsupported {
@@ -96,7 +116,17 @@ impl Watch {
             }
             poller.record_last_states()
         });
-        Watch { stop, summary, task }
+        Watch { stop, summary, task, reads, has_load }
+    }
+
+    /// Declares that no client writes any more. `final_calls`: the reads of all data of the workload.
+    pub(super) fn end_load(&self, final_calls: &[Call]) {
+        self.reads.send_modify(|reads| {
+            reads.is_quiet = true;
+            if self.has_load {
+                reads.calls = final_calls.into();
+            }
+        });
     }
 
     pub(super) fn latest(&self) -> LatestPoll {
@@ -106,12 +136,14 @@ impl Watch {
     /// Returns when all members have recovered after `healed`, when `limit` has passed, or when the client does not
     /// support the query.
     pub(super) async fn wait_for_recovery(&mut self, healed: Time, limit: Time) {
+        let compares = !self.reads.borrow().calls.is_empty();
         let over = |summary: &PollSummary| {
             let recovered = summary.full_since.is_some_and(|since| {
                 summary.polled_at >= healed && summary.polled_at.since(since) >= STABLE_FOR
             });
             // Wait for a poll that begins after the limit: it proves that the members were late.
-            recovered || summary.is_unsupported || summary.polled_at > limit
+            let is_over = recovered || summary.polled_at > limit;
+            summary.is_unsupported || is_over && (summary.is_quiet || !compares)
         };
         // Fails if polling has ended.
         let _ = self.summary.wait_for(over).await;
@@ -155,14 +187,15 @@ struct Poller {
     /// Each member's state in the latest poll.
     known: BTreeMap<NodeId, MemberStatus>,
     last: Option<PollTime>,
+    comparison: Comparison,
 }
 
 impl Poller {
-    async fn poll(&mut self, full_before: Option<Time>) -> PollSummary {
+    async fn poll(&mut self, full_before: Option<Time>, reads: &Reads) -> PollSummary {
         let started_at = self.bus.clock.now();
         let answer = timeout(MEMBER_STATUS_TIMEOUT, self.driver.member_statuses()).await;
         let before_this = self.last.map_or(started_at, |last| last.started_at);
-        let poll = PollTime { started_at, ended_at: self.bus.clock.now(), before: before_this };
+        let mut poll = PollTime { started_at, ended_at: self.bus.clock.now(), before: before_this };
         let is_unsupported = matches!(answer, Ok(None));
         let why = match answer {
             Ok(None) => "the client does not support member states",
@@ -171,6 +204,20 @@ impl Poller {
         };
         let mut states: BTreeMap<NodeId, MemberStatus> =
             answer.ok().flatten().into_iter().flatten().collect();
+        let is = |node: &NodeId, kind| self.roster.of(node).unwrap_or(Membership::Replica) == kind;
+        let mut members = self.nodes.iter().filter(|node| !is(node, Membership::Outsider));
+        if members.all(|node| states.get(node) == Some(&MemberStatus::Full)) {
+            let replicas = self.nodes.iter().filter(|node| is(node, Membership::Replica));
+            let replicas = Vec::from_iter(replicas.cloned());
+            let lacking = self
+                .comparison
+                .poll(self.driver.as_ref(), &replicas, reads, full_before.is_some())
+                .await;
+            if !lacking.is_empty() {
+                poll.ended_at = self.bus.clock.now();
+            }
+            states.extend(lacking);
+        }
         let mut degraded = None;
         for node in self.nodes.clone() {
             if self.roster.of(&node) == Some(Membership::Outsider) {
@@ -185,7 +232,13 @@ impl Poller {
         }
         self.last = Some(poll);
         let full_since = degraded.is_none().then(|| full_before.unwrap_or(started_at));
-        PollSummary { polled_at: started_at, full_since, is_unsupported, degraded }
+        PollSummary {
+            polled_at: started_at,
+            full_since,
+            is_unsupported,
+            is_quiet: reads.is_quiet,
+            degraded,
+        }
     }
 
     /// Records the state of a node if it changed.

@@ -263,6 +263,7 @@ impl Drill {
             if is_due {
                 (timeline.waited, timeline.has_injected) = (Duration::ZERO, true);
                 self.options.probes.iter().for_each(|probing| probing.probe.mark_faults_started());
+                self.measure_output();
                 let injection = Box::pin(self.inject(reconciler, systems, inventory, fault));
                 changes.push(Box::pin(self.reserve.during(injection)));
             } else {

@@ -17,7 +17,7 @@ use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_record::history::run::Stage;
-use firedrill_record::history::{Header, LoadSpan, Membership, Time};
+use firedrill_record::history::{Call, Header, LoadSpan, Membership, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_workload::{Sink, engine, final_reads};
 
@@ -52,7 +52,7 @@ impl Drill {
             result = self.announce_abort(self.with_nodes(make_driver, commands).await);
             self.emit(EventKind::Stage(Stage::Restore));
             left_behind = self.restore().await;
-            self.search_logs().await;
+            self.search_output().await;
         }
         let torn_down = self.tear_down(&teardown).await;
         (result.and_then(|()| self.announce_abort(torn_down)).err(), left_behind)
@@ -113,6 +113,9 @@ impl Drill {
         if !members.is_empty() && loaded.is_ok() && self.healed.lock().is_some() {
             self.emit(EventKind::Stage(Stage::CatchUp));
         }
+        let final_calls = loaded.iter().flatten().flat_map(|summary| &summary.final_calls);
+        let final_calls = Vec::from_iter(final_calls.filter(|call| call.is_read()).cloned());
+        members.iter().for_each(|(watch, _)| watch.end_load(&final_calls));
         let waits = members.into_iter().map(|m| self.wait_for_members(m, loaded.is_ok()));
         let recovered = try_join_all(waits).await;
         let read = async {
@@ -123,6 +126,7 @@ impl Drill {
                 .await
                 .transpose()?;
             self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
+            self.unless_stopped(Box::pin(self.search_running_nodes())).await?;
             let degraded = self.steady_members.lock().iter().find_map(|poll| poll.objection(None));
             degraded.map_or_else(|| self.check_health(), |why| Err(Abort::StillDegraded(why)))
         };
@@ -133,7 +137,7 @@ impl Drill {
             self.clean_up(system.driver.as_ref(), read.as_ref().err()).await;
         }
         read?;
-        self.unless_stopped(self.search_storage()).await
+        self.unless_stopped(self.search_stopped_nodes()).await
     }
 
     /// Polls the members of a system for a check or the steady state. Also returns how long they may take to recover.
@@ -148,8 +152,18 @@ impl Drill {
             nodes.retain(|_, endpoints| !endpoints.is_empty());
         }
         let (roster, driver) = (system.roster.clone(), system.driver.clone());
+        let Header { workload, .. } = &self.options.header;
+        let reads = match (&system.group, workload.model.as_str()) {
+            (Some(_), _) => Vec::from_iter(system.marker_key().map(|key| Call::Elements { key })),
+            (None, "set") => (0..workload.keys).map(|key| Call::Elements { key }).collect(),
+            (None, "log") => (0..workload.keys).map(|key| Call::ReadLog { key, from: 0 }).collect(),
+            (None, "register") => (0..workload.keys).map(|key| Call::Read { key }).collect(),
+            (None, "counter") => (0..workload.keys).map(|key| Call::Total { key }).collect(),
+            (None, "bank") => vec![Call::Balances],
+            _ => vec![],
+        };
         let (nodes, group) = (nodes.into_keys().collect(), system.name().map(String::from));
-        let watch = Watch::start(nodes, roster, driver, self.bus.clone(), group);
+        let watch = Watch::start(nodes, roster, driver, self.bus.clone(), group, reads);
         self.steady_members.lock().extend(wait.map(|_| watch.latest()));
         Some((watch, within))
     }
@@ -261,8 +275,9 @@ impl Drill {
         let resends = self.options.pace.as_ref().is_some_and(|pace| pace.retries.resend);
         if let (Ok(Some(summary)), true) = (&ended, resends) {
             self.emit(EventKind::Note(match summary.resent {
-                0 => "no write of unknown outcome was sent again, so the system got no copy to drop; \
-                      `pause` or `latency` causes such writes".into(),
+                0 => "no write of unknown outcome was sent again, so the system got no copy to \
+                    drop; `pause` or `latency` causes such writes"
+                    .into(),
                 count => format!("writes of unknown outcome that were sent again: {count}"),
             }));
         }

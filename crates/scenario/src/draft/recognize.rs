@@ -55,28 +55,23 @@ const TOOLS: &[&str] = &[
 ];
 const PROXIES: &[&str] =
     &["nginx", "haproxy", "traefik", "caddy", "envoy", "httpd", "lb", "proxy", "gateway"];
-/// Servers whose ports users do not connect to with HTTP.
-const BACKGROUND: &[&str] = &[
-    "kafka",
-    "zookeeper",
-    "mongo",
-    "mongodb",
-    "rabbitmq",
-    "nats",
-    "memcached",
-    "mosquitto",
-    "prometheus",
-    "grafana",
-    "alertmanager",
-    "exporter",
-    "sentinel",
-    "pgbouncer",
-    "proxysql",
-    "adminer",
-    "pgadmin4",
-    "mailhog",
-    "mailpit",
-];
+/// Servers that do not speak HTTP with users.
+const BACKGROUND: &str =
+    "kafka zookeeper mongo mongodb rabbitmq nats memcached mosquitto sentinel pgbouncer proxysql";
+/// Servers for the operators. They speak HTTP.
+const OPERATIONS: &str = "grafana prometheus alertmanager exporter adminer pgadmin pgadmin4 \
+    phpmyadmin mailhog mailpit maildev kibana jaeger zipkin loki promtail tempo cadvisor \
+    portainer watchtower commander flower otel opentelemetry dozzle ui express insight \
+    redisinsight admin";
+/// Proxies. If one is published, and is not where the clients connect, the load bypasses it.
+const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysql";
+/// Words in the names of services that run once.
+const JOBS: &str = "init initialize initializer initdb setup migrate migration migrations \
+    migrator seed seeder bootstrap provision configure configurator create createbuckets install \
+    installer import fixtures permissions chown certbot \
+    collectstatic prestart createsuperuser composer wpcli";
+/// Programs that end at once.
+const SHORT_PROGRAMS: &[&str] = &["echo", "true", "exit", "chown", "chmod", "cp", "mkdir"];
 /// Words that tell the members of one group apart.
 const ROLES: &[&str] =
     &["primary", "master", "replica", "slave", "standby", "secondary", "leader", "follower"];
@@ -95,6 +90,37 @@ impl Component {
 
     fn is(&self, words: &[&str]) -> bool {
         has_word(self.image_name(), words) || has_word(&self.name, words)
+    }
+
+    fn is_one_of(&self, words: &str) -> bool {
+        self.is(&Vec::from_iter(words.split(' ')))
+    }
+
+    /// Whether it seems to end by itself.
+    pub(super) fn is_job(&self) -> bool {
+        let is_named = has_word(&self.name, &Vec::from_iter(JOBS.split(' ')));
+        let is_short =
+            self.command.split(' ').next().is_some_and(|program| SHORT_PROGRAMS.contains(&program));
+        let has_task =
+            has_word(&self.command, &["migrate", "collectstatic", "install", "create", "upgrade"]);
+        // A command may prepare a server, and then start it.
+        let is_task = has_task && !self.command.contains(['&', ';']);
+        let runs_once = self.restart == "no" && self.health_check.is_empty() && !self.is_database();
+        self.ports.is_empty()
+            && !["always", "unless-stopped"].contains(&self.restart.as_str())
+            && !has_word(&self.name, &["worker", "consumer", "server"])
+            && (is_named || is_short || is_task || runs_once)
+    }
+
+    /// The path that its health check requests at this port.
+    pub(super) fn health_path(&self, port: u16) -> Option<&str> {
+        let url = self.health_check.split([' ', '"', '\'', ';', ')']).find_map(|word| {
+            word.strip_prefix("http://").or(word.starts_with("localhost:").then_some(word))
+        })?;
+        let (host, path) = url.split_at(url.find('/')?);
+        let is_port =
+            host.rsplit_once(':').map_or(Some(80), |(_, own)| own.parse().ok()) == Some(port);
+        (is_port && !path.contains(['$', '{'])).then_some(path)
     }
 
     /// Its name without numbers and roles.
@@ -171,7 +197,40 @@ impl Component {
     }
 }
 
+/// How much the loss of a group matters, the most first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Importance {
+    /// The users connect to it.
+    Entry,
+    /// It has data.
+    Store,
+    /// Others can call it, or it has replicas.
+    Server,
+    Worker,
+    /// It serves the operators, may be a job, or gets none of the load.
+    Tool,
+}
+
 impl DraftGroup<'_> {
+    pub fn importance(&self, entry: &DraftGroup) -> Importance {
+        let any = |is_so: fn(&Component) -> bool| self.components.iter().any(|one| is_so(one));
+        if self.name == entry.name {
+            Importance::Entry
+        } else if any(|one| one.is_one_of(OPERATIONS) || one.is_published && one.is_one_of(FRONTS))
+        {
+            Importance::Tool
+        } else if any(|one| one.is_database() || one.is_one_of(BACKGROUND)) {
+            Importance::Store
+        } else if self.components.len() > 1 || any(|one| !one.ports.is_empty() || one.replicas > 1)
+        {
+            Importance::Server
+        } else if any(|one| one.restart == "on-failure" && one.health_check.is_empty()) {
+            Importance::Tool
+        } else {
+            Importance::Worker
+        }
+    }
+
     /// Whether it is a database with several members.
     pub fn is_cluster(&self) -> bool {
         self.database.is_some() && self.components.iter().map(|c| c.replicas).sum::<u32>() > 1
@@ -215,21 +274,41 @@ pub(super) fn groups(all: &[Component], may_merge: bool) -> Vec<DraftGroup<'_>> 
 
 /// The group to which users most likely send HTTP requests, with its port.
 pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGroup<'a>, u16)> {
-    let is_other_protocol =
-        |port: &u16| [22, 443, 6432, 8443].contains(port) || DATABASES.iter().any(|d| d.1 == *port);
+    let is_other_protocol = |port: &u16| {
+        [22, 443, 5005, 6432, 8443, 9229].contains(port) || DATABASES.iter().any(|d| d.1 == *port)
+    };
     let candidates = groups.iter().filter(|group| group.database.is_none()).filter_map(|group| {
         let component = group
             .components
             .first()
-            .filter(|component| !component.is(BACKGROUND) && !component.is_database())?;
+            .filter(|component| !component.is_one_of(BACKGROUND) && !component.is_database())?;
+        // A project without anything else may be the monitoring itself.
+        let is_tool = component.is_one_of(OPERATIONS);
+        if is_tool && groups.iter().any(|group| group.database.is_some()) {
+            return None;
+        }
+        let is_side = component.is(&["keycloak", "minio", "elasticsearch", "cadvisor", "exporter"]);
         let ports = || component.ports.iter().copied().filter(|port| !is_other_protocol(port));
         let usual = [80, 8080, 8000, 3000].into_iter().find(|port| component.ports.contains(port));
         let is_web_server = has_word(component.image_name(), &["nginx", "httpd", "caddy"]);
         let default = (component.ports.is_empty() && is_web_server).then_some(80);
         let port = usual.or(ports().next()).or(default)?;
-        Some(((component.is_published, component.is(PROXIES), usual.is_some()), group, port))
+        Some((
+            (!is_tool, !is_side, component.is_published, component.is(PROXIES), usual.is_some()),
+            group,
+            port,
+        ))
     });
     candidates.rev().max_by_key(|(rank, ..)| *rank).map(|(_, group, port)| (group, port))
+}
+
+/// The host for which Traefik routes requests, by the first rule in the labels.
+pub(super) fn routed_host<'a>(all: &'a [Component], entry: &DraftGroup) -> Option<&'a str> {
+    let services = all.iter().filter(|one| !one.is(&["traefik"]) && !one.is_one_of(OPERATIONS));
+    let host = services
+        .flat_map(|one| one.labels.values())
+        .find_map(|rule| rule.split_once("Host(`")?.1.split_once('`'));
+    host.map(|(host, _)| host).filter(|_| entry.components.iter().any(|one| one.is(&["traefik"])))
 }
 
 /// The label that names the zones, such as `dc` or `com.example.zone`.

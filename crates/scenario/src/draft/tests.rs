@@ -89,3 +89,65 @@ fn system_without_a_port_is_refused() {
     let error = Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[])]);
     assert!(error.unwrap_err().to_string().contains("known database in worker"));
 }
+
+#[test]
+fn large_project_starts_with_the_groups_that_matter_most() {
+    let worker = |name: &str| Component { restart: "always".into(), ..service(name, "app", &[]) };
+    let mut all = Vec::from_iter(["mail", "sms", "push", "index", "resize"].map(worker));
+    all.extend([
+        service("dashboards", "grafana/grafana", &[3000]),
+        service("db-init", "postgres", &[]),
+        Component { command: "python manage.py migrate".into(), ..service("schema", "app", &[]) },
+        service("queue", "rabbitmq", &[]),
+        service("db", "postgres", &[]),
+        Component {
+            health_check: "CMD curl -f http://localhost:8000/up".into(),
+            ..service("api", "app", &[8000])
+        },
+    ]);
+    let text = draft(&all).text;
+    let victims = |start: &str| {
+        let lines = text.lines().filter(|line| line.starts_with(start));
+        Vec::from_iter(lines.filter_map(|line| line.rsplit(' ').next()?.split('/').next()))
+            .join(" ")
+    };
+    assert_eq!(victims("  - {at"), "api queue db mail sms push");
+    assert_eq!(victims("  # - {at"), "index resize dashboards");
+    for part in ["no fault: [db-init, schema]", "{get: \"/up\"}", "node-deaths"] {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+    assert!(!text.contains("status:"), "{text}");
+}
+
+#[test]
+fn declared_port_is_used_or_named() {
+    let monitoring =
+        [service("a", "grafana/grafana", &[3000]), service("b", "prom/prometheus", &[9090])];
+    assert!(draft(&monitoring).text.contains("ports: {client: {a: 3000}}"));
+    let error =
+        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092])]);
+    assert!(error.unwrap_err().to_string().contains("which client fits log:9092"));
+}
+
+#[test]
+fn side_services_and_bypassed_proxies_are_not_drilled_first() {
+    let published =
+        |name, image, port| Component { is_published: true, ..service(name, image, &[port]) };
+    let text = draft(&[
+        published("edge", "nginx", 443),
+        published("login", "keycloak", 8080),
+        published("api", "", 5000),
+    ])
+    .text;
+    assert!(
+        text.contains("{client: {api: 5000}}")
+            && text.contains("# - {at: 55s, for: 5s, inject: {kill: {nodes: edge"),
+        "{text}"
+    );
+    let routed = Component {
+        labels: [("traefik.rule".into(), "Host(`app.test`)".into())].into(),
+        ..service("app", "", &[])
+    };
+    let text = draft(&[published("edge", "traefik", 80), routed]).text;
+    assert!(text.contains("{get: /, headers: {Host: app.test}}"), "{text}");
+}

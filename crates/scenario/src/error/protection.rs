@@ -34,10 +34,12 @@ pub enum ProtectionError {
     NoPlaces,
     #[error("firedrill cannot examine the {0} of pods")]
     PlaceInPods(Place),
-    #[error("client `{0}` writes only numbers, which `no-plaintext` cannot recognise")]
+    #[error("client `{0}` writes only numbers, which a search of files cannot recognise")]
     NoUniqueValues(&'static str),
     #[error("check `erasure` needs the operation `remove`")]
     NoRemove,
+    #[error("check `erasure` searches the backups that the drill makes, and it makes none")]
+    NoBackup,
     #[error("the nodes of a probe cannot depend on a leader")]
     ProbeOfLeader,
     #[error(
@@ -65,6 +67,7 @@ impl ProtectionError {
             }
             Self::CheckAcrossRestore(_) => "use the model `set`, or leave out this check",
             Self::NoUniqueValues(_) => "use a client of a database, or `http`",
+            Self::NoBackup => "add `backup`, or leave out `backups`",
             Self::NoRemove => "add it to `operations`",
             Self::ProbeOfLeader => "select `all` or `GROUP/all`",
             _ => return None,

@@ -12,17 +12,46 @@ pub enum RateError {
     TooLong(Span),
     #[error("each stage needs either `hold` or `ramp`")]
     HoldOrRamp,
-    #[error("the first stage cannot be a `ramp`; begin with `hold`")]
+    #[error(
+        "the first stage cannot be a `ramp`; begin with `hold`, such as `{{hold: 0/s, for: 1s}}`"
+    )]
     StartsWithRamp,
     #[error("`speed` and `scale` must be above 0")]
     NotPositive,
     #[error("it has more than {0} rows; export it with a longer step")]
     TooManyRows(usize),
+    #[error("it has more than {} MiB; export fewer columns", .0 >> 20)]
+    TooLarge(usize),
+    #[error("{0}")]
+    Unreadable(String),
+    #[error("line {0} has more cells than the headings; put quotes around numbers with commas")]
+    ExtraCell(u64),
+    #[error(
+        "its values look like a counter; export their `rate()`, or set `per: 1s` if they are rates"
+    )]
+    Counter,
+    #[error("no row has a time and a rate, with a comma, a semicolon or a tab between them")]
+    NoRows,
+    #[error("its heading counts events, but names no period; set `per`, such as `per: 1m`")]
+    Period,
+    #[error("it is a workbook; save it as CSV")]
+    Workbook,
+    #[error(
+        "line {0} has the time of an earlier line, for another series; export one series, or \
+         their sum"
+    )]
+    SeveralSeries(u64),
+    #[error(
+        "line {line}: `{text}` may be {}; set `{}`",
+        .readings.join(" or "),
+        .fields.join("` or `")
+    )]
+    TwoReadings { line: u64, text: String, readings: [String; 2], fields: [&'static str; 2] },
     #[error("set `column` to the heading of the rates; the headings are: {}", .0.join(", "))]
     Column(Vec<String>),
     #[error(
-        "line {line}: expected a time with all its digits that is not before the one above, found \
-         `{text}`; export dates with times, in UTC"
+        "line {line}: expected a time with all its digits that continues the order of the rows, \
+         found `{text}`; export dates with times, in UTC"
     )]
     Time { line: u64, text: String },
     #[error("line {line}: expected a rate from 0 to 1000000 per second, found `{text}`")]

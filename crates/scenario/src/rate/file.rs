@@ -1,26 +1,23 @@
 //! Reads a rate from a CSV file, as Prometheus, Grafana and spreadsheets save it.
 
+use std::io::Read;
 use std::time::Duration;
 
-use jiff::civil::{DateTime, Time};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::RatePlan;
+use super::captions;
+use super::numbers::{self, DECIMALS, Decimal};
+use super::table::{self, Cell, Columns, Table};
+use super::times::{self, DateOrder, Flaw, TimeUnit, Written};
 use crate::error::RateError;
 use crate::fault::At;
-use firedrill_record::quantity::Rate;
+use firedrill_record::quantity::{Rate, Span};
 
-const ROWS_MAX: usize = 100_000;
 /// A load needs some operations at all times, to show whether the system works.
-const RATE_MIN: f64 = 0.1;
-/// The formats of dates, in the order in which they are tried.
-const DATES: [&str; 8] = [
-    "%Y-%m-%d", "%Y/%m/%d", "%d.%m.%y", "%d.%m.%Y", "%m/%d/%y", "%d/%m/%y", "%m/%d/%Y", "%d/%m/%Y",
-];
-const TIMES: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
+pub(super) const RATE_MIN: f64 = 0.1;
 
-/// A rate over time, from a CSV file whose first column has times.
+/// A rate over time, from a CSV file.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RateFile {
@@ -32,228 +29,169 @@ pub struct RateFile {
     /// The factor of its rates, which are operations per second. Default: 1.
     #[serde(default = "one")]
     scale: f64,
-    /// The heading of the column with the rates. Default: the only one after the times.
+    /// The heading of the column with the rates. Default: the only one with numbers, apart from the times.
     column: Option<String>,
+    /// The time in which a value without a unit counts operations. Default: as its heading says, or else 1s.
+    per: Option<Span>,
+    /// The sign before the fraction of a number. Default: as the file shows.
+    decimal: Option<Decimal>,
+    /// Which of day and month comes first in a date. Default: as the file shows.
+    date_order: Option<DateOrder>,
+    /// What times count if they are numbers. Default: as the file shows, and otherwise seconds.
+    time_unit: Option<TimeUnit>,
 }
 
 fn one() -> f64 {
     1.0
 }
 
-/// Parses `1234.5`, `1,234.5` and `1.2K req/s`. With `has_decimal_comma`, the point and the comma change roles.
-fn number(text: &str, has_decimal_comma: bool) -> Option<f64> {
-    let text: String =
-        text.chars().filter(|c| !c.is_whitespace() && !['\'', '’'].contains(c)).collect();
-    let text = if has_decimal_comma {
-        text.replace('.', "").replace(',', ".")
-    } else {
-        text.replace(',', "")
-    };
-    if let Ok(number) = text.parse::<f64>() {
-        return Some(number).filter(|number| number.is_finite());
-    }
-    let (digits, unit) = text.split_at(text.find(char::is_alphabetic)?);
-    let (size, unit) = match unit.split_at_checked(1) {
-        Some(("k" | "K", rest)) => (1e3, rest),
-        _ => (1.0, unit.strip_prefix("Mil").or(unit.strip_prefix('M')).map_or(unit, |_| "M")),
-    };
-    let per_second = match unit {
-        "" => 1.0,
-        "M" => 1e6,
-        _ => format!("1 {}", unit.replace("ops/", "op/")).parse::<Rate>().ok()?.per_second(),
-    };
-    Some(digits.parse::<f64>().ok()? * size * per_second)
-}
-
-/// Whether a comma in these numbers is the decimal sign.
-fn has_decimal_comma(cells: &[&str], delimiter: u8) -> bool {
-    let digits_after = |cell: &str, sign| {
-        Some(cell.rsplit_once(sign)?.1.chars().take_while(char::is_ascii_digit).count())
-    };
-    let is_decimal = |sign, other| {
-        cells.iter().any(|cell| {
-            digits_after(cell, sign).is_some_and(|n| {
-                n != 3 || cell.rfind(other).is_some_and(|at| Some(at) < cell.rfind(sign))
-            })
-        })
-    };
-    is_decimal(',', '.')
-        || delimiter == b';' && !is_decimal('.', ',') && cells.iter().any(|cell| cell.contains(','))
-}
-
-/// Returns the times in seconds, by the first format in which they are all valid and in order. `Err`: the first cell
-/// that no format reaches.
-fn seconds(cells: &[&str], delimiter: u8) -> Result<Vec<f64>, usize> {
-    let has_comma = has_decimal_comma(cells, delimiter);
-    // Exports have seconds or milliseconds since 1970.
-    let plain = |cell: &str| {
-        let value = number(cell, has_comma)
-            .filter(|_| cell.matches('.').count() < 2 && !cell.contains(':'))?;
-        // A spreadsheet has cut off the digits of a time such as 1.76726E+12.
-        if cell.split_once("E+").is_some_and(|(digits, _)| digits.len() < 10) {
-            return None;
-        }
-        Some(if value > 1e11 { value / 1e3 } else { value })
-    };
-    let exact =
-        |cell: &str| Some(cell.parse::<jiff::Timestamp>().ok()?.as_duration().as_secs_f64());
-    let of_day = |cell: &str| {
-        Some(
-            TIMES
-                .iter()
-                .find_map(|format| Time::strptime(format, cell).ok())?
-                .duration_since(Time::MIN)
-                .as_secs_f64(),
-        )
-    };
-    let dated = |format: &str, cell: &str| {
-        let (date, time) = cell.split_once([' ', 'T']).unwrap_or((cell, "0:00"));
-        let day = jiff::civil::Date::strptime(format, date.trim_end_matches(',')).ok()?;
-        Some(
-            DateTime::from(day).duration_since(DateTime::default()).as_secs_f64()
-                + of_day(time.trim())?,
-        )
-    };
-    let in_order = |parse: &dyn Fn(&str) -> Option<f64>| {
-        let mut all: Vec<f64> = vec![];
-        for cell in cells {
-            match parse(cell).filter(|time| all.last().is_none_or(|last| last <= time)) {
-                Some(time) => all.push(time),
-                None => break,
-            }
-        }
-        all
-    };
-    let all = [in_order(&plain), in_order(&exact), in_order(&of_day)].into_iter();
-    let all = Vec::from_iter(all.chain(DATES.map(|format| in_order(&|cell| dated(format, cell)))));
-    // If day and month can be swapped, the shorter curve is the right one.
-    let length = |times: &&Vec<f64>| {
-        times.last().zip(times.first()).map(|(last, first)| (last - first) as u64)
-    };
-    let complete = all.iter().filter(|times| times.len() == cells.len()).min_by_key(length);
-    complete.cloned().ok_or_else(|| all.iter().map(Vec::len).max().unwrap_or_default())
-}
-
 impl RateFile {
-    /// Parses the text of the file. Rows without a rate are left out.
-    pub fn parse(&self, text: &str) -> Result<RatePlan, RateError> {
+    /// Reads the times of the file from its start, and their rates.
+    pub(super) fn corners(&self, file: impl Read) -> Result<Vec<(Duration, Rate)>, RateError> {
         if !(self.speed > 0.0 && self.scale > 0.0) {
             return Err(RateError::NotPositive);
         }
-        let text = text.replace("\r\n", "\n").replace('\r', "\n");
-        let last = text
-            .lines()
-            .rfind(|line| line.contains(|c: char| c.is_ascii_digit()))
-            .unwrap_or_default();
-        let delimiter =
-            [b'\t', b';'].into_iter().find(|sign| last.as_bytes().contains(sign)).unwrap_or(b',');
-        let mut reader = csv::ReaderBuilder::new();
-        let reader = reader
-            .delimiter(delimiter)
-            .has_headers(false)
-            .flexible(true)
-            .trim(csv::Trim::All)
-            .from_reader(text.as_bytes());
-        let is_data = |row: &csv::StringRecord| {
-            row.iter().any(|cell| !cell.is_empty()) && !row[0].starts_with("sep=")
-        };
-        let mut rows: Vec<_> =
-            reader.into_records().flatten().filter(is_data).take(ROWS_MAX + 2).collect();
-        let headings = rows
-            .first()
-            .is_some_and(|row| !row[0].starts_with(|c: char| c.is_ascii_digit()))
-            .then(|| rows.remove(0));
-        let names = Vec::from_iter(
-            headings.iter().flatten().skip(1).filter(|name| !name.is_empty()).map(String::from),
-        );
-        let has_more = rows.iter().any(|row| row.iter().skip(2).any(|cell| !cell.is_empty()));
-        let column = match &self.column {
-            _ if rows.len() > ROWS_MAX => return Err(RateError::TooManyRows(ROWS_MAX)),
-            Some(name) => headings
-                .iter()
-                .flatten()
-                .position(|heading| heading == name)
-                .ok_or(RateError::Column(names))?,
-            None if has_more => return Err(RateError::Column(names)),
-            None => 1,
-        };
-        rows.retain(|row| {
-            row.get(column).is_some_and(|cell| !["", "NaN", "null", "undefined"].contains(&cell))
-        });
-        let cells = |column| Vec::from_iter(rows.iter().map(|row| &row[column]));
-        let place = |row: usize, column| {
-            (rows[row].position().map_or(0, csv::Position::line), String::from(&rows[row][column]))
-        };
-        let times = seconds(&cells(0), delimiter)
-            .map_err(|row| place(row, 0))
-            .map_err(|(line, text)| RateError::Time { line, text })?;
-        let has_comma = has_decimal_comma(&cells(column), delimiter);
-        let corners =
-            cells(column).into_iter().zip(&times).enumerate().map(|(row, (cell, time))| {
-                let rate = number(cell, has_comma)
-                    .filter(|rate| *rate >= 0.0)
-                    .and_then(|rate| Rate::per_second_of((rate * self.scale).max(RATE_MIN)));
-                let rate = rate
-                    .ok_or_else(|| place(row, column))
-                    .map_err(|(line, text)| RateError::Value { line, text })?;
-                Ok((
-                    Duration::try_from_secs_f64((time - times[0]) / self.speed)
-                        .unwrap_or(Duration::MAX),
-                    rate,
-                ))
-            });
-        RatePlan::new(corners.collect::<Result<_, _>>()?)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(text: &str, column: Option<&str>) -> Result<Vec<(u64, f64)>, String> {
-        let file = RateFile {
-            file: At::without_place(String::new()),
-            speed: 60.0,
-            scale: 1.0,
-            column: column.map(String::from),
-        };
-        Ok(file
-            .parse(text)
-            .map_err(|error| error.to_string())?
-            .corners()
-            .map(|(at, rate)| (at.as_secs(), rate))
-            .collect())
-    }
-
-    #[test]
-    fn exports_and_spreadsheets_give_the_same_curve() {
-        for text in [
-            "1756684800,12.5\n1756688400,1500\n",
-            "\"Time\",\"rate\"\r\n1756684800000,12.5\r\n1756686600000,\r\n1756688400000,1.5e3\r\n,\r\n",
-            "sep=,\n\"Time\",\"rate\"\n2025-09-01 00:00:00,12.5 req/s\n2025-09-01 01:00:00,1.5K req/s",
-            "time\trate\r2025-09-01T00:00:00Z\t12.5\r2025-09-01T03:00:00+02:00\t1500\r",
-            "Zeit;Rate\n01.09.2025 00:00;12,5\n01.09.2025 01:00;1.500\n",
-            "Time,rate,\n9/1/2025 11:30 PM,12.5,\n9/2/2025 12:30 AM,\"1,500\",\n",
-            "Time,rate\n01/09/25 23:30,12.5\n02/09/25 00:30,1500\n",
-            "0:00, 12.5\n1:00, 1 500\n",
-        ] {
-            assert_eq!(parse(text, None), Ok(vec![(0, 12.5), (60, 1_500.0)]), "{text}");
+        let text = table::decode(file)?;
+        let mut results =
+            table::delimiters(&text).into_iter().map(|delimiter| self.parse(&text, delimiter));
+        match results.next().unwrap_or(Err(RateError::NoRows)) {
+            // Another delimiter would only cut the numbers of a table in two.
+            Err(RateError::NoRows) => results.next().unwrap_or(Err(RateError::NoRows)),
+            result => result,
         }
-        assert_eq!(parse("t,a,b\n0,1,0\n60,2,4\n", Some("b")), Ok(vec![(0, 0.1), (1, 4.0)]));
     }
 
-    #[test]
-    fn errors_name_their_line() {
-        for (text, expected) in [
-            ("t,a,b\n0,1,2\n", "`column`"),
-            ("t,a\n60,1\n0,2\n", "line 3: expected a time"),
-            ("t,a\n0,1\n60,5 ms\n", "line 3: expected a rate"),
-            ("t,a\n1.76726E+12,1\n1.76727E+12,2\n", "line 2: expected a time"),
-            ("0,-1\n", "line 1: expected a rate"),
-            ("t,a\n", "at least one"),
-            ("0,1\n9000000,1\n", "24 h"),
-        ] {
-            assert!(parse(text, None).unwrap_err().contains(expected), "{text}");
+    /// Chooses the decimal sign of a column.
+    fn decimal(
+        &self,
+        table: &Table,
+        cells: &[&Cell],
+        usual: Option<Decimal>,
+    ) -> Result<Decimal, RateError> {
+        let texts = Vec::from_iter(cells.iter().map(|cell| cell.text.as_str()));
+        let choose = || numbers::choose(&texts, || numbers::only_reading(table.values()), usual);
+        self.decimal.map_or_else(choose, Ok).map_err(|at| {
+            let Cell { line, text } = cells[at].clone();
+            let digits = numbers::split(&text).map_or("", |(digits, _)| digits);
+            let readings =
+                DECIMALS.map(|decimal| decimal.parse(digits).unwrap_or_default().to_string());
+            RateError::TwoReadings {
+                line,
+                text,
+                readings,
+                fields: ["decimal: point", "decimal: comma"],
+            }
+        })
+    }
+
+    fn seconds(
+        &self,
+        table: &Table,
+        columns: &Columns,
+        usual: Option<Decimal>,
+    ) -> Result<Vec<f64>, RateError> {
+        let cells = &columns.times;
+        let is_number =
+            |cell: &Cell| DECIMALS.iter().any(|decimal| decimal.parse(&cell.text).is_some());
+        let has_packed_times = self.time_unit.is_none()
+            && times::are_packed(cells.iter().map(|cell| cell.text.as_str()));
+        let has_no_hours = columns.captions[0].iter().any(|text| {
+            let text = text.to_lowercase();
+            text.contains("mm:ss") && !text.contains("h:mm")
+        });
+        let times = if cells.first().is_some_and(is_number) && !has_packed_times {
+            let decimal = self.decimal(table, &Vec::from_iter(cells), usual)?;
+            // A spreadsheet has cut off the digits of a time such as 1.76726E+12.
+            let is_cut =
+                |text: &str| text.split_once("E+").is_some_and(|(digits, _)| digits.len() < 10);
+            let parse = |(at, cell): (usize, &Cell)| {
+                decimal.parse(&cell.text).filter(|_| !is_cut(&cell.text)).ok_or(Flaw::Invalid(at))
+            };
+            let unit = self.time_unit.map(TimeUnit::seconds).or_else(|| {
+                columns.captions[0].iter().rev().find_map(|text| captions::time_unit(text))
+            });
+            cells
+                .iter()
+                .enumerate()
+                .map(parse)
+                .collect::<Result<_, _>>()
+                .and_then(|all| times::of_numbers(all, unit))
+        } else {
+            let parse = |(at, cell): (usize, &Cell)| {
+                Written::parse(&times::unpack(&cell.text, has_no_hours)).ok_or(Flaw::Invalid(at))
+            };
+            let all: Result<Vec<_>, _> = cells.iter().enumerate().map(parse).collect();
+            all.and_then(|all| times::of_written(&all, self.date_order))
+        };
+        times.map_err(|flaw| {
+            let (Flaw::Invalid(at) | Flaw::DayOrMonth(at, _) | Flaw::SecondsOrDays(at)) = flaw;
+            let Cell { line, text } = cells[at].clone();
+            let (readings, fields) = match flaw {
+                Flaw::Invalid(_) => return RateError::Time { line, text },
+                Flaw::DayOrMonth(_, dates) => (
+                    dates.map(|date| date.strftime("%-d %B").to_string()),
+                    ["date_order: day-first", "date_order: month-first"],
+                ),
+                Flaw::SecondsOrDays(_) => (
+                    ["a number of seconds".into(), "the date of a spreadsheet".into()],
+                    ["time_unit: seconds", "time_unit: days"],
+                ),
+            };
+            RateError::TwoReadings { line, text, readings, fields }
+        })
+    }
+
+    fn parse(&self, text: &str, delimiter: u8) -> Result<Vec<(Duration, Rate)>, RateError> {
+        let table = Table::parse(text, delimiter)?;
+        let columns = table.columns(self.column.as_deref())?;
+        // Countries that write dates with points mostly write fractions with commas.
+        let first = columns.times.first().and_then(|cell| cell.text.split(' ').next());
+        let has_dotted_dates = first.is_some_and(|date| date.matches('.').count() == 2);
+        let has_comma = columns.rates.iter().any(|cell| cell.text.contains(','));
+        let usual = match delimiter {
+            b';' if has_comma || has_dotted_dates => Some(Decimal::Comma),
+            b',' if !has_dotted_dates => Some(Decimal::Point),
+            b'\t' | b'|' if !has_comma && !has_dotted_dates => Some(Decimal::Point),
+            _ => None,
+        };
+        let times = self.seconds(&table, &columns, usual)?;
+        let decimal = self.decimal(&table, &columns.rates, usual)?;
+        let above = || columns.captions[1].iter().rev();
+        let period = self.per.map(|per| per.0.as_secs_f64());
+        let period = period.or_else(|| above().find_map(|text| captions::period(text)));
+        let is_count = above().any(|text| captions::is_count(text))
+            && columns.rates.iter().all(|cell| decimal.parse(&cell.text).is_some())
+            && !times.windows(2).any(|pair| (pair[1] - pair[0]).abs() == 1.0);
+        let of_times = || columns.captions[0].last().and_then(|text| captions::period(text));
+        let period = match period {
+            None if is_count => Some(of_times().ok_or(RateError::Period)?),
+            known => known,
+        };
+        let unit = if above().any(|text| captions::has_thousands(text)) { 1e3 } else { 1.0 }
+            / period.unwrap_or(1.0);
+        let start = times.iter().copied().fold(f64::INFINITY, f64::min);
+        let corner = |(cell, time): (&&Cell, &f64)| {
+            let rate = decimal.rate(&cell.text, unit).filter(|rate| *rate >= 0.0);
+            let rate = rate.and_then(|rate| Rate::per_second_of((rate * self.scale).max(RATE_MIN)));
+            let rate =
+                rate.ok_or_else(|| RateError::Value { line: cell.line, text: cell.text.clone() })?;
+            Ok((
+                Duration::try_from_secs_f64((time - start) / self.speed).unwrap_or(Duration::MAX),
+                rate,
+            ))
+        };
+        let mut corners =
+            columns.rates.iter().zip(&times).map(corner).collect::<Result<Vec<_>, _>>()?;
+        if times.first() > times.last() {
+            corners.reverse();
+        }
+        let is_counter = above().any(|text| text.contains("_total") && !text.contains('('));
+        match period.is_none()
+            && is_counter
+            && corners.is_sorted_by_key(|(_, rate)| rate.per_second())
+        {
+            true => Err(RateError::Counter),
+            false => Ok(corners),
         }
     }
 }

@@ -1,6 +1,12 @@
 //! The rate of a workload: constant, in stages, or from a file.
 
+mod captions;
 mod file;
+mod numbers;
+mod table;
+#[cfg(test)]
+mod tests;
+mod times;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -33,13 +39,62 @@ pub struct RatePlan {
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RateStage {
-    /// A constant rate.
-    hold: Option<Rate>,
+    /// A constant rate. 0/s counts as 0.1/s.
+    hold: Option<StageRate>,
     /// The rate at the end, which is reached evenly from the one before.
-    ramp: Option<Rate>,
+    ramp: Option<StageRate>,
     /// Its duration.
     #[serde(rename = "for", deserialize_with = "bounds::positive_duration")]
     length: Span,
+}
+
+/// A stage that has one rate. Its error belongs to the stage, so that an invalid rate causes no second one.
+#[derive(Deserialize)]
+#[serde(try_from = "RateStage")]
+struct Stage {
+    rate: Rate,
+    is_ramp: bool,
+    length: Span,
+}
+
+impl TryFrom<RateStage> for Stage {
+    type Error = RateError;
+
+    fn try_from(RateStage { hold, ramp, length }: RateStage) -> Result<Stage, RateError> {
+        let StageRate(rate) = hold.xor(ramp).ok_or(RateError::HoldOrRamp)?;
+        Ok(Stage { rate, is_ramp: ramp.is_some(), length })
+    }
+}
+
+/// A rate that may be zero.
+#[derive(Clone, Copy)]
+struct StageRate(Rate);
+
+impl<'de> Deserialize<'de> for StageRate {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<StageRate, D::Error> {
+        let text = match serde_json::Value::deserialize(deserializer)? {
+            serde_json::Value::String(text) => text,
+            other => other.to_string(),
+        };
+        let unit = text.trim_start_matches(['0', '.']);
+        let is_zero = unit != text
+            && !unit.starts_with(char::is_numeric)
+            && format!("1{unit}").parse::<Rate>().is_ok();
+        match Rate::per_second_of(file::RATE_MIN).filter(|_| is_zero) {
+            Some(least) => Ok(StageRate(least)),
+            None => Rate::deserialize(StrDeserializer::new(&text)).map(StageRate),
+        }
+    }
+}
+
+impl JsonSchema for StageRate {
+    fn schema_name() -> Cow<'static, str> {
+        "StageRate".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        json_schema!({"anyOf": [generator.subschema_for::<Rate>(), {"enum": [0, "0/s"]}]})
+    }
 }
 
 /// How clients repeat an operation that did not succeed.
@@ -68,17 +123,18 @@ impl RatePlan {
         }
     }
 
-    fn of_stages(stages: Vec<RateStage>) -> Result<RatePlan, RateError> {
+    /// Reads the content of a file. Rows without a rate are left out.
+    pub fn read(file: RateFile, content: impl std::io::Read) -> Result<RatePlan, RateError> {
+        Ok(RatePlan { file: Some(file.clone()), ..RatePlan::new(file.corners(content)?)? })
+    }
+
+    fn of_stages(stages: Vec<Stage>) -> Result<RatePlan, RateError> {
         let mut corners: Vec<(Duration, Rate)> = vec![];
-        for RateStage { hold, ramp, length } in stages {
+        for Stage { rate, is_ramp, length } in stages {
             let (at, before) =
                 corners.last().map_or((Duration::ZERO, None), |(at, rate)| (*at, Some(*rate)));
-            let (first, last) = match (hold, ramp) {
-                (Some(rate), None) => (rate, rate),
-                (None, Some(rate)) => (before.ok_or(RateError::StartsWithRamp)?, rate),
-                _ => return Err(RateError::HoldOrRamp),
-            };
-            corners.extend([(at, first), (at + length.0, last)]);
+            let first = if is_ramp { before.ok_or(RateError::StartsWithRamp)? } else { rate };
+            corners.extend([(at, first), (at + length.0, rate)]);
         }
         RatePlan::new(corners)
     }

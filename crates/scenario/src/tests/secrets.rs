@@ -77,6 +77,23 @@ drill.yaml:8:57: unknown field `usrname`
 }
 
 #[test]
+fn plain_settings_and_selectors_are_no_secrets() {
+    let kept = |(name, value): (&str, &str)| {
+        let set = [(format!("target.local.env.{name}"), value.to_string())];
+        Scenario::parse("s.yaml", CLEAR, &set).unwrap().sources.overrides()[0].1 == value
+    };
+    let settings =
+        [("LATENCY", "0.03"), ("WAIT", "250ms"), ("SYNC", "false"), ("MODE", "read-only")];
+    assert_eq!(settings.map(kept), [true; 4]);
+    assert_eq!([("DBPW", "abc"), ("X", "hunter2"), ("X", "83920174")].map(kept), [false; 3]);
+    let login = "client: {http: {login: {post: /in, capture: {token: $.access_token}}, requests: [{get: /}]}}";
+    let text = format!(
+        "name: s\ntarget: {{local: {{zones: {{a: 1}}, command: [a]}}}}\nworkload: {{model: requests, rate: 1/s, {login}}}"
+    );
+    assert_eq!(Scenario::parse("s.yaml", &text, &[]).unwrap().sources.text(), text);
+}
+
+#[test]
 fn override_is_redacted_by_its_path() {
     let set = |path: &str, value: &str| (path.to_string(), value.to_string());
     let all = [

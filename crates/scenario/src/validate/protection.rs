@@ -36,6 +36,9 @@ impl Rules<'_> {
                 self.refuse_protection(command.run.place, Invalid::Placeholder("backups".into()));
             }
         }
+        for command in scenario.initialize.iter().filter(|command| command.uses_data()) {
+            self.placeholders(command, Some(own), false);
+        }
         for (entry, fault) in scenario.all_faults() {
             let place = fault.place.or(entry);
             match &fault.value {
@@ -151,12 +154,19 @@ impl Rules<'_> {
         let Some(workload) = &scenario.workload else { return };
         let is_in_pods = matches!(scenario.target.value, Target::Kubernetes(_));
         let has_texts = !matches!(workload.client.value, ClientSpec::Store | ClientSpec::Exec(_));
+        let http = workload.http().filter(|_| workload.model == Model::Set);
         let error = match check {
-            ProtectionCheck::Erasure(_) => {
-                let http = workload.http().filter(|_| workload.model == Model::Set);
-                http.filter(|http| !http.operations.contains_key("remove"))
-                    .map(|_| Invalid::NoRemove)
+            ProtectionCheck::Erasure(_)
+                if http.is_some_and(|http| !http.operations.contains_key("remove")) =>
+            {
+                Some(Invalid::NoRemove)
             }
+            ProtectionCheck::Erasure(check) => check.places.iter().find_map(|place| match place {
+                _ if !has_texts => Some(Invalid::NoUniqueValues(workload.client.name())),
+                Searched::Data if is_in_pods => Some(Invalid::PlaceInPods(*place)),
+                Searched::Backups if scenario.backup.is_none() => Some(Invalid::NoBackup),
+                _ => None,
+            }),
             ProtectionCheck::NoPlaintext(check) if check.places.is_empty() => {
                 Some(Invalid::NoPlaces)
             }

@@ -13,7 +13,7 @@ use firedrill_record::history::MemberStatus;
 
 /// How far behind a member may be and still count as caught up. A healthy replica may learn only from the next
 /// heartbeat which entries are committed.
-pub(super) const MAX_LAG: Duration = Duration::from_millis(500);
+pub const MAX_LAG: Duration = Duration::from_millis(500);
 
 /// The delay between two requests to a member that is behind.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -21,7 +21,9 @@ mod frames;
 mod history;
 mod lines;
 mod messages;
+mod next_page;
 mod operations;
+mod options;
 mod pages;
 mod prepare;
 mod reach;
@@ -48,7 +50,7 @@ use rustls::ClientConfig;
 use sha2::{Digest, Sha256};
 
 use super::subscriber::{History, Server, Subscriber, Texts};
-use super::tls::{self, Tls};
+use super::tls;
 use super::{Client, ClientError, Driver, root_cause};
 use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
@@ -67,8 +69,9 @@ use user::User;
 pub use answer::{Capture, Selector};
 pub use frames::{Condition, Receive};
 pub use messages::{FrameReply, Frames, Messaging, Publish};
+pub use next_page::NextPage;
 pub use operations::{Operation, Operations};
-pub use pages::NextPage;
+pub use options::{Api, Options};
 pub use prepare::Step;
 pub use request::{Purpose, Request, TIMEOUTS};
 pub use template::{Encode, Template};
@@ -88,44 +91,6 @@ pub enum Routing {
         /// Whether to use TLS. A URL says it itself.
         is_https: bool,
     },
-}
-
-/// What to send, and where.
-#[derive(Debug, Clone)]
-pub struct Options {
-    /// Where the service is.
-    pub routing: Routing,
-    /// The requests, at least one unless there are [`Api::operations`].
-    pub requests: Vec<Request>,
-    /// The request with which each user logs in.
-    pub login: Option<Request>,
-    /// The time limit of an operation, including a login.
-    pub timeout: Duration,
-    /// How to verify the service. `None`: no request uses TLS.
-    pub tls: Option<Tls>,
-}
-
-/// The options for an application's API, beyond a mix of requests.
-#[derive(Debug, Clone, Default)]
-pub struct Api {
-    /// The number of keys.
-    pub keys: u32,
-    /// The number of users. `None`: there is no `{user}`.
-    pub users: Option<u32>,
-    /// The values that each session keeps of its login.
-    pub login_captures: Vec<Capture>,
-    /// Whether writes are sent again, so that `{id}` has to follow from the value.
-    pub resends: bool,
-    /// The requests before the load.
-    pub prepare: Vec<Step>,
-    /// The requests that remove the data.
-    pub cleanup: Vec<Step>,
-    /// The requests of a data model.
-    pub operations: Option<Operations>,
-    /// How to publish and to subscribe, for the model `messages`.
-    pub messaging: Option<Messaging>,
-    /// Whether to use HTTP/2. `None`: if the server offers it in the TLS handshake.
-    pub http2: Option<bool>,
 }
 
 /// The driver for one service.
@@ -202,6 +167,7 @@ impl Http {
             users,
             login_captures,
             resends,
+            has_labels,
             prepare,
             cleanup,
             operations,
@@ -259,7 +225,9 @@ impl Http {
             routing,
             requests: Requests::new(requests),
             reach: Mutex::default(),
-            data: operations.map(|operations| Data::new(operations, texts.run())),
+            data: operations.map(|operations| {
+                Data::new(operations, values::Values::new(texts.run(), has_labels))
+            }),
             messaging: messaging.map(Arc::new),
             texts,
             variables,

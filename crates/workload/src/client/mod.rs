@@ -39,6 +39,8 @@ mod health;
 mod hedging;
 #[cfg(feature = "http")]
 pub mod http;
+#[cfg(any(feature = "etcd", feature = "mysql", feature = "postgres", feature = "redis"))]
+mod labels;
 mod membership;
 #[cfg(feature = "mqtt")]
 pub mod mqtt;
@@ -67,6 +69,7 @@ mod tls_stream;
 mod wire;
 
 pub use crate::error::ClientError;
+pub use catch_up::MAX_LAG;
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
 

@@ -29,10 +29,12 @@ use super::subscriber::{Route, Server, Subscriber};
 use super::{Client, ClientError, Driver};
 use crate::error::{Error, StoreError};
 
+mod backoff;
 mod connection;
 mod members;
 mod subscriber;
 
+use backoff::Backoff;
 use connection::{Connection, Pool};
 
 /// The timeout for a node's status.
@@ -41,8 +43,6 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay after the first failed attempt of a request. It doubles with each further attempt.
 const BACKOFF: Duration = Duration::from_millis(20);
-/// The maximum delay after a failed attempt.
-const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// The maximum delay after a node refused a request because of overload.
 const OVERLOAD_BACKOFF: Duration = Duration::from_millis(50);
 /// The minimum timeout of one attempt.
@@ -481,20 +481,6 @@ impl StoreClient {
         Outcome::Unknown(
             format!("time-out after {after}; sent to {}; {last}", names.join(", ")).into(),
         )
-    }
-}
-
-/// The delays between the attempts of one request.
-struct Backoff {
-    deadline: Instant,
-    next: Duration,
-}
-
-impl Backoff {
-    async fn wait(&mut self) {
-        let wait = self.next.mul_f64(rand::rng().random_range(0.5..1.0));
-        self.next = (self.next * 2).min(BACKOFF_MAX);
-        tokio::time::sleep_until((Instant::now() + wait).min(self.deadline)).await;
     }
 }
 

@@ -45,8 +45,8 @@ pub enum MessagingError {
     #[error("expected server-sent events again, found status {0} with another type")]
     NoEvents(u16),
     #[error(
-        "it is subscribed, but the compressed stream has no event; the server or a proxy must flush \
-         its compressor after each one, or browsers receive nothing either"
+        "it is subscribed, but the compressed stream has no event; the server or a proxy must \
+         flush its compressor after each one, or browsers receive nothing either"
     )]
     HeldByCompressor,
     #[error("the server sent nothing; if it has `handshake_first`, set `tls`")]

@@ -21,6 +21,7 @@ use crate::cli::terminal::{self, Show};
 use firedrill_core::runtime::Runtime;
 use firedrill_explore::TRIALS;
 use firedrill_explore::{Doubt, Exploration, Proposal, Search, Space, Topology, Trial, report};
+use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::quantity::Span;
 use firedrill_report::plural;
 use firedrill_runner::consent::Programs;
@@ -151,13 +152,17 @@ impl Trials<'_> {
         };
         let new = report.notes.iter().filter(|note| !self.state.notes.contains(note));
         self.state.notes.extend(Vec::from_iter(new.cloned()));
-        let trial = Trial::new(
+        let mut trial = Trial::new(
             self.space,
             proposal,
             &report,
             format!("{TRIALS}/{run}"),
             self.state.seconds,
         );
+        let history = find_history(&self.folder.path.join(&trial.folder));
+        if let Some(run) = history.and_then(|history| Run::read(&history).ok()) {
+            trial.add_traffic(self.space, &run.traffic);
+        }
         if self.show != Show::Nothing {
             bar.suspend(|| terminal::say(&report::trial_line(&self.state, &trial)));
         }

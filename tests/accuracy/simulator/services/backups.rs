@@ -11,12 +11,12 @@ use firedrill::history::run::Run;
 use firedrill::history::{Call, Key, Outcome, Reply, Stage};
 use firedrill::target::provider::backups_in;
 
-use super::platform::{Behavior, Platform};
+use super::platform::{Behavior, MARK, Platform};
 use super::stricter;
 use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::{Reality, Truth};
-use crate::simulator::{self, Millis, Simulation};
+use crate::simulator::{self, Millis, NEVER, Simulation};
 
 /// The limit of `erasure` and `revocation`.
 const WITHIN: Millis = 1_000.0;
@@ -31,6 +31,12 @@ pub enum Defect {
     ForgetsRemovals,
     /// The data files are not encrypted.
     ClearText,
+    /// They are only encoded, in UTF-16.
+    EncodedText,
+    /// Its log file has the values, and its output has nothing.
+    LogsValues,
+    /// A removal only hides an element, which stays in the data and in the backups.
+    SoftDeletes,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +45,8 @@ enum Check {
     Erasure,
     Revocation,
     NoPlaintext,
+    /// `erasure` with `in`.
+    Remains(&'static str),
 }
 
 #[derive(Debug, Clone)]
@@ -122,13 +130,19 @@ impl Behavior for Database {
             data.backups += 1;
             let saved = data.journal.iter().filter(|(at, ..)| Some(*at) <= data.backup).count();
             let file = self.2.get().unwrap().join(data.backups.to_string());
-            return fs::write(file, "item".repeat(saved) + &"#".repeat(data.backups)).unwrap();
+            let content = match setup.check {
+                Check::Remains(_) => setup.labels(data, started_at),
+                _ => "item".repeat(saved) + &"#".repeat(data.backups),
+            };
+            return fs::write(file, content).unwrap();
         }
         let before = std::mem::take(&mut data.items);
         for (at, item, is_added) in &data.journal {
-            // A correct restore repeats the later removals and grants.
+            // A correct restore repeats the later removals, and may repeat the grants.
             let is_kept = data.backup.is_some_and(|backup| *at <= backup);
-            if *is_added && (is_kept || setup.check == Check::Revocation) {
+            if *is_added
+                && (is_kept || setup.check == Check::Revocation && setup.seed.is_multiple_of(2))
+            {
                 data.items.insert(*item);
             } else if !is_added && (is_kept || setup.defect != Some(Defect::ForgetsRemovals)) {
                 data.items.remove(item);
@@ -142,12 +156,36 @@ impl Behavior for Database {
         data.revived += data.items.difference(&before).count();
     }
 
-    fn has_clear_text(&self) -> bool {
-        self.0.defect == Some(Defect::ClearText)
+    fn data_file(&self) -> String {
+        let labels = self.0.labels(&self.1.lock().unwrap(), NEVER);
+        match (self.0.check, self.0.defect) {
+            (Check::Remains(_), _) | (_, Some(Defect::ClearText)) => labels,
+            (_, Some(Defect::EncodedText)) => {
+                labels.chars().flat_map(|letter| [letter, '\0']).collect()
+            }
+            _ => "encrypted".into(),
+        }
+    }
+
+    fn log_file(&self) -> String {
+        match self.0.defect {
+            Some(Defect::LogsValues) => format!("INSERT {MARK}0-1"),
+            _ => "started".into(),
+        }
     }
 }
 
 impl Setup {
+    /// The labels of the elements that are stored at a time.
+    fn labels(&self, data: &Data, at: Millis) -> String {
+        let mut items = BTreeSet::new();
+        for (_, item, is_added) in data.journal.iter().filter(|change| change.0 <= at) {
+            let stays = *is_added || self.defect == Some(Defect::SoftDeletes);
+            let _ = if stays { items.insert(*item) } else { items.remove(item) };
+        }
+        items.iter().map(|(key, element)| format!("{MARK}{key}-{element}z")).collect()
+    }
+
     fn truth(&self, data: &Data) -> (&'static str, Truth) {
         let count = |count| Truth::of_count(count, count, 0);
         // Only a restore that could have brought something back tests a removal.
@@ -175,6 +213,10 @@ impl Setup {
                 ("data-loss", Truth { best, worst, limit, is_clear, figures: vec![] })
             }
             Check::Erasure => ("erasure", of_removals),
+            Check::Remains(_) => {
+                let truth = count(self.defect.iter().len());
+                ("erasure", Truth { is_clear: truth.is_clear && was_tested, ..truth })
+            }
             Check::Revocation => ("revocation", of_removals),
             Check::NoPlaintext => ("no-plaintext", count(self.defect.iter().len())),
         }
@@ -192,6 +234,14 @@ impl Simulation for Setup {
             (Check::Revocation, Defect::ForgetsRemovals),
             (Check::NoPlaintext, Defect::ClearText),
         ]);
+        // Without the dice, so that the pinned seeds keep their setups.
+        let (check, defect) = match (check, seed % 3) {
+            (Check::NoPlaintext, 1) => (check, Defect::EncodedText),
+            (Check::NoPlaintext, 2) => (check, Defect::LogsValues),
+            (Check::Erasure, 1) => (Check::Remains("data"), Defect::SoftDeletes),
+            (Check::Erasure, 2) => (Check::Remains("backups"), Defect::SoftDeletes),
+            _ => (check, defect),
+        };
         let (defect, every) = (dice.chance(0.5).then_some(defect), dice.between(2_000.0, 8_000.0));
         let lag = match defect {
             Some(Defect::LaggingBackup) => dice.between(500.0, 6_000.0),
@@ -225,7 +275,10 @@ impl Simulation for Setup {
             Check::Revocation => {
                 ("redis, model: access", format!("revocation: {{within: {WITHIN}ms}}"))
             }
-            Check::NoPlaintext => ("redis, model: set", "no-plaintext: {in: [data]}".into()),
+            Check::NoPlaintext => ("redis, model: set", "no-plaintext: {in: [data, logs]}".into()),
+            Check::Remains(place) => {
+                ("redis, model: set", format!("erasure: {{within: {WITHIN}ms, in: [{place}]}}"))
+            }
         };
         format!(
             "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 1}}, command: [sh, '{{data}}']}}}}\n\
@@ -246,6 +299,8 @@ impl Simulation for Setup {
         let start = |options: &mut Options| {
             let folder = backups_in(&options.protection.as_ref().unwrap().paths.data);
             fs::create_dir_all(database.2.get_or_init(|| folder)).unwrap();
+            fs::create_dir_all(options.folder.join("nodes")).unwrap();
+            fs::write(options.folder.join("nodes/n1.log"), "ready").unwrap();
             Platform::new(options, database.clone())
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());

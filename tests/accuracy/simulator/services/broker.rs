@@ -264,6 +264,10 @@ impl Subscriber for Connection {
             {
                 return Err(Error::NoNodes);
             }
+            if self.broker.has(Defect::LosesLocalHistory) {
+                // Only the history of a node in use counts.
+                inbox.connect_to("n1");
+            }
             inbox.confirm();
             let is_deaf = self.broker.setup.defect == Some(Defect::DeafAfterRestart)
                 && inbox.only_server().is_some();

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use firedrill::agent::folders::Examined;
-use firedrill::agent::plaintext::{Marks, Scan};
+use firedrill::agent::plaintext::{Goal, Marks, Scan};
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
 use firedrill::history::scaling::GroupSize;
@@ -26,6 +26,9 @@ use crate::simulator::{Millis, NEVER, duration};
 
 /// The time that an order needs to reach a node.
 const ORDER_DELAY: Millis = 2.0;
+
+/// The text that the values of the clients have in files.
+pub const MARK: &str = "fd5f3a9c41e0v";
 
 /// What distinguishes a system from a service that only answers.
 pub trait Behavior: Send + Sync {
@@ -83,9 +86,14 @@ pub trait Behavior: Send + Sync {
     /// Completes it.
     fn finish_command(&self, _name: &str, _started_at: Millis) {}
 
-    /// Whether the files of a node show the values of the clients.
-    fn has_clear_text(&self) -> bool {
-        false
+    /// The content of a node's data file.
+    fn data_file(&self) -> String {
+        "encrypted".into()
+    }
+
+    /// The content of its log file, if it has one.
+    fn log_file(&self) -> String {
+        String::new()
     }
 
     fn size(&self, _: &Platform) -> Option<GroupSize> {
@@ -213,11 +221,15 @@ impl Storage for Platform {
     fn examine<'a>(
         &'a self,
         _: &'a NodeId,
-        _: &'a Marks,
+        marks: &'a Marks,
         _: Option<&'a [String]>,
     ) -> BoxFuture<'a, Result<Examined, TargetError>> {
-        let found = self.behavior.has_clear_text().then(|| "table".into()).into_iter().collect();
-        let scan = Scan { bytes: 4096, found, ..Scan::default() };
+        let content = match marks.goal() {
+            Goal::LogFiles(_) => self.behavior.log_file(),
+            _ => self.behavior.data_file(),
+        };
+        let mut scan = Scan::default();
+        scan.search(marks, "file", &mut content.as_bytes());
         Box::pin(async { Ok(Examined { scan, proofs: vec!["simulated".into()] }) })
     }
 
@@ -276,6 +288,10 @@ impl Driver for Platform {
 
     fn subscriber(&self, _: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         Ok(self.behavior.clone().subscriber(self, key))
+    }
+
+    fn mark(&self) -> Option<String> {
+        Some(MARK.into())
     }
 
     fn history(&self) -> Option<Box<dyn History>> {

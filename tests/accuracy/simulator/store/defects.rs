@@ -63,7 +63,7 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
         }
         Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
         Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
-        Spec::Redundancy(_) => &[Defect::NeverRejoins],
+        Spec::Redundancy(_) => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Exec(_) => unreachable!("a program of the user gives this verdict"),
         Spec::Probe(_) | Spec::Alert(_) => unreachable!("the store has no monitoring"),
     }

@@ -16,6 +16,26 @@ fn shipped_scenario_passes() {
     home.run_with_retries("run scenarios/mariadb/servers-killed.yaml").expect(0, &["PASS"]);
 }
 
+#[test]
+fn replica_that_filters_the_data_has_not_caught_up() {
+    if Product::Mariadb.program().is_none() {
+        return;
+    }
+    let home = Home::new();
+    let script = std::fs::read_to_string(repository().join("scenarios/mariadb/server")).unwrap();
+    let filter =
+        "[ ! -d \"$data\" ] || set -- \"$@\" --replicate-wild-ignore-table=firedrill.%\nif [ ! -d";
+    home.write("server", &script.replace("if [ ! -d", filter));
+    home.write(
+        "s.yaml",
+        "name: filter\ntarget: {local: {nodes: {n1: dc1, n2: dc2}, ports: [client], peers: '{address.client}', ready: {timeout: 2m}, command: \
+         [sh, server, '{index}', '{listen.client.host}', '{listen.client.port}', '{data}', '{peers}']}}\nworkload: {client: {mysql: {user: \
+         drill, password: drill-password}}, model: counter, rate: 20/s}\nfaults: [{at: 4s, for: 1s, inject: {kill: {nodes: n2}}}]\n\
+         recover: 3s\nchecks: [{redundancy: {within: 8s}}]\n",
+    );
+    home.run_with_retries("run s.yaml").expect(1, &["FAIL  redundancy"]);
+}
+
 /// The primary acknowledges writes that its replica does not receive, and dies. Then the replica is promoted.
 const FAILOVER: &str = r#"
 name: failover

@@ -41,7 +41,7 @@ async fn insert(driver: &dyn Driver, key: u32, marker: u32) -> bool {
 
 impl System {
     /// The key of its markers. `None`: it writes none.
-    fn marker_key(&self) -> Option<u32> {
+    pub fn marker_key(&self) -> Option<u32> {
         let group = self.group.as_ref().filter(|group| group.convergence)?;
         Some(group.client.as_ref()?.key)
     }

@@ -63,7 +63,7 @@ async fn watch_members(script: Script, healed: u64, limit: u64) -> (Vec<String>,
     let nodes = vec!["n1".into(), "n2".into(), "proxy".into()];
     let roster = Arc::new(Roster::default());
     roster.update(Some([("proxy".into(), Membership::Outsider)].into()));
-    let mut watch = Watch::start(nodes, roster, driver.clone(), bus, None);
+    let mut watch = Watch::start(nodes, roster, driver.clone(), bus, None, vec![]);
     watch.wait_for_recovery(ms(healed), ms(limit)).await;
     let waited = started_at.elapsed().as_millis() as u64;
     watch.end().await;

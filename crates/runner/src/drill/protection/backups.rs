@@ -81,6 +81,7 @@ impl Drill {
             };
             let Some(_turn) = end.run_until_cancelled(turn).await else { return };
             due = backup.every.map(|every| Instant::now() + every.0);
+            let files_before = self.backup_files().await;
             let (before, from) = (self.backup_folder().await, self.clock.now());
             let disaster = async { drop(disasters.wait_for(|count| *count > 0).await) };
             let result = self
@@ -89,6 +90,7 @@ impl Drill {
             let (to, after) = (self.clock.now(), self.backup_folder().await);
             let changed = after.into_iter().filter(|(name, state)| before.get(name) != Some(state));
             let files = changed.map(|(name, (size, _))| (name, size)).take(FILES_MAX).collect();
+            let is_complete = matches!(result, Some(Ok(())));
             self.observe(match result {
                 Some(result) => Observation::Backup {
                     from,
@@ -98,6 +100,7 @@ impl Drill {
                 },
                 None => Observation::BackupInterrupted { from, to },
             });
+            self.search_backup_for_remains(from, files_before.filter(|_| is_complete)).await;
             self.search_backups().await;
         }
     }

@@ -4,17 +4,20 @@
 //! |---|---|
 //! | `backups` | runs `backup` during the load |
 //! | `restore`, `copy` | the faults `disaster` and `restore-copy` |
-//! | `search` | searches links, data, backups and logs for clear text |
+//! | `search`, `logs` | search links, data, backups and logs for clear text |
+//! | `remains` | searches data and backups for erased elements |
 //!
 //! The injection of a disaster kills its nodes and destroys their data. Its heal is the restore, around the start of
 //! the nodes. So the schedule, the guards and the checks treat it as any other fault.
 
 mod backups;
 mod copy;
+mod logs;
+mod remains;
 mod restore;
 mod search;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -28,7 +31,7 @@ use super::Drill;
 use super::groups::Systems;
 use crate::error::Abort;
 use crate::leftovers::Leftover;
-use firedrill_agent::plaintext::{Marks, Scan};
+use firedrill_agent::plaintext::{Label, Marks, Scan};
 use firedrill_core::event::EventKind;
 use firedrill_core::model::Model;
 use firedrill_core::secret::files;
@@ -77,6 +80,9 @@ pub(super) struct State {
     restores: Mutex<BTreeMap<u32, restore::Pending>>,
     healed: Notify,
     scans: Mutex<BTreeMap<Place, Scan>>,
+    logs: logs::State,
+    /// The elements that a client has removed, or tried to.
+    removed: Mutex<HashSet<Label>>,
 }
 
 /// A text that only the data of this run has. Its name is also in paths and logs.
@@ -90,6 +96,9 @@ impl Drill {
     }
 
     fn observe(&self, observation: Observation) {
+        if let Observation::Removal { key, element, .. } = observation {
+            self.protection.removed.lock().insert((key, element));
+        }
         self.emit(EventKind::Protection(observation));
     }
 
@@ -148,7 +157,8 @@ impl Drill {
         }
         self.protection
             .marks
-            .get_or_init(|| Marks::new(&[workload.driver.mark().unwrap_or(mark(&paths.run))]));
+            .get_or_init(|| Marks::new(workload.driver.mark().unwrap_or(mark(&paths.run))));
+        self.protection.logs.begin(self.clock.now().since(Time::ZERO));
         self.search_links().await;
         let Some(load) = scenario.workload.as_ref().filter(|load| load.model == Model::Access)
         else {
@@ -176,6 +186,7 @@ impl Drill {
     /// Works next to the load, until `end`.
     pub(super) async fn protect(&self, systems: &Systems, end: &CancellationToken) {
         let Some(scenario) = self.scenario() else { return };
+        self.measure_output();
         let ledger = self.protection.ledger.get().filter(|_| scenario.workload.is_some());
         let reader = ledger
             .map(|ledger| (ledger, self.reader(&systems.workload.driver, &systems.workload.book)));
@@ -213,6 +224,12 @@ impl Drill {
             end.run_until_cancelled(read_after_heals),
             end.run_until_cancelled(self.watch_links()),
         );
-        tokio::join!(self.make_backups(systems, end), erase, reads, links);
+        tokio::join!(self.make_backups(systems, end), erase, reads, links, end.cancelled());
+        self.measure_output();
+        for probing in &self.options.probes {
+            for (node, limit) in probing.probe.tls_limits() {
+                self.observe(Observation::TlsLimit { probe: probing.name.clone(), node, limit });
+            }
+        }
     }
 }

@@ -52,6 +52,7 @@ impl Drill {
                 self.protection.disasters.send_modify(|count| *count += 1);
                 let mut change = reconciler.inject(id, effect).await;
                 if change.unproven.is_none() {
+                    self.search_log_files(nodes.iter()).await;
                     had_writes = self.destroy(id, disaster, &nodes, &mut change).await;
                 }
                 change

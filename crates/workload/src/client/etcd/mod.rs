@@ -199,6 +199,15 @@ fn health(members: &Arc<Members>, objects: Objects) -> Arc<Health> {
     Health::new(nodes, Box::new(probe))
 }
 
+impl Etcd {
+    /// Makes it store the elements of sets as texts that a search can find.
+    #[must_use]
+    pub fn with_labels(mut self, has_labels: bool) -> Etcd {
+        self.objects.has_labels = has_labels;
+        self
+    }
+}
+
 impl Driver for Etcd {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let etcd = self.gateway(process as usize)?;

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::exchange::RequestError;
 use super::gateway::{Gateway, VersionedValue, revision_equals, value_equals};
+use crate::client::labels;
 use crate::error::EtcdError;
 use firedrill_record::history::{Call, Key, Message, Outcome, Reply, Step};
 
@@ -28,6 +29,8 @@ enum Decision {
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
     pub(super) prefix: Arc<str>,
+    /// Whether the elements of sets are stored as labels.
+    pub(super) has_labels: bool,
 }
 
 fn failed(reason: impl Into<Arc<str>>) -> Outcome {
@@ -43,7 +46,28 @@ fn write_outcome(failure: RequestError) -> Outcome {
 
 impl Objects {
     pub(super) fn new(run: &str) -> Objects {
-        Objects { prefix: format!("firedrill/{run}").into() }
+        Objects { prefix: format!("firedrill/{run}").into(), has_labels: false }
+    }
+
+    /// Reads the elements of a set or a queue.
+    fn elements(&self, stored: Option<&str>) -> Result<Vec<i64>, RequestError> {
+        if !self.has_labels {
+            return Ok(parse(stored)?.unwrap_or_default());
+        }
+        let read = |text: String| {
+            labels::element(&text)
+                .ok_or_else(|| RequestError::definite(EtcdError::InvalidValue(text)))
+        };
+        parse::<Vec<String>>(stored)?.into_iter().flatten().map(read).collect()
+    }
+
+    fn text_of(&self, key: Key, elements: &[i64]) -> String {
+        let label = |element: &i64| labels::label(&self.prefix, key, *element);
+        if self.has_labels {
+            text(&Vec::from_iter(elements.iter().map(label)))
+        } else {
+            text(&elements)
+        }
     }
 
     fn name(&self, kind: &str, key: Key) -> String {
@@ -189,21 +213,19 @@ impl Objects {
                 Decision::Return(Reply::Value(Some(parse(stored(first_key))?.unwrap_or(0))))
             }
             Call::Elements { .. } => {
-                Decision::Return(Reply::Values(parse(stored(first_key))?.unwrap_or_default()))
+                Decision::Return(Reply::Values(self.elements(stored(first_key))?))
             }
             Call::Add { delta, .. } => {
                 let total: i64 = parse(stored(first_key))?.unwrap_or(0);
                 write(total.saturating_add(*delta).to_string(), Reply::Done)
             }
-            Call::Insert { element: negative @ ..0, .. } => {
-                let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
-                all.retain(|element| *element != -negative);
-                write(text(&all), Reply::Done)
-            }
-            Call::Insert { element, .. } | Call::Enqueue { element, .. } => {
-                let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();
-                all.push(*element);
-                write(text(&all), Reply::Done)
+            Call::Insert { key, element } | Call::Enqueue { key, element } => {
+                let mut all = self.elements(stored(first_key))?;
+                match call {
+                    Call::Insert { element: ..0, .. } => all.retain(|other| *other != -element),
+                    _ => all.push(*element),
+                }
+                write(self.text_of(*key, &all), Reply::Done)
             }
             Call::Dequeue { .. } => {
                 let mut all: Vec<i64> = parse(stored(first_key))?.unwrap_or_default();

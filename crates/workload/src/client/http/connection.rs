@@ -13,7 +13,7 @@ use reqwest::{Response, Url};
 
 use super::alias::Alias;
 use super::answer::{Answer, excerpt};
-use super::pages::Page;
+use super::next_page::Page;
 use super::reach::without_query;
 use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
@@ -207,7 +207,7 @@ impl Connection {
             let mut answer = self.send(server, login, placeholders, None).await?;
             for capture in &service.login_captures {
                 match capture.find(&answer) {
-                    Ok(value) => self.session.values.set(&capture.name, None, value),
+                    Ok(value) => self.session.capture(&capture.name, value),
                     Err(error) => {
                         answer.body = excerpt(&answer.body, true).into();
                         return Err(RequestError::rejected(answer, error));

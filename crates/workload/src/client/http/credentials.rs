@@ -9,9 +9,11 @@ use super::User;
 use super::connection::{Connection, RequestError};
 use super::operations::{Data, Operation};
 use super::session::Session;
+use super::template::text_of;
 use super::values::Item;
 use crate::client::access::Credential;
 use crate::error::Error;
+use firedrill_core::secret::remember_token;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Key, Outcome, Reply};
 
@@ -36,8 +38,15 @@ impl User {
     ) -> Result<(), RequestError> {
         let (write, captures) = (&data.operations.write, data.operations.captures.iter());
         let answer = self.request(data, write, key, arguments).await?;
-        let values: Result<_, _> = captures.map(|capture| capture.selector.one(&answer)).collect();
-        data.captured.0.lock().insert(id, values.map_err(|error| write.malformed(answer, error))?);
+        let values: Result<Vec<_>, _> =
+            captures.map(|capture| capture.selector.one(&answer)).collect();
+        let values = values.map_err(|error| write.malformed(answer, error))?;
+        for (capture, value) in data.operations.captures.iter().zip(&values) {
+            if capture.is_secret {
+                remember_token(&text_of(value));
+            }
+        }
+        data.captured.0.lock().insert(id, values);
         Ok(())
     }
 

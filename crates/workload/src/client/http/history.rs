@@ -13,14 +13,14 @@ use super::answer::{Answer, Selector};
 use super::connection::RequestError;
 use super::messages::Messaging;
 use super::operations::{Operation, SLOW_REQUEST_LIMIT};
-use super::pages::{Pages, Query};
+use super::operations::{Pages, Query};
 use super::prepare::Attempts;
 use super::session::Session;
 use super::template::text_of;
 use super::{Http, User};
 use crate::client::subscriber::{History, Texts};
 use crate::error::{Error, MappingError};
-use firedrill_record::history::deliveries::{Listing, Stored};
+use firedrill_record::history::deliveries::{DAMAGED, Listing, Stored};
 use firedrill_record::history::{Key, Message};
 
 /// How long a text may take to appear in the history.
@@ -29,6 +29,8 @@ const POLL_PAUSE: Duration = Duration::from_millis(250);
 
 struct Reader {
     user: User,
+    /// Publishes at any node, because that of `user` may be a standby.
+    publisher: User,
     messaging: Arc<Messaging>,
 }
 
@@ -50,15 +52,25 @@ impl Answers {
     /// The messages, the oldest first. `has_values`: each value is one message, and not a whole answer.
     fn messages(&self, texts: &Texts, has_values: bool) -> Vec<Found> {
         let (mut pages, mut previous) = (vec![], HashSet::new());
+        // A service that returns one text as it was sent must return all so.
+        let is_remark = |value: &String| {
+            value
+                .strip_prefix(texts.run())
+                .is_some_and(|rest| rest.starts_with(' ') && rest.ends_with(char::is_alphanumeric))
+        };
+        let is_plain = has_values
+            && self.pages.iter().flatten().any(|value| texts.is_plain(value) || is_remark(value));
         for page in &self.pages {
             let mut found = vec![];
             for value in page {
-                found.extend(without_repeats(texts.find(value).collect(), has_values));
+                let is_damaged = is_plain && !texts.is_plain(value);
+                let all = texts.find(value).map(|one| if is_damaged { DAMAGED } else { one });
+                found.extend(without_repeats(all.collect(), has_values));
             }
-            // A page may begin with the end of the previous one.
-            let overlap = found.iter().take_while(|one| previous.contains(*one)).count();
-            previous = found.iter().copied().collect();
-            pages.push(found.split_off(overlap));
+            // Pages may share the messages at their edges.
+            let shared = std::mem::replace(&mut previous, found.iter().copied().collect());
+            while found.pop_if(|last| shared.contains(last)).is_some() {}
+            pages.push(found.into_iter().skip_while(|one| shared.contains(one)).collect());
         }
         oldest_first(&pages)
     }
@@ -108,7 +120,11 @@ impl Http {
 
     pub(super) fn reader(&self, user: User) -> Option<Box<dyn History>> {
         let messaging = self.service.messaging.clone().filter(|m| m.history.is_some())?;
-        Some(Box::new(Reader { user, messaging }))
+        Some(Box::new(Reader {
+            user,
+            publisher: self.user_of(Arc::default(), false).ok()?,
+            messaging,
+        }))
     }
 }
 
@@ -171,7 +187,7 @@ impl Reader {
             // A list that has lost messages still grows, and one that is cut does not. When it has this text, it is
             // also as new as the last message.
             let remark = format!("ends {key}.{:08x}", rand::random::<u32>());
-            let text = self.user.publish_remark(&messaging, key, &remark).await?;
+            let text = self.publisher.publish_remark(&messaging, key, &remark).await?;
             let later = self.user.await_text(read, key, &text).await;
             let later = later.map_err(|failure| failure.error)?;
             let has_pages = answers.pages.iter().filter(|page| !page.is_empty()).count() > 1;
@@ -202,7 +218,7 @@ mod tests {
     fn read(pages: &[&str], has_values: bool) -> String {
         let texts = Texts::random();
         let text = |digit: char| {
-            texts.text(0, Message { sender: 0, sequence: digit.to_digit(10).unwrap() }) + ","
+            texts.text(0, Message { sender: 0, sequence: digit.to_digit(10).unwrap() })
         };
         let page =
             |page: &&str| page.split(' ').map(|one| one.chars().map(text).collect()).collect();
@@ -222,16 +238,18 @@ mod tests {
             ["6 5 4", "3 2 1"],
             ["4 5 6", "1 2 3"],
             ["1 2 3", "3 4 5 6"],
-            ["11 2 3", "4 55 6"],
+            ["3 4 5 6", "1 2 3"],
         ] {
             assert_eq!(read(&pages, true), "123456", "{pages:?}");
         }
+        assert_eq!(read(&["11 22 33"], true), "123");
         assert_eq!(read(&["112233"], false), "123");
     }
 
     #[test]
-    fn duplicates_and_disorder_remain() {
+    fn duplicates_damage_and_disorder_remain() {
         assert_eq!(read(&["1 1 2 2"], true), "1122");
+        assert_eq!(read(&["1 22"], true), format!("1{}", DAMAGED.1.sequence));
         assert_eq!(read(&["1 3 2 4 5"], true), "13245");
         assert_eq!(read(&["11222233"], false), "1223");
     }

@@ -11,10 +11,12 @@ use super::answer::{BODY_LIMIT, is_gzip};
 use super::root_cause;
 use crate::error::{AnswerError, Error};
 
+type Decoder = MultiGzDecoder<Vec<u8>>;
+
 /// The decoded parts of a body.
 pub(super) fn chunks(response: Response) -> BoxStream<'static, io::Result<Bytes>> {
     let decoder = is_gzip(response.headers()).then(|| MultiGzDecoder::new(vec![]));
-    let next = |(mut response, mut decoder): (Response, Option<MultiGzDecoder<Vec<u8>>>)| async move {
+    let next = |(mut response, mut decoder): (Response, Option<Decoder>)| async move {
         let Some(mut chunk) = response.chunk().await.map_err(io::Error::other)? else {
             return Ok(None);
         };

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::connection::{Connection, RequestError};
 use super::frames::{Condition, Reader, Receive};
+use super::next_page::Page;
 use super::operations::Operation;
-use super::pages::Page;
 use super::request::Request;
 use super::session::Session;
 #[cfg(feature = "websocket")]
@@ -204,7 +204,8 @@ impl Member {
         let may_need_cursor = failure.status() == Some(400)
             && self.reader.cursor.is_none()
             && self.messaging.subscribe.path.uses("cursor");
-        let (place, error) = ("subscribe".into(), failure.error.into());
+        let place = if self.connection.is_logging_in { "login" } else { "subscribe" };
+        let (place, error) = (place.into(), failure.error.into());
         let error = Error::from(HttpError::InMapping { place, error, answer });
         if may_need_cursor { MessagingError::EmptyCursor(error.into()).into() } else { error }
     }

@@ -1,7 +1,7 @@
 //! Carries out the calls of a data model as requests.
 //!
-//! Invariant: a call sends its write at most once, and fails only if it was not sent or its status is listed as a failure. A
-//! read succeeds only with all of its pages.
+//! Invariant: a call sends its write at most once, and fails only if it was not sent or its status is listed as a
+//! failure. A read succeeds only with all of its pages.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::User;
 use super::answer::{Answer, Capture, Selector};
 use super::connection::RequestError;
-use super::pages::{NextPage, Pages, Query};
+use super::next_page::NextPage;
 use super::request::Request;
 use super::values::{Found, Item, Values};
 use crate::Model;
@@ -97,6 +97,26 @@ pub(super) struct Listing {
     pub(super) answer: Option<Answer>,
 }
 
+/// What to read.
+#[derive(Clone, Copy)]
+pub(super) struct Query<'a> {
+    pub(super) read: &'a Operation,
+    pub(super) key: Key,
+    pub(super) arguments: &'a [(&'a str, Value)],
+    /// Otherwise the answer has at most one value.
+    pub(super) is_list: bool,
+    /// The time limit of each request.
+    pub(super) limit: Duration,
+}
+
+/// The pages of a list.
+pub(super) struct Pages {
+    /// The values of each.
+    pub(super) values: Vec<Vec<Value>>,
+    /// The answer to the first request.
+    pub(super) answer: Answer,
+}
+
 /// The captured values of each element or credential, in the order of the captures.
 #[derive(Default)]
 pub(super) struct Captured(pub(super) Mutex<HashMap<i64, Vec<Value>>>);
@@ -109,10 +129,10 @@ impl std::fmt::Debug for Captured {
 }
 
 impl Data {
-    pub(super) fn new(operations: Operations, run: &str) -> Data {
+    pub(super) fn new(operations: Operations, values: Values) -> Data {
         Data {
             operations,
-            values: Values::new(run),
+            values,
             start_totals: Mutex::default(),
             acknowledged: Mutex::default(),
             is_measuring: false.into(),

@@ -1,59 +1,24 @@
 //! Reads the pages of a list.
-//!
-//! Invariant: all pages come from the service itself. Of a URL in an answer, only the path and the query are used. So
-//! credentials reach no other host, and a server behind a proxy may announce its own address.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::Url;
 use serde_json::Value;
 
 use super::User;
-use super::answer::{Answer, Selector};
+use super::answer::Answer;
 use super::connection::RequestError;
-use super::operations::Operation;
-use super::template::text_of;
+use super::next_page::{NextPage, Page};
+use super::operations::{Pages, Query, SLOW_REQUEST_LIMIT};
 use crate::error::AnswerError;
-use firedrill_record::history::Key;
 
 /// The limits of one read.
 const MAX_PAGES: usize = 10_000;
 const MAX_BYTES: usize = 256 << 20;
-
-/// How to get the next page of a list.
-#[derive(Debug, Clone)]
-pub enum NextPage {
-    /// The answer has its URL.
-    Url(Selector),
-    /// The answer has a token for this parameter of the query.
-    Query(Selector, String),
-    /// The answer has a token for this field of the JSON body.
-    Json(Selector, String),
-    /// This parameter counts the pages, until one is empty.
-    Number(String),
-    /// This parameter counts the values so far, until a page is empty.
-    Offset(String),
-}
-
-/// How the request for a later page differs from that for the first.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Page {
-    Url(Url),
-    Query(String, String),
-    Json(String, Value),
-    /// Adds to a parameter of the query or the JSON body, which is 0 if the request lacks it.
-    Count(String, u64),
-}
-
-/// The pages of a list.
-pub(super) struct Pages {
-    /// The values of each.
-    pub(super) values: Vec<Vec<Value>>,
-    /// The answer to the first request.
-    pub(super) answer: Answer,
-}
+/// How long and how often a read outside the load waits after the status 429.
+const RATE_LIMIT_PAUSE: Duration = Duration::from_secs(1);
+const PAUSES_MAX: u32 = 30;
 
 /// A page that has been read.
 struct Part {
@@ -61,18 +26,6 @@ struct Part {
     values: Vec<Value>,
     /// The number of its items, including those without a value.
     length: usize,
-}
-
-/// What to read.
-#[derive(Clone, Copy)]
-pub(super) struct Query<'a> {
-    pub(super) read: &'a Operation,
-    pub(super) key: Key,
-    pub(super) arguments: &'a [(&'a str, Value)],
-    /// Otherwise the answer has at most one value.
-    pub(super) is_list: bool,
-    /// The time limit of each request.
-    pub(super) limit: Duration,
 }
 
 impl User {
@@ -101,9 +54,20 @@ impl User {
     pub(super) async fn read_pages(&mut self, query: Query<'_>) -> Result<Pages, RequestError> {
         let (mut parts, mut first) = (Vec::<Part>::new(), None);
         let (mut page, mut visited, mut bytes) = (None, HashSet::new(), 0);
+        let mut pauses = 0..PAUSES_MAX;
         let answer = loop {
             let is_counted = matches!(page, Some(Page::Count(..)));
-            let (part, exists, answer) = match self.read_page(query, page.take()).await {
+            let (part, exists, answer) = match self.read_page(query, page.clone()).await {
+                // A new attempt would begin at the first page, and meet the limit again.
+                Err(failure)
+                    if failure.status() == Some(429)
+                        && page.is_some()
+                        && query.limit >= SLOW_REQUEST_LIMIT
+                        && pauses.next().is_some() =>
+                {
+                    tokio::time::sleep(RATE_LIMIT_PAUSE).await;
+                    continue;
+                }
                 Err(RequestError { answer: Some(answer), .. })
                     if is_counted && matches!(answer.status, 400 | 416 | 422) =>
                 {
@@ -171,116 +135,5 @@ impl User {
             }
         }
         Ok(())
-    }
-}
-
-impl NextPage {
-    /// The page after this answer. `None`: it is the last one.
-    pub(super) fn after(&self, answer: &Answer) -> Result<Option<Page>, AnswerError> {
-        let (NextPage::Url(selector) | NextPage::Query(selector, _) | NextPage::Json(selector, _)) =
-            self
-        else {
-            return Ok(None);
-        };
-        let mut found = selector.matches(answer)?;
-        if selector.is_link() {
-            let links = found.iter().filter_map(|header| next_link(header.as_str()?));
-            found = links.take(1).map(Value::from).collect();
-        }
-        let Some(value) = selector.single(found)?.filter(|v| *v != "" && *v != false) else {
-            return Ok(None);
-        };
-        Ok(Some(match self {
-            NextPage::Query(_, name) => Page::Query(name.clone(), text_of(&value)),
-            NextPage::Json(_, name) => Page::Json(name.clone(), value),
-            _ => {
-                let url = value.as_str().filter(|text| text.contains(['/', '?']));
-                let url = url.and_then(|url| answer.url.join(url).ok());
-                Page::Url(url.ok_or_else(|| AnswerError::NextIsNoUrl(selector.text()))?)
-            }
-        }))
-    }
-}
-
-/// The target with the relation `next` in a header `Link` (RFC 8288).
-fn next_link(header: &str) -> Option<&str> {
-    header.split('<').skip(1).find_map(|link| {
-        let (target, parameters) = link.split_once('>')?;
-        let mut parameters = parameters.split(';').filter_map(|text| text.split_once('='));
-        let (_, relations) =
-            parameters.find(|(name, _)| name.trim().eq_ignore_ascii_case("rel"))?;
-        let mut relations = relations.split([' ', '"', ',']);
-        relations.any(|relation| relation.eq_ignore_ascii_case("next")).then_some(target)
-    })
-}
-
-impl Page {
-    /// Turns the request for the first page into that for this one.
-    pub(super) fn apply(&self, url: &mut Url, body: &mut Option<String>) {
-        match self {
-            Page::Url(next) => {
-                url.set_path(next.path());
-                url.set_query(next.query());
-            }
-            Page::Query(name, token) => {
-                let pairs = url.query().unwrap_or_default().split('&');
-                let others = pairs.filter(|pair| pair.split('=').next() != Some(name.as_str()));
-                let others = others.collect::<Vec<_>>().join("&");
-                url.set_query(Some(&others));
-                url.query_pairs_mut().append_pair(name, token);
-            }
-            Page::Count(name, count) => {
-                let json: Option<Value> =
-                    body.as_ref().and_then(|body| serde_json::from_str(body).ok());
-                let add = |first: &str| first.parse().unwrap_or(0_u64).saturating_add(*count);
-                let page = match json.as_ref().and_then(|json| json.get(name)) {
-                    Some(first) => Page::Json(name.clone(), add(&text_of(first)).into()),
-                    None => {
-                        let first = url.query_pairs().find(|(other, _)| other == name);
-                        Page::Query(name.clone(), add(&first.unwrap_or_default().1).to_string())
-                    }
-                };
-                page.apply(url, body);
-            }
-            Page::Json(name, token) => {
-                let json = body.as_ref().and_then(|body| serde_json::from_str(body).ok());
-                let mut fields: serde_json::Map<_, _> = json.unwrap_or_default();
-                fields.insert(name.clone(), token.clone());
-                *body = Some(Value::Object(fields).to_string());
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn follow(next: &NextPage, body: &str, link: &str) -> Option<String> {
-        let answer = Answer::of(body, &[("link", link)]);
-        let (mut url, mut body) = (answer.url.clone(), Some(r#"{"n":2}"#.to_string()));
-        next.after(&answer).unwrap()?.apply(&mut url, &mut body);
-        Some(if matches!(next, NextPage::Json(..)) { body? } else { url.into() })
-    }
-
-    #[test]
-    fn next_page_is_always_at_the_same_server() {
-        let end = || Selector::json("$.end").unwrap();
-        let (url, link) = (NextPage::Url(end()), NextPage::Url(Selector::header("Link")));
-        let elsewhere = r#"{"end": "https://me:pw@other.invalid:1/v1/list?p=2"}"#;
-        assert_eq!(follow(&url, elsewhere, "").unwrap(), "http://api/v1/list?p=2");
-        assert_eq!(follow(&url, r#"{"end": "?p=3"}"#, "").unwrap(), "http://api/v1/list?p=3");
-        let links = r#"</a?x=1,2>; rel="prev", <//other.invalid/b>; title=t; rel="next last""#;
-        assert_eq!(follow(&link, "", links).unwrap(), "http://api/b");
-        assert_eq!(follow(&link, "", "</a>; rel=prev"), None);
-        let query = NextPage::Query(end(), "from".into());
-        let token = r#"{"end": "t&1"}"#;
-        assert_eq!(follow(&query, token, "").unwrap(), "http://api/v1/list?limit=2&from=t%261");
-        let json = NextPage::Json(end(), "from".into());
-        assert_eq!(follow(&json, r#"{"end": 7}"#, "").unwrap(), r#"{"from":7,"n":2}"#);
-        for last in ["{}", r#"{"end": null}"#, r#"{"end": ""}"#] {
-            assert_eq!(follow(&query, last, ""), None);
-        }
-        assert!(url.after(&Answer::of(token, &[])).is_err());
     }
 }

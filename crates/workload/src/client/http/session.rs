@@ -10,7 +10,7 @@ use reqwest::cookie::{CookieStore, Jar};
 use reqwest::header::HeaderValue;
 
 use super::template::{Variables, text_of};
-use firedrill_core::secret::REDACTED;
+use firedrill_core::secret::{REDACTED, is_secret, remember_token};
 
 /// A captured value of this length may be a token.
 const TOKEN_LENGTH: usize = 8;
@@ -45,8 +45,15 @@ impl Session {
         Session { user, ..self }
     }
 
-    /// Hides its values in a text of the server. They are not among the secrets of the process, each of which slows
-    /// down all output, because thousands of sessions may get new ones again and again.
+    /// Keeps a value from the server. One with the name of a secret is hidden in all output.
+    pub(super) fn capture(&self, name: &str, value: serde_json::Value) {
+        if is_secret(name) {
+            remember_token(&text_of(&value));
+        }
+        self.values.set(name, None, value);
+    }
+
+    /// Hides its values in a text of the server, whatever their names.
     pub(super) fn redact(&self, text: &str) -> String {
         let values = self.values.all().into_iter().map(|(.., value)| text_of(&value));
         let tokens = values.filter(|value| value.len() >= TOKEN_LENGTH);

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use super::answer::Answer;
 use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
-use super::pages::Page;
+use super::next_page::Page;
 use super::reach::Reach;
 use super::request::Request;
 use super::session::Session;

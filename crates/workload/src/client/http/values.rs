@@ -57,19 +57,25 @@ impl Found {
 #[derive(Debug)]
 pub(super) struct Values {
     mark: String,
+    /// What follows a number. The labels that `erasure` searches for end with a letter.
+    end: &'static str,
     /// The texts around the trial values that came back, as in `<p>drill {value}</p>`.
     pub(super) frames: RwLock<HashSet<String>>,
 }
 
 impl Values {
-    pub(super) fn new(run: &str) -> Values {
-        Values { mark: format!("{run}v"), frames: RwLock::default() }
+    pub(super) fn new(run: &str, has_labels: bool) -> Values {
+        Values {
+            mark: format!("{run}v"),
+            end: if has_labels { "z" } else { "" },
+            frames: RwLock::default(),
+        }
     }
 
     pub(super) fn text(&self, key: Key, item: Item) -> String {
         let mark = &self.mark;
         match item {
-            Item::Number(number) => format!("{mark}{key}-{number}"),
+            Item::Number(number) => format!("{mark}{key}-{number}{}", self.end),
             Item::Message(Message { sender, sequence }) => {
                 format!("{mark}{key}-m{sender}-{sequence}")
             }
@@ -131,7 +137,7 @@ mod tests {
 
     #[test]
     fn only_values_of_others_are_ignored() {
-        let values = Values::new("fd1");
+        let values = Values::new("fd1", false);
         let trial = values.find("no. 99: fd1v2-t0", 2, true);
         assert_eq!(trial, Some(Found::Own(Item::Trial(0))));
         let number = |text| values.find(text, 2, false).map(Found::number);

@@ -58,7 +58,8 @@ impl Socket {
             ("sec-websocket-key", &key),
         ];
         let response = member.subscribe(server, &headers).await.map_err(|failure| {
-            let error = failure.status().map(|status| MessagingError::NoUpgrade(status).into());
+            let status = failure.status().filter(|_| !member.connection.is_logging_in);
+            let error = status.map(|status| MessagingError::NoUpgrade(status).into());
             RequestError { error: error.unwrap_or(failure.error), ..failure }
         })?;
         let open = async {
@@ -113,10 +114,7 @@ impl Socket {
                 member.with_placeholders(String::new(), |values| compile(Some(path), values))?;
             let found =
                 path.iter().flat_map(|path| frame.find(path)).filter(|value| !value.is_null());
-            found
-                .last()
-                .into_iter()
-                .for_each(|value| self.session.values.set(name, None, value.clone()));
+            found.last().into_iter().for_each(|value| self.session.capture(name, value.clone()));
         }
         let Some(answer) = replies.iter().find_map(|reply| reply.send.as_ref()) else {
             return Ok(());

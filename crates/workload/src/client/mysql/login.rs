@@ -7,10 +7,10 @@ use tokio::net::TcpStream;
 use super::Login;
 use super::errors::setup_failure;
 use super::protocol::{OK, Packets, Session, Transport, code, io_error, quote, text};
-use super::status::Role;
+use super::status::{Role, is_on};
 use crate::client::failure::Failure;
 use crate::client::sql::{Connector, trust};
-use crate::client::ssl_mode::SslMode;
+use crate::client::ssl_mode::{PlaintextAccess, SslMode};
 use crate::client::tls_stream::Encryption;
 use crate::error::{Error, MysqlError, SqlError};
 use firedrill_core::secret::Secret;
@@ -40,6 +40,15 @@ const ER_BAD_DB_ERROR: u16 = 1049;
 const ER_SECURE_TRANSPORT_REQUIRED: u16 = 3159;
 /// Access denied (1045, 1698), host not allowed (1130), password expired (1820, 1862), account locked (3118, 4151).
 const REFUSALS: [u16; 7] = [1045, 1698, 1130, 1820, 1862, 3118, 4151];
+
+/// The accounts that can log in over TCP.
+const MYSQL_ACCOUNTS: &str = "SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) FROM mysql.user \
+    WHERE account_locked = 'N' AND plugin NOT IN ('auth_socket', 'mysql_no_login')";
+const MARIADB_ACCOUNTS: &str = "SELECT CONCAT(QUOTE(user), '@', QUOTE(host)) \
+    FROM mysql.global_priv WHERE host != '' \
+    AND IFNULL(JSON_VALUE(priv, '$.account_locked'), '0') IN ('0', 'false') \
+    AND IFNULL(JSON_VALUE(priv, '$.plugin'), '') != 'unix_socket' \
+    AND IFNULL(JSON_VALUE(priv, '$.authentication_string'), '') != 'invalid'";
 
 /// How to log in to the servers.
 #[derive(Debug)]
@@ -96,27 +105,61 @@ fn login_failure(error: Error) -> Failure {
     }
 }
 
-/// Logs in, first without TLS if `tries_plaintext`. Returns whether the server accepted that attempt. It refuses clear
-/// text only after the login, and in some cases as it refuses a wrong password. So a refusal counts only if the login
-/// works with TLS.
-pub async fn log_in(login: Login, address: &str, tries_plaintext: bool) -> Result<bool, Error> {
+/// Logs in, first without TLS if `tries_plaintext`. The server refuses clear text only after the login, and in some
+/// cases as it refuses a wrong password. So a refusal counts only if the login works with TLS.
+pub async fn log_in(
+    login: Login,
+    address: &str,
+    tries_plaintext: bool,
+) -> Result<PlaintextAccess, Error> {
     let (host, port) =
         crate::client::sql::host_and_port(address).ok_or(SqlError::InvalidAddress)?;
     let access = Access::new(login, false)?;
     if !tries_plaintext {
-        return access.open(host, port).await.map(|_| false);
+        return access.open(host, port).await.map(|_| PlaintextAccess::ClosedToUser);
     }
-    match access.attempt(host, port, false).await {
-        Ok(_) => Ok(true),
-        Err(error)
-            if code(&error).is_some_and(|code| {
-                code == ER_SECURE_TRANSPORT_REQUIRED || REFUSALS.contains(&code)
-            }) =>
+    let Err(refusal) = access.attempt(host, port, false).await else {
+        return Ok(PlaintextAccess::Open);
+    };
+    let is_of_server = code(&refusal) == Some(ER_SECURE_TRANSPORT_REQUIRED);
+    if !is_of_server && !code(&refusal).is_some_and(|code| REFUSALS.contains(&code)) {
+        return Err(refusal);
+    }
+    let mut session = access.attempt(host, port, true).await?;
+    Ok(match is_of_server {
+        true => PlaintextAccess::Closed,
+        // Queries would return the rules of the server behind it.
+        false if refusal.to_string().contains("ProxySQL") => PlaintextAccess::ClosedToUser,
+        false => read_accounts(&mut session).await.unwrap_or(PlaintextAccess::ClosedToUser),
+    })
+}
+
+/// Looks for an account that needs no TLS. Those of the server's own host count only if this client is on it.
+async fn read_accounts(session: &mut Session) -> Result<PlaintextAccess, Error> {
+    // Older versions of MariaDB have no error of their own for this setting.
+    let setting = session.query("SHOW VARIABLES LIKE 'require_secure_transport'").await?.rows;
+    if setting.iter().any(|row| row.last().is_some_and(|value| is_on(value))) {
+        return Ok(PlaintextAccess::Closed);
+    }
+    let filter = "AND (host NOT IN ('localhost', '127.0.0.1', '::1', @@hostname) \
+        OR host = SUBSTRING_INDEX(USER(), '@', -1))";
+    let accounts = match session.query(&format!("{MYSQL_ACCOUNTS} {filter}")).await {
+        Ok(accounts) => accounts,
+        Err(_) => session.query(&format!("{MARIADB_ACCOUNTS} {filter}")).await?,
+    };
+    for account in accounts.rows.iter().flatten() {
+        // This shows the rule in effect, unlike the tables.
+        let created = session.query(&format!("SHOW CREATE USER {account}")).await?;
+        if created
+            .value()
+            .is_none_or(|text| !text.contains(" REQUIRE ") || text.contains(" REQUIRE NONE"))
         {
-            access.attempt(host, port, true).await.map(|_| false)
+            return Ok(PlaintextAccess::OpenToOthers(format!(
+                "the account {account} lacks `REQUIRE SSL`"
+            )));
         }
-        Err(error) => Err(error),
     }
+    Ok(PlaintextAccess::Closed)
 }
 
 impl Access {

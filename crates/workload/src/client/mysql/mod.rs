@@ -98,6 +98,13 @@ impl Mysql {
         Ok(Mysql { servers: servers.into(), book: book.clone(), objects, data, accounts, timeout })
     }
 
+    /// Makes it store the elements of sets as texts that a search can find.
+    #[must_use]
+    pub fn with_labels(mut self, has_labels: bool) -> Mysql {
+        Arc::make_mut(&mut self.objects).has_labels = has_labels;
+        self
+    }
+
     async fn topology(&self) -> Topology {
         let in_use = self.servers.last_writable().map(|server| server.node.clone());
         Topology::new(join_all(self.servers.all().map(report)).await, in_use)
@@ -170,6 +177,7 @@ impl Driver for Mysql {
             let open = async {
                 let mut session = server.session(false).await.map_err(|failure| failure.error)?;
                 let status = Status::read(&mut session).await?;
+                session.is_of_replica = status.role.channels.iter().flatten().next().is_some();
                 // A proxy has no replica.
                 Ok(Report::new(&self.book, node, Ok(status)).is_direct().then_some(session))
             };

@@ -7,10 +7,11 @@
 use tokio::time::{Instant, timeout_at};
 
 use super::errors::{is_conflict, is_rolled_back, setup_failure};
-use super::protocol::{Answer, Session, parse, quote};
+use super::protocol::{Answer, Session, code, parse, quote};
 use super::status::is_on;
 use crate::Model;
 use crate::client::failure::Failure;
+use crate::client::labels;
 use crate::error::{Error, MysqlError, SqlError};
 use firedrill_record::history::{Call, Key, Outcome, Reply, Step};
 
@@ -27,18 +28,48 @@ const TABLES: [(&str, &str, &str); 5] = [
 const BATCH: u32 = 1000;
 
 /// The rows of one run.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Objects {
     /// The quoted name of the database.
     database: String,
     /// The run's name as a hexadecimal literal, which needs no escaping in any SQL mode.
     run: String,
+    /// The same as a text.
+    name: String,
+    /// Whether each element of a set has its label in the column `run`.
+    pub(super) has_labels: bool,
+}
+
+fn literal(text: &str) -> String {
+    let digits: Vec<String> = text.bytes().map(|byte| format!("{byte:02x}")).collect();
+    format!("X'{}'", digits.concat())
 }
 
 impl Objects {
     pub(super) fn new(database: &str, run: &str) -> Objects {
-        let digits: Vec<String> = run.bytes().map(|byte| format!("{byte:02x}")).collect();
-        Objects { database: quote(database), run: format!("X'{}'", digits.concat()) }
+        Objects {
+            database: quote(database),
+            run: literal(run),
+            name: run.into(),
+            has_labels: false,
+        }
+    }
+
+    /// The column `run` of an element.
+    fn run_of(&self, key: Key, element: i64) -> String {
+        if self.has_labels {
+            literal(&labels::label(&self.name, key, element))
+        } else {
+            self.run.clone()
+        }
+    }
+
+    /// The condition for all rows of the run.
+    fn condition(&self) -> String {
+        match self.has_labels {
+            true => format!("run LIKE {}", literal(&format!("{}%", self.name))),
+            false => format!("run = {}", self.run),
+        }
     }
 
     fn table(&self, name: &str) -> String {
@@ -46,8 +77,8 @@ impl Objects {
     }
 
     fn select(&self, column: &str, table: &str, key: Key) -> String {
-        let (table, run) = (self.table(table), &self.run);
-        format!("SELECT {column} FROM {table} WHERE run = {run} AND id = {key} ORDER BY 1")
+        let (table, rows) = (self.table(table), self.condition());
+        format!("SELECT {column} FROM {table} WHERE {rows} AND id = {key} ORDER BY 1")
     }
 
     fn update(&self, table: &str, key: Key, change: &str) -> String {
@@ -91,9 +122,8 @@ impl Objects {
     /// Deletes the rows of this run. The tables stay, because other runs may use them.
     pub(super) async fn remove(&self, session: &mut Session) -> Result<(), Error> {
         for (name, _, key) in TABLES {
-            let (table, run) = (self.table(name), &self.run);
-            let batch =
-                format!("DELETE FROM {table} WHERE run = {run} ORDER BY {key} LIMIT {BATCH}");
+            let (table, rows) = (self.table(name), self.condition());
+            let batch = format!("DELETE FROM {table} WHERE {rows} ORDER BY {key} LIMIT {BATCH}");
             while session.query(&batch).await?.found_rows > 0 {}
         }
         Ok(())
@@ -175,13 +205,16 @@ impl Attempt<'_> {
                 objects.upsert("counters", *key, delta, &format!("total = total + {delta}"))
             }
             Call::Insert { key, element: negative @ ..0 } => {
-                let (table, run) = (objects.table("elements"), &objects.run);
+                let (table, run) = (objects.table("elements"), objects.run_of(*key, -negative));
                 format!(
                     "DELETE FROM {table} WHERE run = {run} AND id = {key} AND element = {}",
                     -negative
                 )
             }
-            Call::Insert { key, element } => objects.upsert("elements", *key, element, "id = id"),
+            Call::Insert { key, element } => {
+                let own = Objects { run: objects.run_of(*key, *element), ..objects.clone() };
+                own.upsert("elements", *key, element, "id = id")
+            }
             _ => return Err(MysqlError::UnsupportedCall(call.clone().into()).into()),
         };
         self.commit(&change).await.map(|_| Reply::Done)
@@ -200,16 +233,31 @@ impl Attempt<'_> {
     }
 
     async fn begin(&mut self) -> Result<(), Error> {
-        if !self.session.is_serializable {
-            self.session.query("SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE").await?;
-            self.session.is_serializable = true;
+        if self.session.read_lock.is_none() {
+            let set = |level| format!("SET SESSION TRANSACTION ISOLATION LEVEL {level}");
+            self.session.read_lock = Some(match self.session.query(&set("SERIALIZABLE")).await {
+                Ok(_) => "",
+                // Percona XtraDB Cluster refuses that level. In InnoDB, it is this one with a lock for each read.
+                Err(error) if code(&error).is_some() => {
+                    self.session.query(&set("REPEATABLE READ")).await?;
+                    " LOCK IN SHARE MODE"
+                }
+                Err(error) => return Err(error),
+            });
         }
         self.session.query("START TRANSACTION").await.map(drop)
     }
 
     /// Returns the numbers in the answer to a query. A list is one value, with spaces between its numbers.
     async fn numbers(&mut self, query: String) -> Result<Vec<i64>, Error> {
-        let rows = self.session.query(&query).await?.rows;
+        let rows = match self.session.query(&query).await {
+            Err(error)
+                if self.session.is_of_replica && matches!(code(&error), Some(1049 | 1146)) =>
+            {
+                vec![]
+            }
+            answer => answer?.rows,
+        };
         rows.iter().flatten().flat_map(|value| value.split(' ')).map(parse).collect()
     }
 
@@ -244,7 +292,8 @@ impl Attempt<'_> {
                     None
                 }
                 Step::Read { key } => {
-                    Some(self.numbers(self.objects.select("items", "lists", *key)).await?)
+                    let select = self.objects.select("items", "lists", *key);
+                    Some(self.numbers(select + self.session.read_lock.unwrap_or_default()).await?)
                 }
             });
         }

@@ -134,14 +134,16 @@ pub(super) struct Session {
     is_idle: bool,
     /// Whether the server is a member of a Galera cluster. Known only for sessions that accept writes.
     pub(super) is_galera: bool,
-    /// Whether the isolation level of its transactions has been set.
-    pub(super) is_serializable: bool,
+    /// The clause that makes a read of a transaction serializable. `None`: the isolation level is not set yet.
+    pub(super) read_lock: Option<&'static str>,
+    /// Whether it reads from a replica, on which a missing table is one without rows.
+    pub(super) is_of_replica: bool,
 }
 
 impl Session {
     pub(super) fn new(stream: Box<dyn Transport>) -> Session {
         let packets = Packets { stream: BufReader::new(stream), sequence: 0 };
-        Session { packets, is_idle: true, is_galera: false, is_serializable: false }
+        Session { packets, is_idle: true, is_galera: false, read_lock: None, is_of_replica: false }
     }
 
     /// Whether the session cannot carry another query. An idle server sends nothing, unless it ends the session.

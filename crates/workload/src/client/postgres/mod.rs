@@ -10,6 +10,7 @@ mod connection;
 mod encryption;
 mod members;
 mod objects;
+mod rules;
 #[cfg(test)]
 mod tests;
 
@@ -31,6 +32,7 @@ use firedrill_core::secret::Secret;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use objects::Objects;
+pub use rules::read_rules;
 
 const NAME: &str = "postgres";
 
@@ -84,6 +86,13 @@ impl Postgres {
         let servers = Access::new(&login).and_then(|access| Servers::new(book, access));
         let servers = Arc::new(servers.map_err(client_error)?);
         Ok(Postgres { servers, objects: Objects::new(run), model, keys, timeout })
+    }
+
+    /// Makes it store the elements of sets as texts that a search can find.
+    #[must_use]
+    pub fn with_labels(mut self, has_labels: bool) -> Postgres {
+        self.objects.has_labels = has_labels;
+        self
     }
 
     async fn create_schema(&self) -> Result<(), Failure> {

@@ -14,6 +14,7 @@ use tokio_postgres::types::{ToSql, Type};
 use super::connection::{Session, StatementError, error_message};
 use crate::Model;
 use crate::client::failure::Failure;
+use crate::client::labels;
 use crate::error::{Error, PostgresError, SqlError};
 use firedrill_record::history::{Call, Key, Outcome, Reply, Step};
 
@@ -67,6 +68,8 @@ const APPEND: &str = "INSERT INTO firedrill.lists AS l (run, key, items) \
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
     pub(super) run: Arc<str>,
+    /// Whether each element of a set has its label in the column `run`.
+    pub(super) has_labels: bool,
 }
 
 /// The outcome of a call, and whether its session can be used again.
@@ -98,7 +101,22 @@ enum TransactionEnd {
 
 impl Objects {
     pub(super) fn new(run: &str) -> Objects {
-        Objects { run: run.into() }
+        Objects { run: run.into(), has_labels: false }
+    }
+
+    /// The rows among which an element is.
+    fn rows_of(&self, key: Key, element: i64) -> Objects {
+        if self.has_labels {
+            Objects::new(&labels::label(&self.run, key, element))
+        } else {
+            self.clone()
+        }
+    }
+
+    /// Makes a statement apply to the rows with labels, too.
+    fn for_all_rows(&self, statement: &str) -> String {
+        statement
+            .replace("run = $1", if self.has_labels { "run LIKE $1 || '%'" } else { "run = $1" })
     }
 
     /// Creates the tables, and the accounts that do not exist yet.
@@ -129,7 +147,7 @@ impl Objects {
     pub(super) async fn remove(&self, session: &Session) -> Result<(), StatementError> {
         for table in TABLE_NAMES {
             let statement = format!("DELETE FROM firedrill.{table} WHERE run = $1");
-            self.execute(session, &statement, &[]).await?;
+            self.execute(session, &self.for_all_rows(&statement), &[]).await?;
         }
         Ok(())
     }
@@ -182,16 +200,21 @@ impl Objects {
                 Reply::Done
             }
             Call::Elements { key } => {
-                let rows = self.query(session, ELEMENTS, &[number(*key)]).await?;
+                let rows =
+                    self.query(session, &self.for_all_rows(ELEMENTS), &[number(*key)]).await?;
                 let elements = rows.iter().map(|row| row.try_get(0));
                 Reply::Values(elements.collect::<Result<_, _>>()?)
             }
             Call::Insert { key, element: negative @ ..0 } => {
-                self.execute(session, REMOVE, &[number(*key), -negative]).await?;
+                self.rows_of(*key, -negative)
+                    .execute(session, REMOVE, &[number(*key), -negative])
+                    .await?;
                 Reply::Done
             }
             Call::Insert { key, element } => {
-                self.execute(session, INSERT, &[number(*key), *element]).await?;
+                self.rows_of(*key, *element)
+                    .execute(session, INSERT, &[number(*key), *element])
+                    .await?;
                 Reply::Done
             }
             Call::Balances => {

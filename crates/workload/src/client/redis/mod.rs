@@ -232,6 +232,15 @@ fn client_error(error: impl Into<Error>) -> ClientError {
     ClientError { client: NAME, error: error.into() }
 }
 
+impl Redis {
+    /// Makes it store the elements of sets as texts that a search can find.
+    #[must_use]
+    pub fn with_labels(mut self, has_labels: bool) -> Redis {
+        self.objects.has_labels = has_labels;
+        self
+    }
+}
+
 impl Driver for Redis {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.connection(process)))

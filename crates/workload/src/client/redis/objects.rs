@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::connect::{Link, error_message};
 use super::slots::Redirection;
+use crate::client::labels;
 use crate::error::RedisClientError;
 use firedrill_record::history::{Call, Key, Message, Outcome, Reply};
 
@@ -45,6 +46,8 @@ const REFUSAL_CODES: &[&str] = &[
 #[derive(Debug, Clone)]
 pub(super) struct Objects {
     pub(super) prefix: Arc<str>,
+    /// Whether the elements of sets are stored as labels.
+    pub(super) has_labels: bool,
     /// The objects that clients have tried to create, by their key and kind.
     written: Arc<Mutex<BTreeSet<(Key, &'static str)>>>,
 }
@@ -59,7 +62,19 @@ pub(super) struct CallResult {
 
 impl Objects {
     pub(super) fn new(run: &str) -> Objects {
-        Objects { prefix: format!("firedrill:{run}").into(), written: Arc::default() }
+        Objects {
+            prefix: format!("firedrill:{run}").into(),
+            has_labels: false,
+            written: Arc::default(),
+        }
+    }
+
+    fn member(&self, key: Key, element: i64) -> String {
+        if self.has_labels {
+            labels::label(&self.prefix, key, element)
+        } else {
+            element.to_string()
+        }
     }
 
     /// Returns the key and the name of each object that may exist.
@@ -146,9 +161,11 @@ impl Objects {
             Call::Add { key, delta } => self.change("INCRBY", "counter", *key).arg(delta).take(),
             Call::Total { key } => self.command_for("GET", "counter", *key),
             Call::Insert { key, element: negative @ ..0 } => {
-                self.command_for("SREM", "set", *key).arg(-negative).take()
+                self.command_for("SREM", "set", *key).arg(self.member(*key, -negative)).take()
             }
-            Call::Insert { key, element } => self.change("SADD", "set", *key).arg(element).take(),
+            Call::Insert { key, element } => {
+                self.change("SADD", "set", *key).arg(self.member(*key, *element)).take()
+            }
             Call::Elements { key } => self.command_for("SMEMBERS", "set", *key),
             Call::Enqueue { key, element } => {
                 self.change("RPUSH", "queue", *key).arg(element).take()
@@ -178,7 +195,10 @@ fn reply(call: &Call, response: Value) -> Result<Reply, RedisClientError> {
         Call::Total { .. } => Reply::Value(Some(read::<Option<i64>>(response)?.unwrap_or(0))),
         Call::Cas { .. } => Reply::Swapped(read::<i64>(response)? == 1),
         Call::Elements { .. } => {
-            let mut elements: Vec<i64> = read(response)?;
+            let parse =
+                |text: String| labels::element(&text).ok_or(RedisClientError::InvalidValue(text));
+            let texts: Vec<String> = read(response)?;
+            let mut elements = texts.into_iter().map(parse).collect::<Result<Vec<_>, _>>()?;
             elements.sort_unstable();
             Reply::Values(elements)
         }

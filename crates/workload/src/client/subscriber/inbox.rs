@@ -227,7 +227,7 @@ impl Inbox {
         match (self.can_have_gap, self.is_subscribed) {
             (false, _) => {}
             (true, true) => {
-                // A server that announces a gap may also number its messages anew.
+                // A server that announces a gap may also start its numbers again.
                 self.has_comparable_cursors = false;
                 let fills = u32::from(self.gaps.is_some());
                 self.record(SubscriberEvent::Gap(signal.into()), |status, _| {

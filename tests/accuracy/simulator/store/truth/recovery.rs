@@ -2,6 +2,7 @@
 
 use super::super::defects::Defect;
 use super::super::platform::RequestResult;
+use super::super::scenario::Model;
 use super::super::system::Gateway;
 use super::super::{Millis, NEVER};
 use super::{Facts, Fault, Figure, Truth};
@@ -66,8 +67,13 @@ impl Facts<'_> {
             period.map_or(0.0, |period| period.end - origin)
         });
         let time = times.fold(0.0, f64::max);
-        let is_clear = time + 1_000.0 <= limit;
-        Truth { best: time - JITTER, worst: time + JITTER, limit, is_clear, figures: vec![] }
+        let skips = self.setup.system.has(Defect::SkipsMissedWrites);
+        // A queue cannot be read without changing it.
+        let lacks =
+            skips && self.convergence().best > 0.0 && self.setup.scenario.model != Model::Queue;
+        let best = if lacks { NEVER } else { time - JITTER };
+        let worst = if skips { NEVER } else { time + JITTER };
+        Truth { best, worst, limit, is_clear: !skips && time + 1_000.0 <= limit, figures: vec![] }
     }
 
     /// Whether enough requests failed to show a partial outage that only the heal has ended.

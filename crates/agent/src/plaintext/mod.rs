@@ -2,15 +2,21 @@
 //!
 //! Invariant: a result says where a mark is, and has no other content.
 
-use std::collections::BTreeSet;
+mod lines;
+pub mod log_files;
+mod marks;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
-use memchr::memmem;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+
+use marks::continue_stream;
+pub use marks::{Goal, Label, Marks};
 
 /// How many archives within archives are opened.
 const DEPTH_MAX: usize = 6;
@@ -18,35 +24,6 @@ const DEPTH_MAX: usize = 6;
 const PLACES_MAX: usize = 100;
 /// The length of a header of tar, which is enough to recognise all formats.
 const HEADER: u64 = 512;
-
-/// The texts to search for.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Marks(Arc<[String]>);
-
-impl Marks {
-    /// Searches for these texts, also in hexadecimal, as SQL has binary values.
-    pub fn new(texts: &[String]) -> Marks {
-        let forms = texts.iter().flat_map(|text| {
-            let hexadecimal: String = text.bytes().map(|byte| format!("{byte:02x}")).collect();
-            [text.clone(), hexadecimal.to_uppercase(), hexadecimal]
-        });
-        Marks(forms.collect::<BTreeSet<_>>().into_iter().collect())
-    }
-
-    /// Whether the bytes have a mark.
-    pub fn are_in(&self, bytes: &[u8]) -> bool {
-        self.0.iter().any(|mark| memmem::find(bytes, mark.as_bytes()).is_some())
-    }
-
-    /// Searches the next bytes of a stream. `tail` keeps its end, because a mark may continue in later bytes.
-    fn are_in_stream(&self, tail: &mut Vec<u8>, bytes: &[u8]) -> bool {
-        tail.extend_from_slice(bytes);
-        let is_found = self.are_in(tail);
-        let longest = self.0.iter().map(String::len).max().unwrap_or(0);
-        tail.drain(..tail.len().saturating_sub(longest));
-        is_found
-    }
-}
 
 /// The result of a search.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,14 +34,22 @@ pub struct Scan {
     pub found: BTreeSet<String>,
     /// The files that could not be read, each with the reason.
     pub skipped: BTreeSet<String>,
+    /// The labels in each file, if they are the goal.
+    pub labels: BTreeMap<String, BTreeSet<Label>>,
 }
 
 impl Scan {
+    /// The result of a search that has failed.
+    pub fn failed(error: impl ToString) -> Scan {
+        Scan { skipped: [error.to_string()].into(), ..Scan::default() }
+    }
+
     /// Adds another result.
     pub fn add(&mut self, other: Scan) {
         self.bytes += other.bytes;
         self.found.extend(other.found.into_iter().take(PLACES_MAX));
         self.skipped.extend(other.skipped.into_iter().take(PLACES_MAX));
+        self.labels.extend(other.labels);
     }
 
     /// Records that something could not be read.
@@ -75,26 +60,48 @@ impl Scan {
     /// Searches all files below a folder, and calls them `name/...`. Follows only links to files. Blocks.
     pub fn search_folder(&mut self, marks: &Marks, name: &str, folder: &Path) {
         let mut paths = vec![folder.to_path_buf()];
+        let is_for_logs = matches!(marks.goal(), Goal::LogFiles(_));
         while let Some(path) = paths.pop() {
             let below = path.strip_prefix(folder).unwrap_or(&path);
             let name = Path::new(name).join(below).display().to_string();
+            let name = name.trim_end_matches('/');
             let result = fs::symlink_metadata(&path).and_then(|found| {
                 if found.is_dir() {
                     paths.extend(fs::read_dir(&path)?.flatten().map(|entry| entry.path()));
                 } else if path.is_file() {
-                    self.search(marks, &name, &mut File::open(&path)?);
-                } else if leaves_folder(&path, folder) {
+                    if !is_for_logs || log_files::has_log_name(Path::new(name)) {
+                        self.search_file(marks, name, &path);
+                    }
+                } else if leaves_folder(&path, folder)
+                    && (!is_for_logs || log_files::has_log_name(&below.join("x")))
+                {
                     return Err(io::Error::other("it is a link to another folder"));
                 }
                 Ok(())
             });
-            // A running system removes files.
-            result
-                .err()
-                .filter(|e| e.kind() != ErrorKind::NotFound)
-                .iter()
-                .for_each(|e| self.skip(&name, e));
+            self.skip_unless_gone(name, result);
         }
+    }
+
+    /// A running system removes files.
+    fn skip_unless_gone(&mut self, name: &str, result: io::Result<()>) {
+        result
+            .err()
+            .filter(|e| e.kind() != ErrorKind::NotFound)
+            .iter()
+            .for_each(|e| self.skip(name, e));
+    }
+
+    /// Searches the file at a path, unless the goal is newer logs. Blocks.
+    pub fn search_file(&mut self, marks: &Marks, name: &str, path: &Path) {
+        let result = fs::metadata(path).and_then(|found| {
+            let is_old = matches!(marks.goal(), Goal::LogFiles(since) if found.modified()? < since);
+            if found.is_file() && !is_old {
+                self.search(marks, name, &mut File::open(path)?);
+            }
+            Ok(())
+        });
+        self.skip_unless_gone(name, result);
     }
 
     /// Searches a file, and what it contains as gzip, zstd or tar. Blocks.
@@ -115,6 +122,16 @@ impl Scan {
         file: &mut dyn Read,
         depth: usize,
     ) -> io::Result<()> {
+        // A file may be named after a value.
+        let own_name = name.rsplit('/').next().unwrap_or_default().as_bytes();
+        if marks.goal() == Goal::Labels {
+            marks
+                .labels(own_name)
+                .into_iter()
+                .for_each(|label| _ = self.labels.entry(name.into()).or_default().insert(label));
+        } else if marks.goal() == Goal::Files && marks.are_in(own_name) {
+            self.found.insert(name.into());
+        }
         let mut header = vec![];
         let started = file.take(HEADER).read_to_end(&mut header);
         let mut file = header.as_slice().chain(file);
@@ -143,6 +160,9 @@ impl Scan {
                 let name = format!("{name}/{}", entry.path()?.display());
                 self.unpack(marks, &name, &mut entry, depth + 1)
             }),
+            _ if matches!(marks.goal(), Goal::LogFiles(_)) && !log_files::is_text(&header) => {
+                Ok(())
+            }
             _ => {
                 let (mut buffer, mut tail) = (vec![0; 64 << 10], vec![]);
                 while let count @ 1.. = file.read(&mut buffer)? {
@@ -150,7 +170,17 @@ impl Scan {
                     if buffer[..count].iter().any(|byte| *byte != 0) {
                         self.bytes += count as u64;
                     }
-                    if marks.are_in_stream(&mut tail, &buffer[..count]) {
+                    let bytes = &buffer[..count];
+                    if marks.goal() == Goal::Labels {
+                        let labels = |all: &[u8]| {
+                            [all, &lines::joined(all)].map(|text| marks.labels(text)).concat()
+                        };
+                        for label in continue_stream(&mut tail, bytes, labels) {
+                            self.labels.entry(name.into()).or_default().insert(label);
+                        }
+                    } else if continue_stream(&mut tail, bytes, |all| {
+                        marks.are_in(all) || marks.are_in(&lines::joined(all))
+                    }) {
                         self.found.insert(name.into());
                         break;
                     }
@@ -183,7 +213,7 @@ impl Tap {
     /// Searches the next bytes of one direction of a connection. `tail` belongs to that direction.
     pub fn feed(&self, link: &str, tail: &mut Vec<u8>, bytes: &[u8]) {
         let Some(marks) = self.marks.get() else { return };
-        let is_found = marks.are_in_stream(tail, bytes);
+        let is_found = continue_stream(tail, bytes, |all| marks.are_in(all));
         let mut scan = self.scan.lock();
         scan.bytes += bytes.len() as u64;
         scan.found.extend(is_found.then(|| link.to_string()));
@@ -200,7 +230,7 @@ mod tests {
 
     fn scan(bytes: &[u8]) -> Scan {
         let mut scan = Scan::default();
-        scan.search(&Marks::new(&[MARK.into()]), "backup", &mut &*bytes);
+        scan.search(&Marks::new(MARK.into()), "backup", &mut &*bytes);
         scan
     }
 

@@ -1,0 +1,90 @@
+//! Erased elements are gone from the data at the end, and from each backup that began after their time limit.
+//!
+//! Invariant: finding none counts only if the same search has found nearly all elements that still exist.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use super::{Deadline, injected, text, writes};
+use crate::{Code, Finding, Verdict};
+use firedrill_record::history::protection::{Observation, Place};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Key, Outcome, Time};
+
+/// The share of the existing elements that a search must find.
+const VISIBLE_MIN: f64 = 0.9;
+/// Newer elements may not have reached a file yet.
+const WRITE_DELAY: Duration = Duration::from_secs(1);
+
+/// Adds the searches of storage to the finding about the API.
+pub(super) fn add(run: &Run, check: &Deadline, of_api: Finding) -> Finding {
+    let mut erased: HashMap<(Key, i64), Time> = HashMap::new();
+    for observation in &run.protection {
+        if let Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } = observation
+        {
+            erased.entry((*key, *element)).or_insert(*to);
+        }
+    }
+    let places = BTreeSet::from_iter(check.places.iter().copied());
+    let of_storage = places.iter().filter_map(|place| judge(run, *place, &erased, check.within.0));
+    let mut all = Vec::from_iter([of_api].into_iter().chain(of_storage));
+    let figures: Vec<_> = all.iter().flat_map(|finding| finding.figures.clone()).collect();
+    let rank =
+        |finding: &Finding| (finding.verdict != Verdict::Fail, finding.verdict == Verdict::Pass);
+    all.sort_by_key(rank);
+    let mut worst = all.remove(0);
+    worst.figures.extend(figures);
+    if worst.verdict == Verdict::Pass {
+        worst.summary += &text::erased_from(&places);
+    }
+    let others = all.into_iter().filter(|other| other.verdict != Verdict::Pass);
+    worst.with_evidence(others.map(|other| other.summary))
+}
+
+/// Returns why a place does not pass.
+fn judge(
+    run: &Run,
+    place: Place,
+    erased: &HashMap<(Key, i64), Time>,
+    within: Duration,
+) -> Option<Finding> {
+    let existing = writes::follow(run, &injected(&run.record), None).surviving;
+    let (mut found, mut first) = (BTreeSet::new(), None);
+    let (mut unread, mut blind, mut is_tested) = (None, None, false);
+    for observation in &run.protection {
+        let Observation::Remains { place: searched, from, removed, others, skipped } = observation
+        else {
+            continue;
+        };
+        let is_due = |erased_at: &Time| *erased_at + within < *from;
+        if *searched != place || !erased.values().any(is_due) {
+            continue;
+        }
+        for (key, element, file) in removed {
+            if let Some(at) = erased.get(&(*key, *element)).filter(|at| is_due(at)) {
+                found.insert((*key, *element));
+                first
+                    .get_or_insert_with(|| text::remain(place, (*key, *element), file, *at, *from));
+            }
+        }
+        let expected =
+            existing.iter().filter(|write| write.acknowledged_at + WRITE_DELAY < *from).count();
+        let sees = *others > 0 && *others as f64 >= VISIBLE_MIN * expected as f64;
+        // The first of several backups has all files, also if the later ones are incremental.
+        (is_tested, blind) = (sees || is_tested && place == Place::Data, Some((*others, expected)));
+        unread = unread.or(skipped.first());
+    }
+    let finding = match (first, unread, blind) {
+        (Some(first), ..) => Finding::new(
+            Code::ErasedDataFound,
+            text::remains(place, found.len(), erased.len(), &first),
+        ),
+        (_, Some(why), _) => Finding::new(Code::NotExamined, text::skipped(place, why)),
+        _ if is_tested => return None,
+        (.., Some((seen, expected))) => {
+            Finding::new(Code::NotExamined, text::blind(place, seen, expected))
+        }
+        _ => Finding::new(Code::TooShort, text::not_searched(place)),
+    };
+    Some(finding.with_figure(format!("erased_elements_in_{place}"), found.len() as f64))
+}

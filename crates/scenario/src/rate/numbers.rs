@@ -1,0 +1,171 @@
+//! Reads the numbers of a CSV file, with their units.
+//!
+//! Invariant: a number with two readings, such as `1.200`, gets the one that the rest of the file shows, or none.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::captions::seconds_of;
+
+/// The sign before the fraction of a number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Decimal {
+    /// 1,200.5
+    Point,
+    /// 1.200,5
+    Comma,
+}
+
+pub const DECIMALS: [Decimal; 2] = [Decimal::Point, Decimal::Comma];
+
+/// Things that a unit can count, directly after the letter of a factor.
+const COUNTED: &str = "c|p|op|ops|req|requests|msg|evt|rd|wr|io|rec|rows";
+
+static QUANTITY: LazyLock<Option<Regex>> =
+    LazyLock::new(|| Regex::new(r"^'?\+?(-?[\d.,][\d.,\s'’]*(?:[eE][-+]?\d+)?)\s*(.*)$").ok());
+static FACTOR: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    Regex::new(&format!(r"^(k|K|Mil|M)(?:$|\s+(.*)$|((?:{COUNTED})?/.*|rp[sm]|Hz)$)")).ok()
+});
+static UNIT: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    Regex::new(
+        r"^(?:([\p{L}_ ]*|1)\s*(?:/|\b(?:per|pro) )\s*(\w+)|(?:r|c|o|q|t|e|m|req|msg)p([smh]))$",
+    )
+    .ok()
+});
+
+/// Whether a cell says that there is no value.
+pub fn is_missing(cell: &str) -> bool {
+    let words = [
+        "",
+        "nan",
+        "null",
+        "none",
+        "nil",
+        "undefined",
+        "n/a",
+        "na",
+        "n.a.",
+        "k.a.",
+        "no data",
+        "-",
+        "--",
+        "–",
+        "—",
+    ];
+    // Errors of formulas begin with `#`.
+    cell.starts_with('#') && cell.contains(char::is_alphabetic)
+        || words.iter().any(|word| cell.eq_ignore_ascii_case(word))
+}
+
+/// The factor from a unit such as `msg/min` or `rpm` to operations per second.
+fn per_second(unit: &str) -> Option<f64> {
+    let unit = unit.trim().to_lowercase();
+    let Some(parts) = UNIT.as_ref()?.captures(&unit) else {
+        return ["hz", "ops", "iops"].contains(&unit.as_str()).then_some(1.0);
+    };
+    let counted = parts.get(1).map_or("", |word| word.as_str().trim());
+    let size = counted.trim_start_matches(['k', 'm', 'g']).trim_start_matches('i');
+    let is_data = ["b", "bit", "bits", "byte", "bytes"].contains(&size);
+    let is_counted = |word: &str| COUNTED.split('|').any(|known| known == word);
+    let factor = if counted.strip_prefix('m').is_some_and(is_counted) { 1e-3 } else { 1.0 };
+    Some(factor / seconds_of(parts.get(2).or(parts.get(3))?.as_str()).filter(|_| !is_data)?)
+}
+
+impl Decimal {
+    /// Parses a number whose groups of digits are in their places.
+    pub fn parse(self, text: &str) -> Option<f64> {
+        let (sign, separator) = if self == Decimal::Point { ('.', ',') } else { (',', '.') };
+        let text: String =
+            text.chars().filter(|c| !c.is_whitespace() && !['\'', '’'].contains(c)).collect();
+        let (whole, fraction) = text.split_once(sign).unwrap_or((&text, ""));
+        // India has groups of two digits before the last one.
+        let groups = Vec::from_iter(whole.trim_start_matches('-').split(separator));
+        let is_grouped = match groups[..] {
+            [first, ref middle @ .., last] => {
+                (1..=3).contains(&first.len())
+                    && !first.starts_with('0')
+                    && middle.iter().all(|group| (2..=3).contains(&group.len()))
+                    && last.len() == 3
+                    && last.bytes().all(|byte| byte.is_ascii_digit())
+            }
+            _ => true,
+        };
+        let plain = text.replace(separator, "").replace(sign, ".");
+        plain.parse().ok().filter(|number: &f64| {
+            number.is_finite() && is_grouped && !fraction.contains(separator)
+        })
+    }
+
+    /// Parses a rate such as `1.2K req/s`. `unit`: the factor of one without a unit.
+    pub fn rate(self, cell: &str, unit: f64) -> Option<f64> {
+        let (digits, rest) = split(cell)?;
+        let (size, rest) = match FACTOR.as_ref()?.captures(rest) {
+            Some(parts) => {
+                let size = if parts[1].starts_with('M') { 1e6 } else { 1e3 };
+                (size, parts.get(2).or(parts.get(3)).map_or("", |rest| rest.as_str()))
+            }
+            None => (1.0, rest),
+        };
+        Some(self.parse(digits)? * size * if rest.is_empty() { unit } else { per_second(rest)? })
+    }
+}
+
+/// Splits a cell into its number and the rest.
+pub fn split(cell: &str) -> Option<(&str, &str)> {
+    if cell.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
+        return (!cell.is_empty()).then_some((cell, ""));
+    }
+    let parts = QUANTITY.as_ref()?.captures(cell)?;
+    Some((parts.get(1)?.as_str().trim(), parts.get(2)?.as_str()))
+}
+
+/// The sign of the first of these cells that has only one reading.
+pub fn only_reading<'a>(mut cells: impl Iterator<Item = &'a str>) -> Option<Decimal> {
+    cells.find_map(|cell| match DECIMALS.map(|decimal| decimal.rate(cell, 1.0)) {
+        [Some(_), None] => Some(Decimal::Point),
+        [None, Some(_)] => Some(Decimal::Comma),
+        _ => None,
+    })
+}
+
+/// Chooses the sign for a column. `shown`: by a number in another column. `usual`: for the file's delimiter and dates.
+/// `Err`: the position of a cell with two readings.
+pub fn choose(
+    cells: &[&str],
+    shown: impl FnOnce() -> Option<Decimal>,
+    usual: Option<Decimal>,
+) -> Result<Decimal, usize> {
+    let readings = |cell: &str| DECIMALS.map(|decimal| decimal.rate(cell, 1.0));
+    let is_ambiguous = |cell: &&str| matches!(readings(cell), [Some(a), Some(b)] if a != b);
+    let own = only_reading(cells.iter().copied());
+    let Some(position) = cells.iter().position(is_ambiguous) else {
+        return Ok(own.unwrap_or(Decimal::Point));
+    };
+    if let Some(decimal) = own.or_else(shown) {
+        return Ok(decimal);
+    }
+    let digits = |cell: &'_ str| split(cell).map_or(String::new(), |(digits, _)| digits.into());
+    let [fraction, groups] = match digits(cells[position]).contains('.') {
+        true => [Decimal::Point, Decimal::Comma],
+        false => [Decimal::Comma, Decimal::Point],
+    };
+    let whole = cells
+        .iter()
+        .filter_map(|cell| digits(cell).parse::<u64>().ok())
+        .filter(|number| *number > 0);
+    let whole = Vec::from_iter(whole);
+    // A program that writes `800` writes `1.2`, and not `1.200`.
+    let has_zeros = cells.iter().any(|cell| is_ambiguous(cell) && digits(cell).ends_with('0'));
+    let by_neighbours = match whole.iter().max() {
+        None => None,
+        Some(1000..) => return Ok(fraction),
+        Some(_) if has_zeros => return Ok(groups),
+        Some(100..) => Some(groups),
+        Some(_) => Some(fraction),
+    };
+    usual.filter(|usual| by_neighbours.is_none_or(|other| other == *usual)).ok_or(position)
+}

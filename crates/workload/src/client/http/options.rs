@@ -1,0 +1,51 @@
+//! The options of the client `http`.
+
+use std::time::Duration;
+
+use super::Routing;
+use super::answer::Capture;
+use super::messages::Messaging;
+use super::operations::Operations;
+use super::prepare::Step;
+use super::request::Request;
+use crate::client::tls::Tls;
+
+/// What to send, and where.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// Where the service is.
+    pub routing: Routing,
+    /// The requests, at least one unless there are [`Api::operations`].
+    pub requests: Vec<Request>,
+    /// The request with which each user logs in.
+    pub login: Option<Request>,
+    /// The time limit of an operation, including a login.
+    pub timeout: Duration,
+    /// How to verify the service. `None`: no request uses TLS.
+    pub tls: Option<Tls>,
+}
+
+/// The options for an application's API, beyond a mix of requests.
+#[derive(Debug, Clone, Default)]
+pub struct Api {
+    /// The number of keys.
+    pub keys: u32,
+    /// The number of users. `None`: there is no `{user}`.
+    pub users: Option<u32>,
+    /// The values that each session keeps of its login.
+    pub login_captures: Vec<Capture>,
+    /// Whether writes are sent again, so that `{id}` has to follow from the value.
+    pub resends: bool,
+    /// Whether the elements of sets are labels, which a search can find.
+    pub has_labels: bool,
+    /// The requests before the load.
+    pub prepare: Vec<Step>,
+    /// The requests that remove the data.
+    pub cleanup: Vec<Step>,
+    /// The requests of a data model.
+    pub operations: Option<Operations>,
+    /// How to publish and to subscribe, for the model `messages`.
+    pub messaging: Option<Messaging>,
+    /// Whether to use HTTP/2. `None`: if the server offers it in the TLS handshake.
+    pub http2: Option<bool>,
+}
