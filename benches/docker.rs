@@ -75,6 +75,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
     let (found, _) = nodes(None, None, &selector, &zones).await?;
     let docker = Docker::new(Options {
         data: std::env::temp_dir(),
+        drives: Default::default(),
         has_backups: false,
         searches_links: false,
         scaling: None,

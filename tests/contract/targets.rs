@@ -73,6 +73,7 @@ pub fn process() -> TestTarget {
             stop_timeout: Duration::from_secs(2),
         }],
         binary: binary(),
+        drives: Default::default(),
     };
     let victim_links = |run: &str, node: &NodeId| -> Vec<String> {
         let named = format!("--name\0{node}\0");
@@ -112,6 +113,7 @@ pub fn container() -> Option<TestTarget> {
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
         data: std::env::temp_dir(),
+        drives: Default::default(),
         has_backups: false,
         searches_links: false,
         scaling: None,

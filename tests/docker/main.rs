@@ -10,6 +10,7 @@
 mod cancelled;
 mod compose;
 mod consent;
+mod disks;
 mod engine;
 mod exec_clients;
 mod explore;

@@ -8,13 +8,13 @@ use firedrill_testkit::containers::{docker, engine, try_docker};
 use firedrill_testkit::{Home, eventually, repository};
 use rustix::process::Signal;
 
-fn home() -> Option<Home> {
+pub fn home() -> Option<Home> {
     let home = engine().then(Home::new)?;
     std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
     Some(home)
 }
 
-fn command(home: &Home, file: &str, settings: &[&str]) -> Command {
+pub fn command(home: &Home, file: &str, settings: &[&str]) -> Command {
     let mut command = home.command(&format!("run {file} --yes"));
     command.args(settings.iter().flat_map(|setting| ["--set", *setting]));
     command
@@ -24,7 +24,7 @@ fn shipped(system: &str) -> String {
     format!("scenarios/disaster-recovery/docker/{system}.yaml")
 }
 
-fn assert_no_volume(home: &Home) {
+pub fn assert_no_volume(home: &Home) {
     let run = home.runs().pop().unwrap().file_name().unwrap().to_string_lossy().into_owned();
     eventually("the project is removed", || {
         let left = docker("volume ls --quiet") + &docker("ps --all --format {{.Names}}");

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::disks::mounts;
 use crate::plaintext::{Marks, Scan, leaves_folder};
 use crate::tree;
 
-/// Fails if something is mounted at this path.
+/// Fails if something else than a disk of firedrill is mounted at this path.
 pub fn refuse_mount(path: &Path) -> io::Result<()> {
-    match tree::is_mount(path)? {
+    match tree::is_mount(path)? && !mounts::are_own(path) {
         true => Err(io::Error::other(format!(
             "{} is a mount, and firedrill destroys only data that this run created",
             path.display()

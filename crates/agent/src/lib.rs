@@ -8,15 +8,16 @@
 //! | [`command`] | runs the user's commands, and ends them with all their children |
 //! | [`mysql`] | ends port checks so that MySQL does not block their address |
 //! | [`tree`] | deletes trees of files, without following links or entering mounts |
+//! | [`disks`] | the agent that owns the nodes' data: power loss, stalled syncs, damaged files |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
 //! | `network` | the agent in a node's network namespace: link and DNS faults |
 //! | `node_process` | the agent in a node's process namespace: resources, disks, clocks, pauses |
 //! | `relay` | forwards the clients' connections to a Kubernetes Service |
-//! | `control` | the runner's side of both agents: sends orders, and proves their effect |
+//! | `control` | the runner's side of the agents: sends orders, and proves their effect |
 //! | `error` | all errors, and their messages |
 //!
-//! `conversation`, `network`, `node_process`, `relay` and `control` need the feature `agents`. Only the two agents
-//! need privileges. They are separate processes, so that each has only the privileges for its own faults.
+//! `conversation`, `network`, `node_process`, `relay`, `control` and most of `disks` need the feature `agents`. Only
+//! the agents need privileges. They are separate processes, so that each has only those for its own faults.
 //!
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
@@ -25,6 +26,7 @@ pub mod command;
 pub mod control;
 #[cfg(feature = "agents")]
 pub mod conversation;
+pub mod disks;
 mod error;
 pub mod folders;
 pub mod mysql;

@@ -48,6 +48,12 @@ pub fn is_mount(path: &Path) -> io::Result<bool> {
     Ok(mount_id(&open(&parent, name)?)? != mount_id(&parent)?)
 }
 
+/// The ID of the mount that has this path. Does not follow a link at the path itself.
+pub fn mount_of(path: &Path) -> io::Result<u64> {
+    let (parent, name) = open_parent(path)?;
+    mount_id(&open(&parent, name)?)
+}
+
 /// Fails if something is mounted at this path or below it, for callers that must delete all or nothing.
 pub fn check_no_mounts(path: &Path) -> Result<(), TreeError> {
     let (mut paths, mut left) = (vec![path.to_path_buf()], TreeError::default());

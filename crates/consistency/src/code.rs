@@ -109,6 +109,8 @@ codes! {
         LostWrite "lost-write",
         /// A member is still not healthy and caught up when the limit has passed.
         MemberNotRestored "member-not-restored",
+        /// A node cannot run on the files that a power loss or failed syncs have left.
+        NodeNotStarted "node-not-started",
         /// An acknowledged message reached some subscribers, but not all.
         MissedMessage "missed-message",
         /// The session guarantee `monotonic-reads` does not hold.
@@ -217,6 +219,8 @@ codes! {
         CheckRefused "check-refused",
         /// An outage may be due to either of two overlapping faults, and the verdict depends on which.
         CauseUnknown "cause-unknown",
+        /// The nodes keep their data outside of the disks that a fault affected.
+        DataElsewhere "data-elsewhere",
         /// The system may keep its data outside of what a disaster destroyed.
         DataNotDestroyed "data-not-destroyed",
         /// An outage lasted until firedrill healed a fault, so the system may never recover by itself.
@@ -265,6 +269,8 @@ codes! {
         NoRecord "no-record",
         /// No operation succeeded, or no write did.
         NoSuccess "no-success",
+        /// The nodes made no sync while their disks stalled.
+        NoSyncs "no-syncs",
         /// A fault cut off a whole group, which had no traffic on any link of that fault.
         NoTraffic "no-traffic",
         /// No operation met a fault, so nothing would have shown its effect.

@@ -12,6 +12,7 @@ use crate::condition::Condition;
 use crate::status::Status;
 use firedrill_record::history::action::Action;
 use firedrill_record::history::deliveries;
+use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
@@ -212,6 +213,8 @@ pub enum EventKind {
     },
     /// A fact about the traffic of the nodes.
     Traffic(TrafficObservation),
+    /// A fact about a power loss, a stalled disk or a damaged file.
+    Disk(DiskObservation),
     /// The drill has ended.
     Ended(End),
 }

@@ -239,13 +239,19 @@ impl Compose {
         Ok(notes)
     }
 
-    /// Creates and starts all containers, and returns before they are ready. Compose runs through `guard`, the
-    /// firedrill binary, which stops it from creating more containers if the runner dies.
-    pub(super) fn up(&self, project: &str, isolated: &Isolated, guard: &Path) -> Result<(), Error> {
+    /// Creates and starts all containers, and returns before they are ready. `mode` has the options that limit this.
+    /// Compose runs through `guard`, the firedrill binary, which stops it from creating more containers if the runner
+    /// dies.
+    pub(super) fn up(
+        &self,
+        (project, isolated): (&str, &Isolated),
+        mode: &[&str],
+        guard: &Path,
+    ) -> Result<(), Error> {
         let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
         // Pass the model on standard input: it contains the values of variables, which may be secret.
         let file = ["--file", "-", "--project-directory", &folder, "--project-name", project];
-        let argv = self.argv(&[&file[..], &["up", "--detach", "--no-color"]].concat());
+        let argv = self.argv(&[&file[..], &["up", "--no-color"], mode].concat());
         let mut command = process::guarded(guard, &argv)?;
         in_new_process_group(&mut command)
             .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);

@@ -193,3 +193,8 @@ pub(super) async fn inspect(
         Err(e) => Err(e.into()),
     }
 }
+
+/// Whether the engine has chosen the name of a volume.
+pub(super) fn is_anonymous(name: &str) -> bool {
+    name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit())
+}

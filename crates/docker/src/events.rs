@@ -262,9 +262,9 @@ async fn reconcile(
     }
     applied?;
     let mut state = member.state.lock().await;
-    let has_healthy_links = state.node_network.links.is_healthy();
+    let can_start = state.can_start();
     tokio::select! {
         () = target.shutdown.cancelled() => Ok(()),
-        ready = member.await_ready(context, &mut state, has_healthy_links, false) => ready,
+        ready = member.await_ready(context, &mut state, can_start, false) => ready,
     }
 }

@@ -16,10 +16,10 @@
 //! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
 //! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
 //! | containers that are added and removed | `scaling`, `added` |
-//! | the nodes' data, for disasters | `storage`, `data_helper` |
+//! | the nodes' data, for disasters and faults of disks | `storage`, `data_helper`, `disks`, `mounts` |
 //! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
 //! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
-//! | cleaning up after a runner | [`restore`], `external_changes`, `leftover` |
+//! | cleaning up after a runner | [`restore`], `removal`, `external_changes`, `leftover` |
 //! | the agent's image | [`image`], `agent_image`, [`registry`] |
 //! | errors and their messages | [`error`] |
 
@@ -34,6 +34,7 @@ mod container_files;
 mod crash;
 mod data_helper;
 mod discover;
+mod disks;
 mod engine;
 mod engine_info;
 pub mod error;
@@ -44,6 +45,7 @@ mod helper_container;
 mod host;
 pub mod image;
 mod isolate;
+mod mounts;
 mod network_agent;
 mod supported_faults;
 
@@ -59,6 +61,7 @@ mod prove;
 mod provider;
 mod ready;
 pub mod registry;
+mod removal;
 mod resource_agents;
 mod resource_faults;
 pub mod restore;
@@ -91,6 +94,7 @@ pub use scaling::Scaling;
 pub use target::Docker;
 
 use discover::{ContainerState, DiscoveredNode};
+use firedrill_core::condition::Drive;
 use firedrill_record::inventory::NodeId;
 
 /// How long a container without a limit of its own may take to stop, as with `docker stop`.
@@ -134,6 +138,8 @@ pub struct Options {
     pub lease: Duration,
     /// The firedrill binary, from which the agent's image is built.
     pub binary: PathBuf,
+    /// The nodes whose drives have faults, with those faults.
+    pub drives: BTreeMap<NodeId, Drive>,
 }
 
 impl Options {

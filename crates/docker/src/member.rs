@@ -92,11 +92,18 @@ pub(super) struct NodeState {
     pub ready: bool,
     /// Whether a command of the user is in effect, which may stop the node or close its port.
     pub has_user_command: bool,
+    /// Whether its syncs are delayed or fail.
+    pub is_stalled: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
     pub has_completed: bool,
 }
 
 impl NodeState {
+    /// Whether no fault keeps it from becoming ready.
+    pub fn can_start(&self) -> bool {
+        self.node_network.links.is_healthy() && !self.is_stalled
+    }
+
     /// Forgets the node's agents: its process has ended, so no process uses their namespaces any more.
     pub fn forget_agents(&mut self) {
         self.node_network.remove_agent();

@@ -113,10 +113,10 @@ impl RunningTarget {
             Life::Running => {
                 let runs = format!("container {name} is running (process {})", observed.pid);
                 let runs = finding(!observed.paused, runs, format!("container {name} is paused"));
-                let has_healthy_links = state.node_network.links.is_healthy();
+                let can_start = state.can_start();
                 vec![runs]
                     .into_iter()
-                    .chain(self.ready(context, member, state, has_healthy_links).await)
+                    .chain(self.ready(context, member, state, can_start).await)
                     .collect()
             }
             Life::Crashed => {
@@ -147,7 +147,7 @@ impl RunningTarget {
         context: &Context,
         member: &Member,
         state: &NodeState,
-        has_healthy_links: bool,
+        can_start: bool,
     ) -> Option<Finding> {
         let port = member.ready_port(context)?;
         let started_at = Instant::now();
@@ -163,8 +163,8 @@ impl RunningTarget {
                 PortState::Open(address) => {
                     confirmed(format!("connection to {address} accepted after {elapsed}"))
                 }
-                PortState::Closed(address) if !has_healthy_links => {
-                    confirmed(format!("{address}: not ready, because its links have faults"))
+                PortState::Closed(address) if !can_start => {
+                    confirmed(format!("{address}: not ready, because it has other faults"))
                 }
                 PortState::Closed(_)
                     if !state.has_user_command && started_at.elapsed() < ACCEPT_TIMEOUT =>

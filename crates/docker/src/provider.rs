@@ -16,7 +16,8 @@ use crate::{
     project_of, supported_faults,
 };
 use firedrill_agent::control;
-use firedrill_core::condition::Condition;
+use firedrill_agent::disks::protocol::Missing;
+use firedrill_core::condition::{Condition, Drive};
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
@@ -43,7 +44,8 @@ impl Provider for DockerProvider {
         };
         let (file, binary) = (request.file, request.binary);
         let inspection = block_on(|| inspect(spec, file, binary))??;
-        if inspection.keeps_data && request.scenario.has_disaster() {
+        let scenario = request.scenario;
+        if inspection.keeps_data && (scenario.has_disaster() || scenario.has_disk_faults()) {
             let why = "firedrill destroys only data that this run created, and a service can \
              write to a folder of the host";
             return Err(Refused::for_want(
@@ -189,6 +191,7 @@ fn target(
         stop_timeout: spec.stop_timeout.map(|timeout| timeout.0),
         lease: prepared.scenario.lease.0,
         binary: paths.binary.clone(),
+        drives: prepared.scenario.drives(&prepared.plan),
     })))
 }
 
@@ -268,6 +271,15 @@ impl DockerPlatform {
         control::cannot_shape(condition, support.as_ref().ok()?)
     }
 
+    fn cannot_mount(&self, drive: &Drive) -> Option<String> {
+        if !drive.needs_mount() || self.spec.compose.is_none() {
+            return None;
+        }
+        let engine = self.spec.engine.as_deref();
+        let query = || block_on(|| crate::disks::missing(engine, &self.binary)).ok().flatten();
+        MISSING.lock().entry(self.spec.engine.clone()).or_insert_with(query).as_ref()?.of(drive)
+    }
+
     /// Whether the engine's kernel may not support all network faults.
     fn is_old(&self) -> bool {
         let query = || {
@@ -293,6 +305,8 @@ impl Platform for DockerPlatform {
             .or_else(|| supported_faults::cannot(condition))
             .or_else(|| self.survey()?.cannot(node, condition))
             .or_else(|| self.cannot_shape(condition))
+            .or_else(|| firedrill_target::disks::conflict(condition))
+            .or_else(|| self.cannot_mount(&condition.drive))
     }
 
     fn scope(&self) -> Option<Scope> {
@@ -346,7 +360,11 @@ impl Platform for DockerPlatform {
 
     fn notes(&self, plan: &Plan) -> Vec<String> {
         let upcoming = plan.upcoming();
-        self.survey().map_or_else(Vec::new, |survey| survey.notes(upcoming.iter()))
+        let mut notes = self.survey().map_or_else(Vec::new, |survey| survey.notes(upcoming.iter()));
+        if upcoming.values().any(|condition| condition.drive.needs_mount()) {
+            notes.push("a privileged container mounts the disks on the drill's own volumes".into());
+        }
+        notes
     }
 
     fn shaping(&self) -> Option<String> {
@@ -356,6 +374,9 @@ impl Platform for DockerPlatform {
 
 /// Cached answers by engine, because each repetition of a scenario is planned separately.
 static SHAPING: Mutex<BTreeMap<Option<String>, ShapingSupport>> = Mutex::new(BTreeMap::new());
+
+/// The same for what the engines lack for faults of disks.
+static MISSING: Mutex<BTreeMap<Option<String>, Option<Missing>>> = Mutex::new(BTreeMap::new());
 
 fn query_shaping(engine: Option<&str>, binary: &Path) -> ShapingSupport {
     let query = || {

@@ -68,13 +68,13 @@ impl Member {
         &self,
         context: &Context,
         state: &mut NodeState,
-        has_healthy_links: bool,
+        can_start: bool,
         is_first_start: bool,
     ) -> Result<(), TargetError> {
         if state.ready && !is_first_start {
             return Ok(());
         }
-        let ready_timeout = ready_within(context.options.ready_timeout, has_healthy_links);
+        let ready_timeout = ready_within(context.options.ready_timeout, can_start);
         let deadline = Instant::now() + ready_timeout;
         loop {
             self.refresh(context, state).await?;
@@ -108,7 +108,7 @@ impl Member {
                 return Ok(());
             };
             if Instant::now() >= deadline {
-                return match has_healthy_links {
+                return match can_start {
                     true => {
                         Err(self
                             .error(NodeError::NotReady { timeout: ready_timeout, source: error }))

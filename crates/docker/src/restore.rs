@@ -17,16 +17,16 @@ use bollard::models::HostConfig;
 use bollard::query_parameters::{
     ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptionsBuilder,
     ListVolumesOptionsBuilder, RemoveImageOptions, RemoveVolumeOptions, StartContainerOptions,
-    StopContainerOptionsBuilder,
 };
 
 use super::agent_container::AgentSpec;
-use super::engine::{self, force_remove_options, is_already_done, is_not_found};
+use super::engine::{self, is_already_done, is_not_found};
 use super::external_changes::Left;
 use super::helper_container::Helper;
 use super::leftover::{PROJECT_PREFIX, project_of};
+use super::removal::{HELPER_STOP_SECS, remove_helpers, remove_labelled};
 use super::resource_agents::Access;
-use super::{agent_image, data_helper, external_changes};
+use super::{agent_image, data_helper, external_changes, mounts};
 use crate::error::{Error, ExternalChange};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::node_process::Limits;
@@ -42,10 +42,8 @@ pub(super) const PENDING_TIMEOUT: Duration = Duration::from_secs(2);
 /// steps are waiting.
 const RESPONSE_TIME_FACTOR: u32 = 50;
 const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(8);
-/// How many seconds a helper has to end by itself. An agent needs little time.
-const HELPER_STOP_SECS: i32 = 1;
-/// The same limit for containers of the drill's own project. Data that they wrote to a host folder remains, so they
-/// should end cleanly.
+/// How many seconds the containers of the drill's own project have to end. Data that they wrote to a host folder
+/// remains, so they should end cleanly.
 const PROJECT_STOP_SECS: i32 = 2;
 /// The delay between two polls of the engine.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -230,20 +228,6 @@ fn report_change(
     }
 }
 
-/// Removes a run's helper containers, then their image. Repeats this until `timeout` is over, because the engine may
-/// still be creating a container. Each container first receives a stop request, so that an agent can remove its
-/// devices. A container that is already being removed counts as removed.
-pub(super) async fn remove_helpers(
-    api: &Api,
-    run: &str,
-    timeout: Duration,
-) -> Result<Option<String>, Error> {
-    let label = format!("{RUN_LABEL}={run}");
-    let removed = remove_labelled(api, &label, Some(HELPER_STOP_SECS), timeout).await?;
-    agent_image::release(api, run).await?;
-    Ok((removed > 0).then(|| format!("removed {removed} helper containers of {run}")))
-}
-
 /// Removes the containers that Compose created for a project, then its networks, volumes and images. Objects that
 /// only have the same names remain.
 async fn remove_project(
@@ -255,6 +239,7 @@ async fn remove_project(
         return Ok(Some(format!("left project {project} unchanged: no drill has created it")));
     }
     let label = format!("{PROJECT}={project}");
+    let with_mounts = mounts::volumes_with_mounts(api, project).await?;
     let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
     // The helper of a restore step uses the project's network and volumes.
     let filters = HashMap::from([("label", vec![RUN_LABEL])]);
@@ -265,6 +250,7 @@ async fn remove_project(
         let label = format!("{RUN_LABEL}={run}");
         removed += remove_labelled(api, &label, Some(HELPER_STOP_SECS), Duration::ZERO).await?;
     }
+    mounts::remove_volumes(api, with_mounts).await?;
     let filters = HashMap::from([("label", vec![label.as_str()])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     let networks = api.list_networks(Some(options)).await?;
@@ -297,40 +283,5 @@ fn count_removed(removal: Result<(), bollard::errors::Error>) -> Result<usize, E
         Ok(()) => Ok(1),
         Err(e) if is_not_found(&e) => Ok(0),
         Err(e) => Err(e.into()),
-    }
-}
-
-/// Removes all containers with a label. `stop_timeout`: how many seconds each may take to end by itself.
-async fn remove_labelled(
-    api: &Api,
-    label: &str,
-    stop_timeout: Option<i32>,
-    timeout: Duration,
-) -> Result<usize, Error> {
-    let filters = HashMap::from([("label", vec![label])]);
-    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
-    let (started_at, mut removed) = (Instant::now(), BTreeSet::new());
-    loop {
-        let found = engine::containers(api, Some(options.clone())).await?;
-        let found: Vec<String> = found.into_iter().filter_map(|summary| summary.id).collect();
-        if let Some(seconds) = stop_timeout {
-            let stop = StopContainerOptionsBuilder::default().t(seconds).build();
-            let stopped = found.iter().map(|id| api.stop_container(id, Some(stop.clone())));
-            let stopped = futures::future::join_all(stopped).await;
-            // A container that ended may already have removed itself, so count it here.
-            let ended = found.iter().zip(stopped).filter(|(_, stopped)| stopped.is_ok());
-            removed.extend(ended.map(|(id, _)| id.clone()));
-        }
-        for id in found {
-            match api.remove_container(&id, Some(force_remove_options())).await {
-                Ok(()) => drop(removed.insert(id)),
-                Err(e) if is_not_found(&e) || is_already_done(&e) => {}
-                Err(e) => return Err(e.into()),
-            }
-        }
-        if started_at.elapsed() >= timeout {
-            return Ok(removed.len());
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }

@@ -27,7 +27,7 @@ use crate::error::NodeError;
 use firedrill_agent::control::{NodeAddresses, ProcessFaults, TrafficMeter, Wiring};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::{Done, Order};
-use firedrill_core::condition::{Condition, Life, Links};
+use firedrill_core::condition::{Condition, Life, Links, Peer};
 use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
 use firedrill_target::{self as target, TargetError};
 
@@ -181,8 +181,14 @@ impl RunningTarget {
             member.refresh(&self.context, &mut state).await?;
         }
         state.has_user_command = !condition.commands.is_empty();
+        state.is_stalled = !condition.drive.stall.is_healthy();
         let before = state.life;
+        let silenced = match condition.drive.is_off {
+            true => self.silence(member, &mut state).await,
+            false => Ok(()),
+        };
         member.set_life(&self.context, &mut state, condition.life).await?;
+        silenced?;
         // Continue after an error: a fault that cannot be injected must not prevent another fault from healing.
         let pid = state.observed.pid;
         let moved = self.record_addresses(member, &state).is_some();
@@ -194,14 +200,13 @@ impl RunningTarget {
             state.forget_agents();
             result = Ok(());
         }
-        let has_healthy_links = state.node_network.links.is_healthy();
+        let can_start = state.can_start();
         drop(state);
         let peers_updated = if moved { self.update_peers(id).await } else { Ok(()) };
         result.and(peers_updated)?;
         if condition.life == Life::Running {
             let mut state = member.state.lock().await;
-            let ready =
-                member.await_ready(&self.context, &mut state, has_healthy_links, false).await;
+            let ready = member.await_ready(&self.context, &mut state, can_start, false).await;
             let is_stopped =
                 before == Life::Running && state.has_user_command && !state.observed.running;
             if !is_stopped {
@@ -209,6 +214,18 @@ impl RunningTarget {
             }
         }
         Ok(())
+    }
+
+    /// Cuts all links of a node that loses power, so that no peer learns of its end. The rules end with its container.
+    async fn silence(&self, member: &Member, state: &mut NodeState) -> Result<(), TargetError> {
+        let Some(agent) = state.node_network.alive().filter(|_| state.observed.running).cloned()
+        else {
+            return Ok(());
+        };
+        let others = self.members.keys().filter(|id| **id != member.id).cloned().map(Peer::Node);
+        let wiring =
+            Wiring { links: Links::cut(others.chain([Peer::Clients])), ..self.wiring(state) };
+        state.node_network.wire(&agent, &wiring).await.map_err(|e| member.error(e))
     }
 
     /// Returns the limits to restore if the runner dies after it has changed them. Returns `None` if the current

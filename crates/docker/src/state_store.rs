@@ -20,7 +20,7 @@ use tokio::sync::OnceCell;
 
 use super::agent_container::AgentSpec;
 use super::leftover::HALT;
-use super::{agent_image, engine, restore};
+use super::{agent_image, engine, removal};
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::api::describe;
@@ -81,7 +81,7 @@ impl EngineStore {
             api.create_volume(request).await.map_err(store_error)?;
         }
         if key == HALT && !old.is_empty() {
-            let removal = restore::remove_helpers(api, HALT, std::time::Duration::ZERO);
+            let removal = removal::remove_helpers(api, HALT, std::time::Duration::ZERO);
             removal.await.map_err(|error| StoreError::Failed(error.to_string()))?;
         }
         for volume in old {

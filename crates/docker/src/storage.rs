@@ -228,10 +228,9 @@ async fn refuse_foreign(
     let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
     let users = engine::containers(api, Some(options)).await.map_err(Error::from)?;
     let is_own = |labels: &HashMap<String, String>| labels.get(PROJECT) == Some(project);
-    let is_anonymous = name.len() == 64 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_plain = !volume.options.contains_key("device")
         || volume.options.get("type").is_some_and(|kind| kind == "tmpfs");
-    if !(is_own(&volume.labels) || is_anonymous)
+    if !(is_own(&volume.labels) || engine::is_anonymous(name))
         || !is_plain
         || !users.iter().all(|user| user.labels.as_ref().is_some_and(is_own))
     {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::agent_container::AgentSpec;
-use super::restore::remove_helpers;
+use super::removal::remove_helpers;
 use super::{agent_image, engine, network_agent};
 use crate::error::Error;
 use firedrill_agent::network::protocol::Shaping;

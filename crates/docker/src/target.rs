@@ -11,10 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::bypass::Bypasses;
 use crate::discover::DiscoveredNode;
+use crate::disks::{self, Drives};
 use crate::engine::Pin;
 use crate::external_changes::Left;
 use crate::host::Host;
 use crate::member::{Context, Member, NodeState};
+use crate::removal::remove_helpers;
 use crate::restore::What;
 use crate::route::Route;
 use crate::running::RunningTarget;
@@ -39,6 +41,7 @@ pub struct Docker {
     options: Options,
     handle: Arc<Handle<RunningTarget>>,
     volumes: Volumes,
+    drives: Drives,
     /// Identifies the engine for restore steps, which another process may carry out.
     pin: OnceLock<Pin>,
 }
@@ -48,7 +51,8 @@ impl Docker {
     pub fn new(options: Options) -> Docker {
         let handle = Arc::new(Handle::new());
         let volumes = Volumes { options: options.clone(), handle: handle.clone() };
-        Docker { options, handle, volumes, pin: OnceLock::new() }
+        let drives = Drives { handle: handle.clone(), agent: Default::default() };
+        Docker { options, handle, volumes, drives, pin: OnceLock::new() }
     }
 
     async fn bring_up(&self) -> Result<Inventory, TargetError> {
@@ -63,9 +67,19 @@ impl Docker {
         {
             let mut isolated = compose.isolated().await?;
             options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
-            let (compose, project, guard) =
-                (compose.clone(), project.clone(), options.binary.clone());
-            blocking(move || compose.up(&project, &isolated, &guard)).await?;
+            disks::label(options, &mut isolated.model);
+            let up = |mode: &'static [&'static str]| {
+                let (compose, project) = (compose.clone(), project.clone());
+                let (isolated, guard) = (isolated.clone(), options.binary.clone());
+                blocking(move || compose.up((&project, &isolated), mode, &guard))
+            };
+            if options.drives.is_empty() {
+                up(&["--detach"]).await?;
+            } else {
+                up(&["--no-start"]).await?;
+                self.drives.attach((&api, &image), options, (compose, project)).await?;
+                up(&["--detach", "--no-recreate"]).await?;
+            }
         }
         let found = discover::find(&api, &options.selector, &options.zones).await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
@@ -154,6 +168,11 @@ impl Docker {
                 remaining.extend(by_hand);
             }
         }
+        // The end of the disk agent would add errors to the logs.
+        let has_disks = !self.options.drives.is_empty();
+        if has_disks {
+            logs::save(&target).await;
+        }
         // A drill that is interrupted during its start may have requests pending at the engine.
         let pending_timeout = if target.agents_started.load(Ordering::Acquire) {
             Duration::ZERO
@@ -161,12 +180,14 @@ impl Docker {
             restore::PENDING_TIMEOUT
         };
         if let Err(error) =
-            restore::remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
+            remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
         {
             remaining.push(format!("{} ({error})", self.helpers_restore().by_hand()));
         }
         // Only the removal of the drill's own containers has to wait for the logs.
-        logs::save(&target).await;
+        if !has_disks {
+            logs::save(&target).await;
+        }
         remaining.extend(self.compose_down().await);
         remaining
     }
@@ -334,6 +355,10 @@ impl Target for Docker {
 
     fn storage(&self) -> Option<&dyn firedrill_target::Storage> {
         Some(&self.volumes)
+    }
+
+    fn disks(&self) -> Option<&dyn firedrill_target::disks::Disks> {
+        (!self.options.drives.is_empty()).then_some(&self.drives)
     }
 
     fn keep_addresses(&self, book: AddressBook) {

@@ -52,8 +52,8 @@ impl Kind {
     /// The fault as a scenario has it. `None`: this kind does not apply to such nodes.
     pub fn on(&self, subject: &Subject) -> Option<Value> {
         let Subject { selection, role, .. } = subject;
-        let suits_groups =
-            ["kill", "crash", "stop", "restart", "partition"].contains(&self.label.as_str());
+        let suits_groups = ["kill", "crash", "stop", "restart", "partition", "power-loss"]
+            .contains(&self.label.as_str());
         Some(self.with(match (self.selector, role) {
             ("halves", Role::Leader { follower }) => json!([selection, follower.as_ref()?]),
             ("majorities-ring", Role::Group) => selection.clone(),

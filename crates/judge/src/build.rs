@@ -13,6 +13,7 @@ use super::timeline::Timeline;
 use super::{Budget, Check, Code, Finding, Names, Scope, ScopedCheck, Spec, spec};
 use super::{alert, evidence, exec, node_deaths, probe, recovery, redundancy};
 use firedrill_record::history::Record;
+use firedrill_record::inventory::Inventory;
 
 impl Spec {
     /// Creates the check.
@@ -140,6 +141,13 @@ impl Requirement for ScopedCheck {
             misreads_losses.then(|| restores::without_expected_losses(run, has_data_loss_check));
         let (reduced, remark) = reduced.flatten().unzip();
         let record = self.scope.select(reduced.as_ref().unwrap_or(run))?;
-        Ok(Part { record: record.or(reduced.map(|run| run.record)), remark })
+        let mut record = record.or(reduced.map(|run| run.record));
+        let refusing = run.refusing_nodes();
+        if self.spec == Spec::Convergence && !refusing.is_empty() {
+            let inventory = &mut record.get_or_insert_with(|| run.record.clone()).header.inventory;
+            let others = inventory.nodes().iter().filter(|node| !refusing.contains(&&node.id));
+            *inventory = Inventory::new(others.cloned().collect());
+        }
+        Ok(Part { record, remark })
     }
 }

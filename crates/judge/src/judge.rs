@@ -11,8 +11,8 @@ use super::protection::{ProtectionCheck, restores};
 use super::requirement::{Drill, Subject};
 use super::scaling::Demand;
 use super::{
-    Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, actions, guards, injection,
-    traffic, validity,
+    Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, actions, disks, guards,
+    injection, traffic, validity,
 };
 use firedrill_record::history::run::Run;
 
@@ -88,6 +88,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     }
     cases.extend(record.faults.iter().flat_map(|fault| injection::cases(run, fault, has_checks)));
     cases.extend(restores::cases(run));
+    cases.extend(disks::cases(run));
     cases
 }
 

@@ -30,6 +30,7 @@ mod claim;
 mod client_delay;
 mod clients;
 pub mod delivery;
+mod disks;
 mod doubts;
 mod evidence;
 mod exec;
@@ -76,6 +77,7 @@ mod window;
 mod wording;
 
 pub use checks::{RunCheck, SCOPED};
+pub use disks::DISKS_CASE_SUFFIX;
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };

@@ -10,7 +10,7 @@ const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
 /// such a fault is no help that a real incident would lack.
 pub fn ends_by_itself(fault: &str, target: &str) -> bool {
     match fault {
-        "restart" | "rolling-restart" | "rollout-restart" | "evict" => true,
+        "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" => true,
         // The cluster replaces a pod at once, and the heal only waits for that.
         "kill" | "stop" | "crash" => target == "kubernetes",
         _ => RESTORES.contains(&fault),

@@ -99,6 +99,7 @@ mod tests {
 
     fn options() -> Options {
         Options {
+            drives: Default::default(),
             run: "none".into(),
             folder: "/nowhere".into(),
             data: "/nowhere".into(),

@@ -42,6 +42,9 @@ pub(crate) enum Error {
     Occupied { address: SocketAddr, source: io::Error },
     #[error(transparent)]
     Proxy(AgentError),
+    #[cfg(not(feature = "agents"))]
+    #[error("this firedrill was built without its agents: build it with `cargo build --release`")]
+    NoDiskAgent,
 }
 
 impl From<Error> for TargetError {
@@ -64,6 +67,14 @@ pub(crate) enum NodeError {
     /// `log_end`: the last lines of its log, indented.
     #[error("`{command}` {cause}; {}", describe_log(log, log_end))]
     NotReady { command: String, cause: NotReady, log: PathBuf, log_end: String },
+    /// `exit` is `None` if its process runs.
+    #[cfg(feature = "agents")]
+    #[error(
+        "{}; {}",
+        exit.as_ref().map_or("it did not become ready".into(), |exit| format!("it ended ({exit})")),
+        describe_log(log, log_end)
+    )]
+    Down { exit: Option<ProcessExit>, log: PathBuf, log_end: String },
 }
 
 /// Why a node's process is not ready, with the remedy.

@@ -8,6 +8,8 @@
 //! This module does not use network namespaces or containers, and does not schedule faults.
 
 mod address;
+#[cfg(feature = "agents")]
+mod disks;
 mod error;
 mod node;
 mod placeholders;
@@ -30,7 +32,7 @@ use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
 use firedrill_agent::proxy::{Dialers, Fronts, Meter, Survey, Switchboard};
-use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Replaced};
+use firedrill_core::condition::{Condition, Delivery, Drive, Life, Link, Links, Peer, Replaced};
 use firedrill_core::secret::files;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
@@ -55,6 +57,8 @@ pub struct Options {
     pub groups: Vec<Group>,
     /// The firedrill binary, which also runs as the guard of each process.
     pub binary: PathBuf,
+    /// The nodes whose drives have faults, with those faults.
+    pub drives: BTreeMap<NodeId, Drive>,
 }
 
 /// Nodes that run the same program.
@@ -111,6 +115,9 @@ pub fn cannot(condition: &Condition) -> Option<String> {
     if !disk.is_healthy() {
         return docker("its nodes share this machine's file systems; use a target with containers");
     }
+    if let Some(reason) = target::disks::conflict(condition).or_else(|| missing(&condition.drive)) {
+        return Some(reason);
+    }
     let mut peers = links.from.keys().chain(links.to.keys());
     let outside = peers.any(|peer| matches!(peer, Peer::Outside(_)));
     if outside || !links.ports_from.is_empty() || !links.ports_to.is_empty() {
@@ -127,6 +134,14 @@ pub fn cannot(condition: &Condition) -> Option<String> {
         }
         false => None,
     }
+}
+
+/// What this machine or this build lacks for the faults of a drive.
+fn missing(drive: &Drive) -> Option<String> {
+    #[cfg(feature = "agents")]
+    return drive.needs_mount().then(|| firedrill_agent::disks::missing().of(drive)).flatten();
+    #[cfg(not(feature = "agents"))]
+    (!drive.is_healthy()).then(|| Error::NoDiskAgent.to_string())
 }
 
 /// The local target.
@@ -152,6 +167,12 @@ struct RunningTarget {
     ending: CancellationToken,
     /// Each node's earlier link faults that are not yet proven to be gone.
     replaced: Mutex<BTreeMap<NodeId, Replaced<Links>>>,
+    /// The nodes that have no power. Their links are cut, but no other node waits for that to end.
+    without_power: Mutex<BTreeSet<Peer>>,
+    /// The nodes whose syncs are delayed or fail.
+    stalled: Mutex<BTreeSet<NodeId>>,
+    #[cfg(feature = "agents")]
+    disk_agent: std::sync::OnceLock<Arc<firedrill_agent::control::DiskAgent>>,
 }
 
 impl Local {
@@ -167,6 +188,8 @@ impl Local {
             return Err(Error::AlreadyStarted.into());
         }
         let target = Arc::new(self.prepare()?);
+        #[cfg(feature = "agents")]
+        target.attach_disks(&self.options).await?;
         let book = self.handle.book();
         for (node, ports) in &target.addresses {
             for (name, port) in ports {
@@ -215,6 +238,10 @@ impl Local {
             nodes,
             ending,
             replaced: Mutex::default(),
+            without_power: Mutex::default(),
+            stalled: Mutex::default(),
+            #[cfg(feature = "agents")]
+            disk_agent: Default::default(),
         })
     }
 
@@ -315,9 +342,26 @@ impl RunningTarget {
         self.nodes.keys().cloned().map(Peer::Node).chain([Peer::Clients])
     }
 
-    fn all_links_healthy(&self, node: &NodeId) -> bool {
+    /// Sets the links of a node. Without power, it has none, so that no peer learns of its end.
+    fn connect(&self, node: &NodeId, condition: &Condition) {
+        let (this, mut links) = (Peer::Node(node.clone()), condition.links.clone());
+        if condition.drive.is_off {
+            links = Links::cut(self.peers().filter(|peer| *peer != this));
+            self.without_power.lock().insert(this);
+        } else {
+            self.without_power.lock().remove(&this);
+        }
+        self.set_links(node, &links);
+    }
+
+    /// Whether no fault keeps a node from becoming ready.
+    fn can_start(&self, node: &NodeId) -> bool {
+        if self.stalled.lock().contains(node) {
+            return false;
+        }
         let this = Peer::Node(node.clone());
-        self.peers().all(|peer| {
+        let without_power = self.without_power.lock();
+        self.peers().filter(|peer| !without_power.contains(peer)).all(|peer| {
             let healthy = Link::default();
             self.switchboard.requested(&this, &peer) == healthy
                 && self.switchboard.requested(&peer, &this) == healthy
@@ -364,6 +408,11 @@ impl Target for Local {
         Some(self)
     }
 
+    #[cfg(feature = "agents")]
+    fn disks(&self) -> Option<&dyn target::disks::Disks> {
+        (!self.options.drives.is_empty()).then_some(self)
+    }
+
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
         self.handle.notices()
     }
@@ -376,12 +425,16 @@ impl Target for Local {
         async move {
             let target = self.handle.up()?;
             let local = target.node(node)?;
-            target.set_links(node, &condition.links);
+            target.connect(node, condition);
+            match condition.drive.stall.is_healthy() {
+                true => target.stalled.lock().remove(node),
+                false => target.stalled.lock().insert(node.clone()),
+            };
             let life = match condition.life {
                 Life::Crashed => Life::Killed, // this target does not restart processes
                 life => life,
             };
-            local.set_life(life, target.all_links_healthy(node)).await
+            local.set_life(life, target.can_start(node)).await
         }
         .boxed()
     }

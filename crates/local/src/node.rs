@@ -30,8 +30,8 @@ use firedrill_target::{Exit, Notice, TargetError};
 const LOG_LINES: usize = 8;
 /// How long it may take to reap a process that has ended.
 const REAP_LIMIT: Duration = Duration::from_secs(5);
-/// The timeout for a node with a fault on its links, which may prevent it from becoming ready.
-const READY_WHILE_CUT: Duration = Duration::from_secs(1);
+/// The timeout for a node with a fault on its links or its disk, which may prevent it from becoming ready.
+const READY_WITH_FAULTS: Duration = Duration::from_secs(1);
 
 /// One node of the run.
 #[derive(Debug)]
@@ -75,18 +75,18 @@ impl State {
 }
 
 impl LocalNode {
-    /// Changes the node's life, for example from running to paused. Idempotent. `is_connected`: all its links are
-    /// healthy, so it can become ready.
-    pub async fn set_life(&self, life: Life, is_connected: bool) -> Result<(), TargetError> {
+    /// Changes the node's life, for example from running to paused. Idempotent. `can_start`: its links and its
+    /// disk are healthy, so it can become ready.
+    pub async fn set_life(&self, life: Life, can_start: bool) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
         // If a node could not become ready while it was cut off, wait for it after its links have healed.
-        let waits = life == Life::Running && is_connected && !state.ready;
+        let waits = life == Life::Running && can_start && !state.ready;
         if state.life == Some(life) && !waits {
             return Ok(());
         }
         match life {
             Life::Running | Life::Paused => {
-                self.start_or_resume(&mut state, life, is_connected).await?
+                self.start_or_resume(&mut state, life, can_start).await?
             }
             Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed => {
                 self.terminate(&mut state, life).await?;
@@ -105,12 +105,24 @@ impl LocalNode {
         }
     }
 
+    /// Describes how the node has ended by itself, or that it is not ready.
+    #[cfg(feature = "agents")]
+    pub async fn failure(&self) -> Option<String> {
+        let state = self.state.lock().await;
+        let exit = state.process.as_ref()?.ended();
+        if state.is_exit_expected.load(Ordering::Acquire) || state.ready && exit.is_none() {
+            return None;
+        }
+        let (log, log_end) = (self.launch.log.clone(), log_end(&self.launch.log, state.log_from));
+        Some(NodeError::Down { exit, log, log_end }.to_string())
+    }
+
     /// Starts the process if it is down, and pauses or resumes it.
     async fn start_or_resume(
         &self,
         state: &mut State,
         life: Life,
-        is_connected: bool,
+        can_start: bool,
     ) -> Result<(), TargetError> {
         let was_down = !state.life.is_some_and(Life::has_process);
         // The process may already run after an interrupted start.
@@ -120,7 +132,7 @@ impl LocalNode {
         let node = &self.launch.node;
         if life == Life::Paused {
             if was_down {
-                self.await_ready(state, is_connected).await?;
+                self.await_ready(state, can_start).await?;
             }
             return process::pause(&self.roster, node).await.map_err(|e| self.failed(e));
         }
@@ -128,7 +140,7 @@ impl LocalNode {
         // Do not wait for a node that was ready before and died by itself.
         match state.ready {
             true => Ok(()),
-            false => self.await_ready(state, is_connected).await,
+            false => self.await_ready(state, can_start).await,
         }
     }
 
@@ -165,10 +177,10 @@ impl LocalNode {
         });
     }
 
-    async fn await_ready(&self, state: &mut State, is_connected: bool) -> Result<(), TargetError> {
+    async fn await_ready(&self, state: &mut State, can_start: bool) -> Result<(), TargetError> {
         let started_at = Instant::now();
         let limit =
-            if is_connected { self.ready_timeout } else { self.ready_timeout.min(READY_WHILE_CUT) };
+            if can_start { self.ready_timeout } else { self.ready_timeout.min(READY_WITH_FAULTS) };
         let mut pause = Duration::from_millis(1);
         loop {
             self.check_not_ending()?;
@@ -184,7 +196,7 @@ impl LocalNode {
                 self.notice(NodeEventKind::Ready);
                 return Ok(());
             }
-            if left.is_zero() && !is_connected {
+            if left.is_zero() && !can_start {
                 return Ok(()); // the proof measures whether it is ready
             }
             if left.is_zero() {

@@ -39,14 +39,14 @@ impl RunningTarget {
     /// Measures whether the condition of a node is in effect.
     pub(super) async fn prove(&self, id: &NodeId) -> Result<Proof, TargetError> {
         let node = self.node(id)?;
-        let is_connected = self.all_links_healthy(id);
-        if is_connected {
+        let can_start = self.can_start(id);
+        if can_start {
             // The last fault on its links may have healed at the other end, after this node's condition was applied.
             node.await_pending_start().await?;
         }
         let has_process = node.state.lock().await.life.is_some_and(Life::has_process);
         let (life, links) =
-            tokio::join!(prove_life(node, is_connected), self.prove_links(id, has_process));
+            tokio::join!(prove_life(node, can_start), self.prove_links(id, has_process));
         Ok(Proof::of(life.into_iter().chain(links).collect(), vec![]))
     }
 
@@ -85,14 +85,14 @@ impl RunningTarget {
     }
 }
 
-async fn prove_life(node: &LocalNode, is_connected: bool) -> Vec<Finding> {
+async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Finding> {
     // Use a copy, so that a measurement does not delay the next change.
     let state = node.state.lock().await.clone();
     let members = node.roster.members_of(&node.launch.node);
     match state.life {
         None => vec![refuted("it was never started".into())],
         Some(Life::Running) => {
-            let (port, is_open) = port_open(node, is_connected).await;
+            let (port, is_open) = port_open(node, can_start).await;
             vec![alive(&state, &members, is_open), port]
         }
         Some(Life::Paused) => vec![alive(&state, &members, false), paused(&members)],
@@ -144,14 +144,14 @@ fn gone(members: &[Member]) -> Finding {
 }
 
 /// Also returns whether the port accepts connections.
-async fn port_open(node: &LocalNode, is_connected: bool) -> (Finding, bool) {
+async fn port_open(node: &LocalNode, can_start: bool) -> (Finding, bool) {
     let started_at = Instant::now();
     let answer = timeout(CONNECT, node.meter.connect(node.ready)).await;
     let (took, is_open) = (ms(started_at.elapsed()), matches!(answer, Ok(Ok(_))));
     let finding = match answer {
         Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
-        Ok(Err(e)) if !is_connected => {
-            confirmed(format!("{e}: not ready, because its links have faults"))
+        Ok(Err(e)) if !can_start => {
+            confirmed(format!("{e}: not ready, because it has other faults"))
         }
         Ok(Err(e)) => refuted(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
         Err(_) => refuted(format!("port `{}` at {}: no answer", node.ready_port, node.ready)),
@@ -200,6 +200,7 @@ mod tests {
                 stop_timeout: Duration::ZERO,
             }],
             binary: "/nowhere".into(),
+            drives: BTreeMap::new(),
         };
         Local::new(options).unwrap().prepare().unwrap()
     }

@@ -65,6 +65,7 @@ impl Platform for Machine {
             data: paths.data.clone(),
             groups: groups.collect::<Result<_, _>>()?,
             binary: paths.binary.clone(),
+            drives: prepared.scenario.drives(&prepared.plan),
         })?))
     }
 }

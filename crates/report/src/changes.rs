@@ -54,6 +54,7 @@ fn describe(condition: &Condition) -> String {
         Life::Paused => Some("process paused".into()),
         Life::Evicted => Some("pod evicted".into()),
         Life::Stopped => Some("stopped gracefully".into()),
+        Life::Killed if condition.drive.is_off => Some("lost power".into()),
         Life::Killed => Some("killed".into()),
     });
     for (direction, all) in [("from", &links.from), ("to", &links.to)] {
@@ -76,6 +77,8 @@ fn describe(condition: &Condition) -> String {
         ("cut off from other hosts", links.confined, String::new()),
         ("resources", !load.is_healthy(), fields(load)),
         ("disk", !disk.is_healthy(), fields(disk)),
+        ("syncs", !condition.drive.stall.is_healthy(), fields(&condition.drive.stall)),
+        ("a file damaged", condition.drive.is_damaged, String::new()),
         ("clock", !clock.is_none(), fields(clock)),
         ("DNS", !dns.is_healthy(), fields(dns)),
         ("Kubernetes node", !machine.is_healthy(), fields(machine)),

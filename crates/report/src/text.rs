@@ -3,7 +3,7 @@
 
 use anstyle::Style;
 
-use firedrill_judge::CaseKind;
+use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 
 use super::commands::{next_steps, shell_quote};
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
@@ -61,8 +61,9 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     let (mut problems, passed): (Vec<_>, Vec<_>) =
         run.cases.iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
-    let (listed, counted): (Vec<_>, Vec<_>) =
-        passed.into_iter().partition(|case| is_full || case.kind == CaseKind::Check);
+    let (listed, counted): (Vec<_>, Vec<_>) = passed.into_iter().partition(|case| {
+        is_full || case.kind == CaseKind::Check || case.name.ends_with(DISKS_CASE_SUFFIX)
+    });
     let render = |cases: Vec<&CaseReport>| -> Vec<String> {
         cases.into_iter().flat_map(|case| case_lines(case, colour)).collect()
     };

@@ -156,6 +156,8 @@ pub(crate) enum Abort {
     Interrupted,
     #[error("the watchdog died, and may already have reverted the faults")]
     WatchdogLost,
+    #[error("the agent of the nodes' disks has ended")]
+    DiskAgentLost,
     #[error("cannot write the history: {0}")]
     RecordIncomplete(String),
     #[error("initialize: {0}")]
@@ -305,6 +307,31 @@ pub(crate) enum ApplyError {
     Target(#[from] TargetError),
     #[error(transparent)]
     Journal(#[from] JournalError),
+}
+
+/// Why a fault of a disk is not proven.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DiskError {
+    #[error("this target has no disks of its own")]
+    NoAgent,
+    #[error("the agent of the nodes' disks gave an unexpected answer")]
+    UnexpectedAnswer,
+    #[error(
+        "the kernel wrote to a disk during each of {0} copies, so the power was not cut; use less \
+         data, or fewer nodes"
+    )]
+    Disturbed(u32),
+    #[error("{0}: {1}")]
+    Node(NodeId, Box<DiskError>),
+    #[error(transparent)]
+    Target(#[from] TargetError),
+}
+
+impl DiskError {
+    /// The error in a result that is not the expected one.
+    pub fn of<T>(result: Result<T, DiskError>) -> DiskError {
+        result.err().unwrap_or(DiskError::UnexpectedAnswer)
+    }
 }
 
 /// Why the clients' data was not removed.

@@ -35,6 +35,9 @@ pub enum Bug {
     /// second. This is like a database with disabled log synchronization. The latest writes are lost if all nodes are
     /// killed at once.
     LostFsync,
+    /// The log is written, but never synchronized. This is like PostgreSQL with `fsync=off`. A kill loses nothing,
+    /// because the kernel still has the data. Writes are lost if a majority of the nodes loses power at once.
+    NoFsync,
     /// A retried request is not recognized and takes effect again. This is like a producer without idempotence (Kafka
     /// before 0.11). It shows when a connection or leader is lost after a write took effect but before it was
     /// acknowledged.
@@ -58,10 +61,11 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Bug; 8] = [
+    pub const ALL: [Bug; 9] = [
         Bug::StaleReads,
         Bug::EarlyAck,
         Bug::LostFsync,
+        Bug::NoFsync,
         Bug::DuplicateAppend,
         Bug::DirtyTransactions,
         Bug::SplitBrain,
@@ -75,6 +79,7 @@ impl Bug {
             Bug::StaleReads => "stale-reads",
             Bug::EarlyAck => "early-ack",
             Bug::LostFsync => "lost-fsync",
+            Bug::NoFsync => "no-fsync",
             Bug::DuplicateAppend => "duplicate-append",
             Bug::DirtyTransactions => "dirty-transactions",
             Bug::SplitBrain => "split-brain",

@@ -9,7 +9,7 @@ use openraft::error::{InitializeError, RaftError};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use super::disk::DiskLog;
+use super::disk::{DiskLog, SyncMode};
 use super::election_timer::ElectionTimer;
 use super::options::{Cluster, Options};
 use super::peer::{self, Links};
@@ -34,7 +34,12 @@ pub fn serve(
 async fn run(options: Options, shutdown: CancellationToken) -> Result<(), StoreError> {
     let me = options.cluster()?.me;
     let mut listeners = bind_both(&options).await?;
-    let log = DiskLog::open(&options.data, me, options.has(Bug::LostFsync))?;
+    let mode = match (options.has(Bug::LostFsync), options.has(Bug::NoFsync)) {
+        (true, _) => SyncMode::Deferred,
+        (_, true) => SyncMode::Never,
+        _ => SyncMode::Always,
+    };
+    let log = DiskLog::open(&options.data, me, mode)?;
     let result = loop {
         let result = run_consensus(&options, listeners, &log, &shutdown).await;
         if !log.take_diverged() {

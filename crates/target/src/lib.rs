@@ -7,6 +7,7 @@
 
 #[cfg(feature = "agents")]
 pub mod api;
+pub mod disks;
 pub mod docker_client;
 mod error;
 pub mod handle;
@@ -161,7 +162,7 @@ pub trait Target: Send + Sync {
     /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
     ///
     /// The default condition starts a node again that firedrill killed, and waits until it is ready. The drill runs
-    /// `condition.commands` itself; the target ignores them.
+    /// `condition.commands` itself, and sends `condition.drive.stall` to [`Target::disks`].
     fn apply<'a>(
         &'a self,
         node: &'a NodeId,
@@ -191,6 +192,10 @@ pub trait Target: Send + Sync {
         None
     }
 
+    /// The drives of the nodes. `None`: no fault needs them.
+    fn disks(&self) -> Option<&dyn disks::Disks> {
+        None
+    }
     /// The current zones of the nodes, if they may have moved since [`Target::start`].
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new()

@@ -50,3 +50,12 @@ fn build_id() -> String {
     let file = binary().metadata().unwrap();
     format!("{:x}-{:x}-{:x}", file.mtime(), file.mtime_nsec(), file.len())
 }
+
+/// Whether this user may mount file systems. If not, prints that the test is skipped.
+pub fn may_mount() -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    if !is_root {
+        println!("skipped: needs root, to mount file systems");
+    }
+    is_root
+}

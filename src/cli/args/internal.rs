@@ -49,6 +49,15 @@ pub enum OfAgent {
     /// Search or empty the volumes of a node
     #[command(hide = true)]
     AgentData(Passed),
+    /// Run the agent that owns the nodes' disks
+    #[command(hide = true)]
+    AgentDisks(Passed),
+    /// Print what an engine's machine lacks for that agent, from a privileged container
+    #[command(hide = true)]
+    AgentDisksCheck,
+    /// Remove the mounts that a killed one left, from a privileged container
+    #[command(hide = true)]
+    AgentDisksRelease(Passed),
     /// Keep the container of a stop switch running
     #[command(hide = true)]
     AgentIdle,

@@ -31,6 +31,9 @@ pub fn run(command: OfAgent) -> Result<Exit, CliError> {
         OfAgent::AgentReads(passed) => agent_reads(&passed.args),
         OfAgent::AgentLimits(passed) => agent_limits(&passed.args),
         OfAgent::AgentData(passed) => agent_data(&passed.args),
+        OfAgent::AgentDisks(passed) => agent_disks(passed.args),
+        OfAgent::AgentDisksCheck => agent_disks_check(),
+        OfAgent::AgentDisksRelease(passed) => agent_disks_release(&passed.args),
         OfAgent::AgentIdle => agent_idle(),
         OfAgent::ClockWitness => clock_witness(),
     }
@@ -110,6 +113,41 @@ fn agent_client(args: Vec<OsString>) -> Result<Exit, CliError> {
 fn agent_within(args: Vec<OsString>) -> Result<Exit, CliError> {
     let options = Agent::parse_from(with_name("firedrill agent-within", args));
     serve(options.lease, agent::node_process::serve(options.options()))
+}
+
+#[derive(Debug, Parser)]
+#[command(name = "firedrill agent-disks", about = "Own the disks of a run's nodes")]
+struct DiskAgent {
+    /// Exit after this time without input
+    #[arg(long)]
+    lease: Span,
+    /// Enter the mount namespace of the container's engine
+    #[arg(long)]
+    in_container: bool,
+}
+
+fn enter_engine_mounts() -> Result<(), CliError> {
+    agent::disks::enter_parent_mounts().map_err(|e| CliError::of("the engine's mounts", e))
+}
+
+/// Runs the disk agent until its input ends or its lease expires. Its mounts end with it.
+fn agent_disks(args: Vec<OsString>) -> Result<Exit, CliError> {
+    let DiskAgent { lease, in_container } =
+        DiskAgent::parse_from(with_name("firedrill agent-disks", args));
+    in_container.then(enter_engine_mounts).transpose()?;
+    serve(lease, agent::disks::serve(SessionOptions { lease: lease.0, hello_after_input: false }))
+}
+
+fn agent_disks_check() -> Result<Exit, CliError> {
+    enter_engine_mounts()?;
+    terminal::data(&serde_json::to_string(&agent::disks::missing()).map_err(CliError::failed)?)?;
+    Ok(Exit::Pass)
+}
+
+fn agent_disks_release(paths: &[OsString]) -> Result<Exit, CliError> {
+    enter_engine_mounts()?;
+    let released = paths.iter().try_for_each(|path| agent::disks::mounts::release(path.as_ref()));
+    released.map(|()| Exit::Pass).map_err(CliError::failed)
 }
 
 #[derive(Debug, Parser)]

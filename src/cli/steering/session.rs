@@ -19,8 +19,8 @@ use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;
 /// The faults whose end belongs to the event, so that a caller expects them to end by themselves.
-const SELF_ENDING: [&str; 5] =
-    ["restart", "rolling-restart", "rollout-restart", "disaster", "restore-copy"];
+const SELF_ENDING: [&str; 6] =
+    ["damage", "restart", "rolling-restart", "rollout-restart", "disaster", "restore-copy"];
 
 /// Why a request is not carried out.
 #[derive(Debug, thiserror::Error)]

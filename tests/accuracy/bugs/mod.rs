@@ -264,7 +264,8 @@ checks: [{checks}]
 
 #[test]
 fn every_bug_is_in_the_table() {
-    for bug in firedrill::store::Bug::ALL {
+    // `no-fsync` needs root, and is in `tests/local/disks`.
+    for bug in firedrill::store::Bug::ALL.into_iter().filter(|bug| bug.name() != "no-fsync") {
         assert!(ROWS.iter().any(|row| row.bug == bug.name()), "{bug} is drilled by nobody");
     }
 }

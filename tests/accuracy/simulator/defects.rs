@@ -3,7 +3,7 @@
 use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
-use super::services::{application, autoscaler, backups, broker, monitoring};
+use super::services::{application, autoscaler, backups, broker, disks, monitoring};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,6 +14,7 @@ pub enum Defect {
     Monitoring(monitoring::Defect),
     Autoscaler(autoscaler::Defect),
     Backups(backups::Defect),
+    Disks(disks::Defect),
     SlowerRelease,
 }
 
@@ -25,6 +26,14 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         RunCheck::Record(check) => match &check.spec {
             Spec::Probe(_) => monitoring::PROBE_DEFECTS.map(Defect::Monitoring).into(),
             Spec::Alert(_) => monitoring::ALERT_DEFECTS.map(Defect::Monitoring).into(),
+            spec @ Spec::LostWrites(_) => {
+                let late = [
+                    disks::Defect::SyncsLater,
+                    disks::Defect::SyncsAfterAnswer,
+                    disks::Defect::SkipsLastSync,
+                ];
+                [of_store(store::found_by(spec)), late.map(Defect::Disks).into()].concat()
+            }
             spec => of_store(store::found_by(spec)),
         },
         RunCheck::Protection(check, _) => {

@@ -72,7 +72,7 @@ fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
 mod sample {
     use std::ops::Range;
 
-    use super::services::{application, autoscaler, backups, broker, monitoring, releases};
+    use super::services::{application, autoscaler, backups, broker, disks, monitoring, releases};
     use super::{Simulation, store};
 
     fn laws_hold<S: Simulation>(seeds: Range<u64>) {
@@ -131,6 +131,14 @@ mod sample {
         laws_hold::<backups::Setup>(0..150);
     }
 
+    /// Planning asks this machine whether it can cut the power.
+    #[test]
+    fn laws_hold_for_disks() {
+        if firedrill_testkit::may_mount() {
+            laws_hold::<disks::Setup>(0..150);
+        }
+    }
+
     #[test]
     fn laws_hold_for_releases() {
         laws_hold::<releases::Setup>(0..60);
@@ -141,7 +149,7 @@ mod long {
     use std::env;
     use std::ops::Range;
 
-    use super::services::{application, autoscaler, backups, broker, monitoring, releases};
+    use super::services::{application, autoscaler, backups, broker, disks, monitoring, releases};
     use super::store;
 
     const SEEDS: u64 = 5_000;
@@ -187,6 +195,13 @@ mod long {
     #[test]
     fn laws_hold_for_new_backups() {
         super::simulate::<backups::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_disks() {
+        if firedrill_testkit::may_mount() {
+            super::simulate::<disks::Setup>(seeds()).assert_laws_hold();
+        }
     }
 
     #[test]

@@ -13,7 +13,7 @@ use firedrill_testkit::{Home, RunOutput, eventually, ports, repository};
 use serde_json::Value;
 
 /// A home with the shipped scenarios. `None`: this program is not installed.
-fn home(program: &str) -> Option<Home> {
+pub fn home(program: &str) -> Option<Home> {
     if !std::env::split_paths(&path()).any(|folder| folder.join(program).exists()) {
         assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have {program}");
         println!("skipped: {program} is not installed");
@@ -26,14 +26,14 @@ fn home(program: &str) -> Option<Home> {
 
 fn path() -> String {
     format!(
-        "{}/target/synapse/bin:{}:/usr/sbin",
+        "{0}/target/synapse/bin:{0}/target/nats/bin:{1}:/usr/sbin",
         repository().display(),
         std::env::var("PATH").unwrap()
     )
 }
 
 /// The command that runs a file, or a scenario of `scenarios/disaster-recovery`, with these values of `--set`.
-fn command(home: &Home, scenario: &str, settings: &[&str]) -> Command {
+pub fn command(home: &Home, scenario: &str, settings: &[&str]) -> Command {
     let file = if scenario.ends_with(".yaml") {
         scenario.into()
     } else {
@@ -48,14 +48,14 @@ fn command(home: &Home, scenario: &str, settings: &[&str]) -> Command {
     command
 }
 
-fn run(home: &Home, scenario: &str, settings: &[&str]) -> RunOutput {
+pub fn run(home: &Home, scenario: &str, settings: &[&str]) -> RunOutput {
     let output = home.run_until_conclusive(|| command(home, scenario, settings));
     println!("{}", output.out);
     home.assert_nothing_left();
     output
 }
 
-fn case(home: &Home, name: &str) -> Value {
+pub fn case(home: &Home, name: &str) -> Value {
     let report: Value = serde_json::from_str(&home.read("j.json")).unwrap();
     report["runs"][0]["cases"]
         .as_array()
@@ -67,7 +67,7 @@ fn case(home: &Home, name: &str) -> Value {
 }
 
 /// Asserts the code of a case, and a text in its summary or evidence.
-fn assert_case(home: &Home, name: &str, code: &str, text: &str) {
+pub fn assert_case(home: &Home, name: &str, code: &str, text: &str) {
     let case = case(home, name);
     assert!(case["code"] == code && case.to_string().contains(text), "{case:#}");
 }

@@ -66,7 +66,7 @@ async fn heal_waits_for_a_node_that_restarted_while_cut_off() {
     run.apply("n1", &Condition { life: Life::Killed, ..links(&cut, &cut) }).await;
     run.apply("n1", &links(&cut, &cut)).await;
     let measured = run.proof("n1").await.join("\n");
-    assert!(measured.contains("not ready, because its links have faults"), "{measured}");
+    assert!(measured.contains("not ready, because it has other faults"), "{measured}");
     run.heal("n1").await;
     assert_eq!(run.connect("n1").send("kept"), "");
     assert!(run.proof("n1").await.join("\n").contains("connection accepted"));

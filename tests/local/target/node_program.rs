@@ -149,6 +149,7 @@ pub fn options(count: usize) -> (Options, tempfile::TempDir) {
             stop_timeout: Duration::from_secs(2),
         }],
         binary: env!("CARGO_BIN_EXE_firedrill").into(),
+        drives: Default::default(),
     };
     (options, folder)
 }

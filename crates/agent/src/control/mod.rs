@@ -6,6 +6,7 @@
 
 mod client_side;
 mod connection;
+mod disks;
 pub mod judge;
 mod kernel;
 mod network;
@@ -16,6 +17,7 @@ mod shaping;
 mod traffic;
 
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
+pub use disks::{DiskAgent, DiskProtocol};
 pub use kernel::is_old as is_old_kernel;
 pub use network::{Agent, NetworkProtocol};
 pub use node_network::{

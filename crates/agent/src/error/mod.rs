@@ -9,6 +9,8 @@ mod command;
 #[cfg(feature = "agents")]
 mod control;
 #[cfg(feature = "agents")]
+mod disks;
+#[cfg(feature = "agents")]
 mod network;
 #[cfg(feature = "agents")]
 mod node_process;
@@ -30,6 +32,7 @@ pub use {
 #[cfg(feature = "agents")]
 pub(crate) use {
     clock::{PatchError, SkewError},
+    disks::{DriveError, MissingRequirement},
     network::{DnsError, NetemError, NetworkError},
     node_process::{DiskError, OrderError, ReadRateError, StressError, TraceError},
 };

@@ -1,6 +1,7 @@
 //! Tells log files from other files. Many databases also call their data a log, so a log file must be text.
 
 use std::fs;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
@@ -24,15 +25,33 @@ pub(super) fn is_text(start: &[u8]) -> bool {
     !start.iter().any(|byte| matches!(byte, 1..=6 | 14..=26))
 }
 
+/// Whether a file has the name of a log, and is text.
+pub fn is_log(path: &Path, file: io::Result<fs::File>) -> bool {
+    let mut start = vec![];
+    has_log_name(path)
+        && file.and_then(|file| file.take(4096).read_to_end(&mut start)).is_ok()
+        && is_text(&start)
+}
+
+/// Whether a process may write to its descriptor with this number.
+pub fn is_open_for_writing(pid: i32, number: u32) -> bool {
+    flags_of(pid, number).intersects(OFlags::WRONLY | OFlags::RDWR)
+}
+
+/// The flags of a descriptor of a process.
+pub fn flags_of(pid: i32, number: u32) -> OFlags {
+    let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{number}")).unwrap_or_default();
+    let flags = info.lines().find_map(|line| line.strip_prefix("flags:"));
+    let flags = flags.and_then(|flags| u32::from_str_radix(flags.trim(), 8).ok());
+    OFlags::from_bits_retain(flags.unwrap_or(0))
+}
+
 /// The logs that a process has open for writing, and the files of its output.
 pub fn held_by(pid: i32) -> Vec<PathBuf> {
     let held = |entry: fs::DirEntry| {
         let number: u32 = entry.file_name().to_str()?.parse().ok()?;
-        let info = fs::read_to_string(format!("/proc/{pid}/fdinfo/{number}")).ok()?;
-        let flags = info.lines().find_map(|line| line.strip_prefix("flags:"))?;
-        let flags = OFlags::from_bits_retain(u32::from_str_radix(flags.trim(), 8).ok()?);
         let path = fs::read_link(entry.path()).ok().filter(|path| path.is_file())?;
-        let is_written = flags.intersects(OFlags::WRONLY | OFlags::RDWR);
+        let is_written = is_open_for_writing(pid, number);
         // A script may have redirected the output.
         (is_written && (number <= 2 || has_log_name(&path))).then_some(path)
     };

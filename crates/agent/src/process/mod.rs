@@ -20,8 +20,8 @@ mod spawner;
 
 pub use guard::{guard, guarded, guarded_in_terminal};
 pub use reaper::{Reaper, reap_at_end_of_input};
-pub use roster::{Member, Roster, Stat, marked, reap, stat};
-pub use signals::{kill, pause, resume, stop, stopped_threads};
+pub use roster::{Member, Roster, Stat, marked, pids, reap, stat};
+pub use signals::{kill, pause, resume, stop, stopped_threads, thread_states};
 pub use spawner::{Launch, Process, ProcessExit, Spawner};
 
 /// The environment variable with the run ID.

@@ -167,7 +167,8 @@ fn find_members(run: &str, nodes: &[NodeId], roots: &HashMap<Pid, (u64, NodeId)>
     }
 }
 
-fn pids() -> impl Iterator<Item = Pid> {
+/// Lists all processes of this machine.
+pub fn pids() -> impl Iterator<Item = Pid> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|e| Pid::from_raw(e.file_name().to_str()?.parse().ok()?))
 }

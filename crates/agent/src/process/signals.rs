@@ -71,14 +71,18 @@ pub async fn resume(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
 
 /// Returns how many threads of a process are stopped by a signal, and how many there are.
 pub fn stopped_threads(pid: Pid) -> (usize, usize) {
+    let states = thread_states(pid);
+    (states.iter().filter(|state| **state == 'T').count(), states.len())
+}
+
+/// Returns the states of a process's live threads, as in [`Stat`].
+pub fn thread_states(pid: Pid) -> Vec<char> {
     let tasks = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()));
-    let states = tasks.into_iter().flatten().flatten().filter_map(|task| {
+    let all = tasks.into_iter().flatten().flatten().filter_map(|task| {
         let text = fs::read_to_string(task.path().join("stat")).ok()?;
         Stat::parse(&text)
     });
-    states
-        .filter(|s| !s.is_dead())
-        .fold((0, 0), |(stopped, all), s| (stopped + usize::from(s.state == 'T'), all + 1))
+    all.filter(|stat| !stat.is_dead()).map(|stat| stat.state).collect()
 }
 
 /// Calls `settled` for each process of the node until it returns true for all, or the time limit is reached.

@@ -88,6 +88,12 @@ pub struct Links {
 }
 
 impl Links {
+    /// Drops all traffic from and to these peers.
+    pub fn cut(peers: impl Iterator<Item = Peer>) -> Links {
+        let from = BTreeMap::from_iter(peers.map(|peer| (peer, Link::CUT)));
+        Links { to: from.clone(), from, ..Links::default() }
+    }
+
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {
         *self == Links::default()

@@ -20,6 +20,7 @@
 
 mod clock;
 mod dns;
+mod drive;
 pub mod finding;
 mod links;
 mod machine;
@@ -33,6 +34,7 @@ use serde::{Deserialize, Serialize};
 
 pub use clock::ClockSkew;
 pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
+pub use drive::{Drive, Stall};
 pub use links::{Delivery, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;
@@ -58,6 +60,9 @@ pub struct Condition {
     /// File system faults.
     #[serde(default, skip_serializing_if = "Disk::is_healthy")]
     pub disk: Disk,
+    /// Faults of the drive that has its data.
+    #[serde(default, skip_serializing_if = "Drive::is_healthy")]
+    pub drive: Drive,
     /// Offset of its wall clock.
     #[serde(default, skip_serializing_if = "ClockSkew::is_none")]
     pub clock: ClockSkew,
@@ -134,6 +139,7 @@ impl Condition {
             links: self.links.join(other.links),
             load: self.load.join(other.load),
             disk: self.disk.join(other.disk),
+            drive: self.drive.join(other.drive),
             clock: self.clock.join(other.clock),
             dns: self.dns.join(other.dns),
             machine: self.machine.join(other.machine),

@@ -80,6 +80,15 @@ fn disk() -> impl Strategy<Value = Disk> {
     prop::collection::btree_map(folder, at_most, 0..2).prop_map(|full| Disk { full })
 }
 
+fn drive() -> impl Strategy<Value = Drive> {
+    let latency = prop::option::of((1..3_u64).prop_map(Span::millis));
+    (latency, any::<[bool; 4]>()).prop_map(|(latency, [is_off, is_damaged, blocks, fails])| Drive {
+        is_off,
+        is_damaged,
+        stall: Stall { latency, blocks, fails },
+    })
+}
+
 fn links() -> impl Strategy<Value = BTreeMap<Peer, Link>> {
     // `Links` must not contain healthy entries.
     prop::collection::btree_map(peer(), link(), 0..3).prop_map(|mut map| {
@@ -123,15 +132,16 @@ fn condition() -> impl Strategy<Value = Condition> {
     ];
     let name = prop::sample::select(&["*", "*.a", "b"][..]).prop_map(|n| n.parse().unwrap());
     let dns = prop::collection::btree_map(name, resolution, 0..2).prop_map(|names| Dns { names });
-    let node_faults = (disk(), clock, dns, commands);
+    let node_faults = (disk(), drive(), clock, dns, commands);
     let life = (life, any::<bool>());
     (life, links, load(), node_faults, machine(), controller()).prop_map(
-        |(life, links, load, (disk, clock, dns, commands), machine, controller)| Condition {
+        |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
             expect_refusal: life.1,
             links,
             load,
             disk,
+            drive,
             clock,
             dns,
             machine,

@@ -14,6 +14,22 @@ pub(crate) enum NodeError {
     Agent(#[from] ControlError),
     #[error("No such container: {container}")]
     NoContainer { container: String },
+    #[error("it has no volume on a disk; give its service one for its data")]
+    NoOwnVolume,
+    #[error(
+        "it shares the volume at {path} with another container; a fault of its disk needs a volume \
+         of its own"
+    )]
+    SharedVolume { path: String },
+    #[error("it needs a privileged container on an engine that runs as root: {0}")]
+    NoPrivilegedHelper(Error),
+    /// `exit_code` is `None` if its container runs.
+    #[error(
+        "{}; the end of its log:{log}",
+        exit_code.map_or("it did not become ready".into(), |code| format!("it ended (exit code \
+            {code})"))
+    )]
+    Down { exit_code: Option<i64>, log: String },
     #[error(
         "container {container} was started with `--rm`: when its process ends, the engine removes \
          it and its anonymous volumes; start it without `--rm`"

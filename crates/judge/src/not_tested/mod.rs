@@ -19,7 +19,7 @@ use super::load::Load;
 use super::protection::ProtectionCheck;
 use super::spec::{self, When};
 use super::timeline::Timeline;
-use super::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict};
+use super::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict, disks};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Time};
@@ -55,6 +55,8 @@ pub enum NotTestedCode {
     EventSource,
     /// A probe `tls` could ask for only one user, or for only some paths.
     PartOfTls,
+    /// No check has read the data of a damaged node.
+    UnreadDamage,
 }
 
 impl NotTestedCode {
@@ -74,6 +76,7 @@ impl NotTestedCode {
             NotTestedCode::OfflineUsers => "offline-users",
             NotTestedCode::EventSource => "event-source",
             NotTestedCode::PartOfTls => "part-of-tls",
+            NotTestedCode::UnreadDamage => "unread-damage",
         }
     }
 }
@@ -105,6 +108,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
         (NotTestedCode::PartOfTls, part_of_tls(run)),
+        (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     let all =
@@ -171,12 +175,25 @@ fn unsynced_writes(run: &Run, passed: &[Passed]) -> Option<String> {
         let mut changes = run.changes.iter().filter(|change| change.fault == fault.id);
         changes.any(|change| change.state == Some(NodeState::Down))
     };
+    passed.iter().find(|(check, _)| needs_durability(check))?;
+    if disks::hides_failed_syncs(run) {
+        return Some(disks::text::FAILED_SYNCS.into());
+    }
+    let cuts = injected(run).filter_map(|(fault, _)| disks::tests_syncs(run, fault));
+    if let Some(is_tested) = cuts.max() {
+        return (!is_tested).then(|| disks::text::NO_RECENT_WRITE.into());
+    }
     let (kill, _) = injected(run).find(|(fault, _)| match fault.fault.as_str() {
         "kill" | "crash" => true,
         "datacenter-loss" => has_node_down(fault),
         _ => false,
     })?;
-    passed.iter().any(|(check, _)| needs_durability(check)).then(|| text::unsynced_writes(kill))
+    Some(text::unsynced_writes(kill))
+}
+
+fn unread_damage(run: &Run, passed: &[Passed]) -> Option<String> {
+    let nodes = disks::unread_nodes(run, passed.iter().any(|(check, _)| needs_durability(check)));
+    (!nodes.is_empty()).then(|| disks::text::unread(nodes))
 }
 
 /// Whether a check fails if the system forgets an acknowledged write.

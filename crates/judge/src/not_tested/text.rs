@@ -40,7 +40,7 @@ pub fn too_few_operations(all: &[Shortfall]) -> String {
 pub fn unsynced_writes(fault: &FaultSpan) -> String {
     format!(
         "a loss of power: `{}` leaves the page cache intact, so writes survive even if they were \
-         never synced to disk",
+         never synced to disk; `power-loss` tests that",
         fault.fault
     )
 }

@@ -84,6 +84,7 @@ fn unused_nodes(run: &Run) -> Option<String> {
             if !has_answered && !talks(&was_busy) {
                 before.insert(node.as_str());
             } else if later.length() > RETURN_TIME
+                && !run.refusing_nodes().contains(&node)
                 && later.measures(node)
                 && !answered(healed..next)
             {

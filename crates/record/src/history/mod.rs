@@ -6,6 +6,7 @@
 pub mod action;
 pub mod deliveries;
 mod detail;
+pub mod disks;
 pub mod encoding;
 mod error;
 pub mod file;

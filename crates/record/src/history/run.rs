@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Action;
 use super::deliveries::Subscriptions;
+use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
 use super::scaling::SizeSample;
@@ -61,6 +62,8 @@ pub struct Run {
     pub traffic: Traffic,
     /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
     pub service_imitated: Option<String>,
+    /// Power losses, stalled disks and damaged files, in order.
+    pub disks: Vec<DiskObservation>,
 }
 
 /// What a fault changed on one node.
@@ -247,6 +250,8 @@ pub enum Entry {
     Traffic(TrafficObservation),
     /// firedrill imitates the clients' Service, for this reason.
     ServiceImitated(String),
+    /// A fact about a fault of a disk.
+    Disk(DiskObservation),
 }
 
 impl From<Record> for Run {
@@ -266,11 +271,23 @@ impl From<Record> for Run {
             sizes: vec![],
             traffic: Traffic::default(),
             service_imitated: None,
+            disks: vec![],
         }
     }
 }
 
 impl Run {
+    /// The nodes that did right not to run on a damaged file.
+    pub fn refusing_nodes(&self) -> Vec<&NodeId> {
+        let is_damaged = |down: &&DiskObservation| {
+            let mut same =
+                self.disks.iter().filter(|o| (o.fault, &o.node) == (down.fault, &down.node));
+            same.any(|other| matches!(other.fact, DiskFact::Damaged { .. }))
+        };
+        let down = self.disks.iter().filter(|one| matches!(one.fact, DiskFact::Down { .. }));
+        down.filter(is_damaged).map(|one| &one.node).collect()
+    }
+
     /// Reads a history, and the other facts from the same folder. Runs of earlier releases have only the history.
     pub fn read(history: &Path) -> Result<Run, HistoryError> {
         let mut run = Run::from(file::read(history)?);
@@ -329,6 +346,7 @@ impl Run {
             Entry::Requests(names) => self.requests = names,
             Entry::Changes(changes) => self.changes.extend(changes),
             Entry::Protection(observation) => self.protection.push(observation),
+            Entry::Disk(observation) => self.disks.push(observation),
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),

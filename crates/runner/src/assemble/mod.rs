@@ -69,7 +69,10 @@ pub fn scenario_driver(
         return Box::new(|_| Ok(Arc::new(NoClients)));
     };
     let has_labels = [Place::Data, Place::Backups].iter().any(|place| scenario.erases_in(*place));
-    let is_marked = has_labels || scenario.has_disaster() || scenario.has_check("no-plaintext");
+    let is_marked = has_labels
+        || scenario.has_disaster()
+        || scenario.has_disk_faults()
+        || scenario.has_check("no-plaintext");
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
     let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());

@@ -12,6 +12,7 @@ mod actions;
 mod admission;
 mod cleanup;
 mod commands;
+mod disks;
 mod gates;
 pub mod groups;
 pub mod guard;
@@ -233,6 +234,7 @@ pub async fn run(
         samples: Arc::default(),
         subscribers: Mutex::default(),
         protection: Default::default(),
+        disks: Default::default(),
         reserve: Arc::default(),
         pace: Default::default(),
         scaling: Default::default(),
@@ -288,6 +290,7 @@ struct Drill {
     /// The subscribers, from just before the load until the drain.
     subscribers: Mutex<Option<Subscribers>>,
     protection: protection::State,
+    disks: disks::State,
     reserve: Arc<engine::Reserve>,
     pace: pace::State,
     scaling: scaling::State,
@@ -317,6 +320,9 @@ impl Drill {
     fn check_health(&self) -> Result<(), Abort> {
         if self.safety.watchdog.as_ref().is_some_and(Watchdog::is_lost) {
             return Err(Abort::WatchdogLost);
+        }
+        if self.target.disks().is_some_and(|disks| disks.is_lost()) {
+            return Err(Abort::DiskAgentLost);
         }
         self.options.generators.iter().try_for_each(|all| all.check()).map_err(Abort::failed)?;
         if let Some(reason) = self.target.stop_request() {

@@ -5,6 +5,7 @@ use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 use super::live_checker::Sender;
 use crate::events::Bus;
@@ -33,6 +34,10 @@ pub struct Monitor {
     clock: Clock,
     checker: Option<Sender>,
     figures: Mutex<Figures>,
+    /// When the write that was sent last was due.
+    sent_write: watch::Sender<Time>,
+    /// When the write that was acknowledged last was due.
+    last_write: watch::Sender<Time>,
 }
 
 #[derive(Debug, Default)]
@@ -100,9 +105,33 @@ impl Counts {
 }
 
 impl Monitor {
+    /// Waits for the acknowledgement of a write that was due after this time, and returns its latency.
+    pub async fn await_write(&self, after: Time) -> Duration {
+        let due = self.last_write.subscribe().wait_for(|due| *due > after).await.map(|due| *due);
+        // The sender lives as long as the monitor.
+        self.clock.now().since(due.unwrap_or(after))
+    }
+
+    /// Changes with each further acknowledgement of a write.
+    pub fn acknowledgements(&self) -> watch::Receiver<Time> {
+        self.last_write.subscribe()
+    }
+
+    /// Waits until a write is sent that was due after this time.
+    pub async fn await_sent_write(&self, after: Time) {
+        let _ = self.sent_write.subscribe().wait_for(|due| *due > after).await;
+    }
+
     /// Creates a monitor that also passes the load's operations to the live checker.
     pub(super) fn new(bus: Arc<Bus>, checker: Option<Sender>) -> Monitor {
-        Monitor { clock: bus.clock, bus, checker, figures: Mutex::default() }
+        Monitor {
+            clock: bus.clock,
+            bus,
+            checker,
+            figures: Mutex::default(),
+            sent_write: watch::Sender::new(Time::ZERO),
+            last_write: watch::Sender::new(Time::ZERO),
+        }
     }
 
     fn figures(&self) -> parking_lot::MutexGuard<'_, Figures> {
@@ -230,6 +259,9 @@ impl Sink for Monitor {
             (sender, *process, *invoked, call.clone())
         });
         let call = load.then(|| start.call.clone());
+        if call.as_ref().is_some_and(|call| !call.is_read()) {
+            self.sent_write.send_replace(start.intended);
+        }
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
@@ -266,6 +298,9 @@ impl Sink for Monitor {
             figures.acknowledged.remove(&call, value);
         }
         drop(figures);
+        if is_ok && !call.is_read() {
+            self.last_write.send_replace(intended);
+        }
         self.count(at, counts, latency);
     }
 

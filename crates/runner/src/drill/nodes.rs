@@ -28,6 +28,7 @@ impl Drill {
         let mut notices = self.target.notices();
         let (bus, clock) = (self.bus.clone(), self.clock);
         let (dead, command_targets) = (self.dead.clone(), self.command_targets.clone());
+        let excused = self.disks.excused.clone();
         let is_requested = move |node: &NodeId, exit: Exit| {
             let command_targets = command_targets.lock();
             let by = |nodes: &Vec<NodeId>| {
@@ -51,6 +52,11 @@ impl Drill {
                     _ => {}
                 }
                 drop(dead);
+                if let NodeEventKind::Died(how) = &notice.kind
+                    && excused.lock().iter().any(|(node, _)| *node == notice.node)
+                {
+                    notice.kind = NodeEventKind::Ended(how.clone());
+                }
                 let event = NodeEvent { at, node: notice.node, kind: notice.kind };
                 bus.emit_at(event.at, EventKind::Node(event));
             }

@@ -19,12 +19,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{ApplyError, JournalError};
 use crate::journal::{Journal, Undo};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_agent::disks::protocol::Order;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::{Inventory, NodeId};
@@ -47,6 +48,9 @@ const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
 /// nodes. An empty list stands for all nodes.
 pub type CommandTargets = Arc<Mutex<BTreeMap<u32, Vec<NodeId>>>>;
 
+/// The nodes that do right if they end or refuse to start, each with the fault that is the reason.
+pub type ExcusedNodes = Arc<Mutex<BTreeSet<(NodeId, u32)>>>;
+
 /// Applies conditions to nodes.
 pub struct Reconciler {
     target: Arc<dyn Target>,
@@ -56,10 +60,13 @@ pub struct Reconciler {
     marked: CommandEnv,
     active: Mutex<BTreeMap<u32, Effect>>,
     pub command_targets: CommandTargets,
+    pub excused: ExcusedNodes,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
     /// change meanwhile.
     generation: AtomicU64,
     nodes: BTreeMap<NodeId, tokio::sync::Mutex<Applied>>,
+    /// Keeps the orders for stalls in order.
+    stall_turn: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -96,8 +103,19 @@ impl Reconciler {
         let nodes = inventory.ids().map(|id| (id.clone(), Default::default())).collect();
         let (active, generation) = (Mutex::default(), AtomicU64::new(0));
         let marked = CommandEnv { guard, run: Some(run), folder: None };
-        let command_targets = CommandTargets::default();
-        Reconciler { target, clock, journal, marked, active, command_targets, generation, nodes }
+        let (command_targets, excused, stall_turn) = Default::default();
+        Reconciler {
+            target,
+            clock,
+            journal,
+            marked,
+            active,
+            command_targets,
+            excused,
+            generation,
+            nodes,
+            stall_turn,
+        }
     }
 
     fn command_targets(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Vec<NodeId>>> {
@@ -119,6 +137,42 @@ impl Reconciler {
     /// Whether no active fault has paused or ended the node.
     pub fn is_running(&self, node: &NodeId) -> bool {
         self.condition(node, &BTreeSet::new()).life == Condition::default().life
+    }
+
+    /// Whether no active fault affects the node.
+    pub fn is_healthy(&self, node: &NodeId) -> bool {
+        self.condition(node, &BTreeSet::new()).is_healthy()
+    }
+
+    /// Whether an active fault delays or fails the syncs of the node.
+    pub fn is_stalled(&self, node: &NodeId) -> bool {
+        !self.condition(node, &BTreeSet::new()).drive.stall.is_healthy()
+    }
+
+    /// Runs a step, and injects a fault if it succeeds. No other change reaches the fault's nodes in between.
+    pub async fn inject_after<T, E>(
+        &self,
+        id: u32,
+        effect: Effect,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<(T, Change), E> {
+        let mut locks = vec![];
+        for state in effect.conditions.keys().filter_map(|node| self.nodes.get(node)) {
+            locks.push(state.lock().await);
+        }
+        let is_stalled = effect.conditions.keys().any(|node| self.is_stalled(node));
+        let stalls = OptionFuture::from(is_stalled.then(|| self.stall_turn.lock())).await;
+        let output = step.await?;
+        self.active().insert(id, effect.clone());
+        drop((locks, stalls));
+        Ok((output, self.inject(id, effect).await))
+    }
+
+    /// Describes how a node is down, if it may be.
+    async fn excuse(&self, node: &NodeId) -> Option<String> {
+        let is_excused = self.excused.lock().iter().any(|(other, _)| other == node);
+        let failure = self.target.disks().filter(|_| is_excused)?.failure(node).await?;
+        failure.split(';').next().map(String::from)
     }
 
     /// Injects a fault and measures its effect.
@@ -189,6 +243,7 @@ impl Reconciler {
         let Some(state) = self.nodes.get(node) else {
             return Err(ApplyError::UnknownNode(node.clone()));
         };
+        self.apply_stall(node).await?;
         let mut applied = state.lock().await;
         let desired = self.condition(node, &applied.refused);
         if applied.condition == desired && !applied.failed {
@@ -202,6 +257,14 @@ impl Reconciler {
             false => applied.condition = desired,
         }
         target.and(commands)
+    }
+
+    /// Does not wait for another change of the node, which may itself be waiting for the disk.
+    async fn apply_stall(&self, node: &NodeId) -> Result<(), ApplyError> {
+        let Some(disks) = self.target.disks() else { return Ok(()) };
+        let _turn = self.stall_turn.lock().await;
+        let stall = self.condition(node, &BTreeSet::new()).drive.stall;
+        Ok(disks.request(Order::Stall(node.clone(), stall)).await.map(drop)?)
     }
 
     /// Applies the condition to the target. The journal contains what the target has to restore, from before the
@@ -219,7 +282,9 @@ impl Reconciler {
             .await?
             .into_iter();
         applied.restores.extend(new.into_iter().map(|new| (new.clone(), ids.next())));
-        self.target.apply(node, desired).await?;
+        if let Err(error) = self.target.apply(node, desired).await {
+            self.excuse(node).await.ok_or(error)?;
+        }
         let (open, removed) = std::mem::take(&mut applied.restores)
             .into_iter()
             .partition(|(restore, _)| restores.contains(restore));
@@ -323,7 +388,13 @@ impl Reconciler {
             lapses: vec![],
             unproven: Some(format!("the measurement did not end within {PROOF_LIMIT:?}")),
         };
-        timeout(PROOF_LIMIT, self.target.prove(node)).await.unwrap_or_else(|_| timed_out())
+        let proof = timeout(PROOF_LIMIT, self.target.prove(node)).await;
+        let proof = proof.unwrap_or_else(|_| timed_out());
+        let is_doubtful = proof.unproven.is_some() || !proof.lapses.is_empty();
+        match OptionFuture::from(is_doubtful.then(|| self.excuse(node))).await.flatten() {
+            Some(failure) => Proof { measured: vec![failure], unproven: None, lapses: vec![] },
+            None => proof,
+        }
     }
 
     async fn prove_one(&self, node: &NodeId) -> Proof {

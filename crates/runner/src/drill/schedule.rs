@@ -347,6 +347,7 @@ impl Drill {
         fault: PlannedFault,
     ) -> CompletedChange {
         let id = fault.id;
+        self.review_restarts(reconciler).await;
         let issued = self.clock.now();
         let mut leaders = find_leaders(systems, &fault).await;
         // People who ask for a follower mean one that runs.
@@ -379,6 +380,11 @@ impl Drill {
                 let change = reconciler.inject(id, effect.clone()).await;
                 self.begin_surge(id, surge.factor, fault.length, change).await
             }
+            Some(spec) if !spec.drive().is_healthy() => {
+                let injection =
+                    self.inject_at_disks(reconciler, (id, fault.draw), &spec, effect.clone());
+                Box::pin(injection).await
+            }
             Some(spec) => {
                 Box::pin(self.begin_restore(reconciler, systems, id, spec, effect.clone())).await
             }
@@ -389,7 +395,10 @@ impl Drill {
 
     async fn heal(&self, reconciler: &Reconciler, systems: &Systems, id: u32) -> CompletedChange {
         self.emit(EventKind::Healing { id });
-        let change = Box::pin(self.restore_and_heal(reconciler, systems, id)).await;
+        let change = match Box::pin(self.heal_at_disks(reconciler, id)).await {
+            Some(change) => change,
+            None => Box::pin(self.restore_and_heal(reconciler, systems, id)).await,
+        };
         let change = self.end_surge(id, change).await;
         self.options.probes.iter().for_each(|probing| probing.probe.mark_fault(false));
         CompletedChange { id, kind: Kind::Heal, change }

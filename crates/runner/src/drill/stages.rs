@@ -211,6 +211,7 @@ impl Drill {
         let run = self.options.header.run.clone();
         let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
         reconciler.command_targets = self.command_targets.clone();
+        reconciler.excused = self.disks.excused.clone();
         let end_of_load = CancellationToken::new();
         let driver = self.subscribe(&systems.workload.driver).await?;
         let Header { run, workload, .. } = &self.options.header;
@@ -228,6 +229,7 @@ impl Drill {
         let workers = OptionFuture::from(self.options.workload.as_ref().map(start));
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;
+        self.unless_stopped(self.sync_disks()).await??;
         self.count_nodes(false).await.map_err(Abort::failed)?;
         let is_measured = self.unless_stopped(self.start_counting()).await?;
         let mut counts_from = clock.now();
@@ -249,6 +251,7 @@ impl Drill {
                 began: counts_from,
                 ended: Some(clock.now()),
             }));
+            self.review_restarts(&reconciler).await;
             scheduled
         };
         let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
@@ -303,6 +306,7 @@ impl Drill {
             let dead = self.dead.lock().clone();
             let nodes = book.serving("client").into_iter();
             let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
+            let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
             let options = final_reads::Options {
                 nodes: nodes.filter(|id| !dead.contains(id)).collect(),
                 calls: summary.final_calls,
@@ -310,7 +314,7 @@ impl Drill {
                 timeout: self.options.header.workload.timeout.0,
                 interval: Duration::from_secs(1)
                     .div_f64(self.options.header.workload.rate.per_second()),
-                deadline: self.clock.now() + FINAL_READS_LIMIT,
+                deadline: self.clock.now() + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT },
             };
             let reads = options.calls.len() * (1 + options.nodes.len());
             self.emit(EventKind::FinalReads { reads });

@@ -11,6 +11,7 @@ use super::{FILE, Journal, JournalError, Line, Runner, State, Undo};
 use crate::error::RevertError;
 use crate::providers::Providers;
 use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_agent::disks::mounts;
 use firedrill_agent::{process, tree};
 
 /// Time limit for a replay. Changes that remain are reported.
@@ -216,6 +217,8 @@ fn undo(
             }
         }
         Undo::RemoveFolder(path) => {
+            // The removal reports the mounts that remain.
+            mounts::release(path).unwrap_or_else(|e| tracing::warn!("{}: {e}", path.display()));
             Ok(tree::remove(path)?.then(|| format!("removed {}", path.display())))
         }
         Undo::Platform(change) => providers.revert(&[change]).pop().unwrap_or(Ok(None)),

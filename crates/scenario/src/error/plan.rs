@@ -178,6 +178,12 @@ pub enum NotAdmitted {
     /// The load has neither the workers nor the schedule for it.
     #[error("the workload is not prepared for a surge; add one to `on_demand`")]
     UnpreparedSurge,
+    /// The disks must be prepared before the nodes start.
+    #[error("the nodes' disks are not prepared for this `{fault}`; add one to `on_demand`")]
+    UnpreparedDisks {
+        /// The fault's name in the catalogue.
+        fault: &'static str,
+    },
     /// The drill has no client that could find the leader.
     #[error("`{fault}` needs the leader, which only a `workload` finds")]
     LeaderWithoutWorkload {

@@ -18,6 +18,10 @@ pub enum ProtectionError {
         "firedrill destroys only the folder `{{data}}`, and no node's `command` or `env` has it"
     )]
     NoDataFolder,
+    #[error("this fault needs disks that the drill creates, and this target is already running")]
+    ForeignDisks,
+    #[error("the disks for this fault end with the drill, so `keep` cannot keep its containers")]
+    KeptDisks,
     #[error("`keep` names volumes, which local nodes do not have")]
     KeepWithoutVolumes,
     #[error("firedrill does not start a Compose project for a copy")]
@@ -57,6 +61,11 @@ impl ProtectionError {
             Self::NotCreated => {
                 "use `restore-copy`, which destroys nothing, or a target with `compose`"
             }
+            Self::ForeignDisks => {
+                "on Kubernetes, `machine-off` switches off the machines of pods; on Docker, use a \
+                 target with `compose`"
+            }
+            Self::KeptDisks => "remove `keep`",
             Self::NoDataFolder => "let the nodes keep their data in `{data}`",
             Self::KeepWithoutVolumes => "let the nodes write to `{backups}` instead",
             Self::ComposeCopy => "start it in `run`, and name it with `project`",

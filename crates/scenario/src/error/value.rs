@@ -112,6 +112,8 @@ pub enum ValueError {
     WorkersOutOfRange(u32),
     #[error("expected a load above 0%, found 0%")]
     ZeroLoad,
+    #[error("expected a pattern of files such as \"**/*.blk\", found `{pattern}`: {reason}")]
+    InvalidFilePattern { pattern: String, reason: &'static str },
     #[error("expected 1 to 4194304 processes, found {0}")]
     ProcessesOutOfRange(u32),
     #[error("expected `read`, `write` or both")]

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Effect;
+use super::disks::without_power;
 use super::link_faults::{Direction, LinkFaults};
 use super::nodes::Zone;
 use super::partition::without;
@@ -39,6 +40,8 @@ pub enum Loss {
     Pause,
     /// Like `kill`, and also switch off the Kubernetes nodes of its pods if the target has `node_commands`.
     Nodes,
+    /// Cut its power, as `power-loss` does.
+    Power,
 }
 
 impl DatacenterLoss {
@@ -48,6 +51,7 @@ impl DatacenterLoss {
             Loss::Cut => format!("cut off {zone}, also from the clients"),
             Loss::Pause => format!("freeze {zone}"),
             Loss::Nodes => format!("lose {zone} with its machines"),
+            Loss::Power => format!("cut the power of {zone}"),
         }
     }
 
@@ -56,6 +60,10 @@ impl DatacenterLoss {
         let what = self.describe(&describe_zone(&zone, &victims));
         Ok(match self.how {
             Loss::Pause => life_effect(what, victims, Life::Paused),
+            Loss::Power => {
+                let conditions = victims.iter().map(|n| (n.clone(), without_power())).collect();
+                Effect { what, victims, conditions }
+            }
             Loss::Kill | Loss::Nodes => {
                 let power = if self.how == Loss::Nodes { Power::Off } else { Power::On };
                 let mut effect = life_effect(what, victims, Life::Killed);

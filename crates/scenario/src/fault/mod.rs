@@ -18,6 +18,7 @@ mod clients;
 mod clock_dns;
 mod command;
 mod datacenter;
+mod disks;
 mod link;
 mod link_faults;
 mod machine;
@@ -42,6 +43,7 @@ pub use crate::place::{At, Place};
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::{Argv, Command};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
+pub use disks::{Damage, DiskStall, PowerLoss};
 pub use link::{BandwidthLimit, Latency, LinkEnds, Refusal};
 pub use link_faults::Direction;
 pub use machine::{RolloutRestart, Scale, TaintFault};
@@ -57,7 +59,7 @@ pub use rng::SeededRng;
 pub use selection::{Leader, Leaders, Selector};
 pub use surge::Surge;
 
-use firedrill_core::condition::{Condition, Delivery, Life};
+use firedrill_core::condition::{Condition, Delivery, Drive, Life};
 use firedrill_record::catalogue::{Entry, entries};
 use firedrill_record::inventory::{Inventory, NodeId};
 use machine::MachineAction;
@@ -122,6 +124,12 @@ pub enum Spec {
     IoThrottle(IoThrottle),
     /// Fill a file system, and keep it full.
     DiskFull(DiskFull),
+    /// Cut the power of nodes. They stop at one instant, and lose all that they have not synced to disk.
+    PowerLoss(PowerLoss),
+    /// Delay or block the syncs of nodes, or let them fail.
+    DiskStall(DiskStall),
+    /// Stop nodes, and damage one file of each. The heal starts them again.
+    Damage(Damage),
     /// Shift the clocks of nodes. Monotonic clocks are not affected.
     ClockSkew(ClockFault),
     /// Break DNS lookups: they fail, time out, or return a wrong address.
@@ -257,6 +265,9 @@ impl Spec {
             Spec::ProcessLimit(s) => Parts::per_node("process-limit", s),
             Spec::IoThrottle(s) => Parts::per_node("io-throttle", s),
             Spec::DiskFull(s) => Parts::per_node("disk-full", s),
+            Spec::PowerLoss(s) => Parts::per_node("power-loss", s),
+            Spec::DiskStall(s) => Parts::per_node("disk-stall", s),
+            Spec::Damage(s) => Parts::per_node("damage", s),
             Spec::ClockSkew(s) => Parts::per_node("clock-skew", s),
             Spec::Dns(s) => Parts::per_node("dns", s),
             Spec::DatacenterLoss(d) => {
@@ -341,6 +352,18 @@ impl Spec {
             clients::add_client_faults(zone, selector.inventory, &mut effect);
         }
         Ok(effect)
+    }
+
+    /// What it does to the drives of its nodes.
+    pub fn drive(&self) -> Drive {
+        match self {
+            Spec::PowerLoss(_) | Spec::DatacenterLoss(DatacenterLoss { how: Loss::Power, .. }) => {
+                disks::without_power().drive
+            }
+            Spec::DiskStall(stall) => stall.condition().drive,
+            Spec::Damage(damage) => damage.condition().drive,
+            _ => Drive::default(),
+        }
     }
 
     /// Describes the fault before its nodes are selected.

@@ -45,6 +45,9 @@ pub fn admit(
     if matches!(spec, Spec::Surge(_)) && scenario.surge_factors().next().is_none() {
         return Err(NotAdmitted::UnpreparedSurge);
     }
+    if !scenario.drive_on_demand().covers(&spec.drive()) {
+        return Err(NotAdmitted::UnpreparedDisks { fault: spec.name() });
+    }
     if length.is_zero() && !spec.is_restore() || length > LENGTH_MAX {
         return Err(NotAdmitted::Length(length));
     }

@@ -392,8 +392,10 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
-            by_runner: (spec.is_restore() || matches!(spec.value, Spec::Surge(_)))
-                .then(|| spec.value.clone().into()),
+            by_runner: (spec.is_restore()
+                || matches!(spec.value, Spec::Surge(_))
+                || !spec.drive().is_healthy())
+            .then(|| spec.value.clone().into()),
         };
         let possible_effects = self.possible_effects(spec, &planned);
         let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))

@@ -1,4 +1,4 @@
-//! Rules for backups, restores, the checks of data protection, and probes of TLS.
+//! Rules for backups, restores, faults of disks, the checks of data protection, and probes of TLS.
 
 use super::Rules;
 use crate::error::{ProtectionError as Invalid, RuleError};
@@ -11,6 +11,14 @@ use firedrill_judge::protection::ProtectionCheck;
 use firedrill_record::history::protection::Place as Searched;
 
 const OF_COPIES: &[&str] = &["set", "log", "list-append"];
+
+fn has_data_folder(local: &crate::Local) -> bool {
+    local.parts().iter().any(|(_, part)| {
+        let env = part.env.values().filter_map(EnvValue::template);
+        let mut variables = part.command.iter().flatten().chain(env).flat_map(|t| t.variables());
+        part.command.is_none() || variables.any(|variable| *variable == Variable::Data)
+    })
+}
 
 impl Rules<'_> {
     fn refuse_protection(&mut self, place: Place, error: Invalid) {
@@ -48,6 +56,7 @@ impl Rules<'_> {
                     steps.for_each(|step| self.placeholders(&step.command(), Some(own), true));
                 }
                 Spec::RestoreCopy(copy) => self.copy(place, copy),
+                other if !other.drive().is_healthy() => self.disk_fault(place),
                 _ => {}
             }
         }
@@ -87,17 +96,21 @@ impl Rules<'_> {
         }
     }
 
+    fn disk_fault(&mut self, place: Place) {
+        let error = match &self.scenario.target.value {
+            Target::Local(local) if !has_data_folder(local) => Invalid::NoDataFolder,
+            Target::Docker(docker) if docker.keep => Invalid::KeptDisks,
+            target if !target.is_created() => Invalid::ForeignDisks,
+            _ => return,
+        };
+        self.refuse_protection(place, error);
+    }
+
     fn disaster(&mut self, place: Place, keeps: bool) {
         let scenario = self.scenario;
-        let uses_data = |part: &crate::Local| {
-            let env = part.env.values().filter_map(EnvValue::template);
-            let mut variables =
-                part.command.iter().flatten().chain(env).flat_map(|t| t.variables());
-            part.command.is_none() || variables.any(|variable| *variable == Variable::Data)
-        };
         match &scenario.target.value {
             Target::Local(_) if keeps => self.refuse_protection(place, Invalid::KeepWithoutVolumes),
-            Target::Local(local) if !local.parts().iter().any(|(_, part)| uses_data(part)) => {
+            Target::Local(local) if !has_data_folder(local) => {
                 self.refuse_protection(place, Invalid::NoDataFolder);
             }
             target if !target.is_created() => self.refuse_protection(place, Invalid::NotCreated),

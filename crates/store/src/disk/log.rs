@@ -18,7 +18,7 @@ use crate::error::{BackendError, DiskError};
 use crate::raft::{LogEntry, LogId, StorageError, TypeConfig, Vote};
 
 use super::journal::{self, Record};
-use super::writer::{self, Completion, Job, Writer};
+use super::writer::{self, Completion, Job, SyncMode, Writer};
 
 /// The maximum number of entries in a replication call.
 const MAX_ENTRIES_PER_CALL: u64 = 100;
@@ -32,15 +32,14 @@ struct Shared {
     vote: Mutex<Option<Vote>>,
     jobs: Mutex<Option<mpsc::Sender<Job>>>,
     thread: Mutex<Option<std::thread::JoinHandle<()>>>,
-    defers_sync: bool,
+    mode: SyncMode,
     diverged: AtomicBool,
     _lock: File,
 }
 
 impl DiskLog {
-    /// Opens the folder, creates it if necessary, and locks it against other processes. `lazy` switches on the bug
-    /// `lost-fsync`.
-    pub(crate) fn open(folder: &Path, me: u64, defers_sync: bool) -> Result<DiskLog, DiskError> {
+    /// Opens the folder, creates it if necessary, and locks it against other processes.
+    pub(crate) fn open(folder: &Path, me: u64, mode: SyncMode) -> Result<DiskLog, DiskError> {
         let io = |source| DiskError::Io { path: folder.to_path_buf(), source };
         std::fs::create_dir_all(folder).map_err(io)?;
         let lock = File::create(folder.join("lock")).map_err(io)?;
@@ -52,13 +51,13 @@ impl DiskLog {
         File::open(folder).and_then(|folder| folder.sync_all()).map_err(io)?;
         let path = folder.join("vote");
         let vote = super::vote::read(&path)?.map(|vote| step_down(vote, me));
-        let (jobs, thread) = writer::start(Writer { file, vote: path, defers_sync }).map_err(io)?;
+        let (jobs, thread) = writer::start(Writer { file, vote: path, mode }).map_err(io)?;
         Ok(DiskLog(Arc::new(Shared {
             entries: RwLock::new(entries),
             vote: Mutex::new(vote),
             jobs: Mutex::new(Some(jobs)),
             thread: Mutex::new(Some(thread)),
-            defers_sync,
+            mode,
             diverged: AtomicBool::new(false),
             _lock: lock,
         })))
@@ -167,7 +166,7 @@ impl RaftLogStorage<TypeConfig> for DiskLog {
     /// consensus library would panic then, so it is stopped.
     async fn save_committed(&mut self, last: Option<LogId>) -> Result<(), StorageError> {
         let is_here = |id: LogId| self.slice(&(id.index..=id.index)).iter().any(|e| e.log_id == id);
-        if !self.0.defers_sync || last.is_none_or(is_here) {
+        if self.0.mode == SyncMode::Always || last.is_none_or(is_here) {
             return Ok(());
         }
         self.0.diverged.store(true, Ordering::SeqCst);
@@ -234,11 +233,13 @@ mod tests {
 
     #[tokio::test]
     async fn acknowledged_entries_are_on_disk_unless_the_bug_is_on() {
-        for (defers_sync, expected) in [(false, vec![blank(0), blank(1)]), (true, vec![])] {
+        for (mode, expected) in
+            [(SyncMode::Always, vec![blank(0), blank(1)]), (SyncMode::Deferred, vec![])]
+        {
             let folder = tempfile::tempdir().unwrap();
-            let mut log = DiskLog::open(folder.path(), 0, defers_sync).unwrap();
+            let mut log = DiskLog::open(folder.path(), 0, mode).unwrap();
             log.blocking_append([blank(0), blank(1)]).await.unwrap();
-            assert_eq!(entries_on_disk(folder.path()), expected, "lazy: {defers_sync}");
+            assert_eq!(entries_on_disk(folder.path()), expected, "{mode:?}");
             log.close();
             assert_eq!(
                 entries_on_disk(folder.path()),
@@ -251,7 +252,7 @@ mod tests {
     #[tokio::test]
     async fn membership_is_on_disk_even_with_lost_fsync() {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = DiskLog::open(folder.path(), 0, true).unwrap();
+        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Deferred).unwrap();
         let membership = Membership::new(vec![[0].into()], None);
         let first = LogEntry { log_id: id(0), payload: EntryPayload::Membership(membership) };
         log.blocking_append([first.clone()]).await.unwrap();
@@ -262,13 +263,13 @@ mod tests {
     #[tokio::test]
     async fn truncation_survives_a_restart() {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = DiskLog::open(folder.path(), 0, false).unwrap();
+        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
         log.blocking_append([blank(0), blank(1), blank(2)]).await.unwrap();
         log.truncate(id(1)).await.unwrap();
         log.blocking_append([blank(1)]).await.unwrap();
         log.close();
         drop(log);
-        let mut log = DiskLog::open(folder.path(), 0, false).unwrap();
+        let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), [blank(0), blank(1)]);
         assert_eq!(log.get_log_state().await.unwrap().last_log_id, Some(id(1)));
         log.close();
@@ -278,11 +279,11 @@ mod tests {
     async fn restarted_leader_must_be_elected_again() {
         for (voted_for, committed) in [(0, false), (1, true)] {
             let folder = tempfile::tempdir().unwrap();
-            let mut log = DiskLog::open(folder.path(), 0, false).unwrap();
+            let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
             log.save_vote(&Vote::new_committed(3, voted_for)).await.unwrap();
             log.close();
             drop(log);
-            let mut log = DiskLog::open(folder.path(), 0, false).unwrap();
+            let mut log = DiskLog::open(folder.path(), 0, SyncMode::Always).unwrap();
             let vote = log.read_vote().await.unwrap().unwrap();
             assert_eq!((vote.leader_id.term, vote.committed), (3, committed));
             log.close();
@@ -293,7 +294,7 @@ mod tests {
     async fn unreadable_vote_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("vote"), "{").unwrap();
-        let error = DiskLog::open(folder.path(), 0, false).err().unwrap().to_string();
+        let error = DiskLog::open(folder.path(), 0, SyncMode::Always).err().unwrap().to_string();
         assert!(error.contains("vote: corrupt record at byte 0"), "{error}");
     }
 }

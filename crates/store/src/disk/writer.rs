@@ -44,8 +44,18 @@ impl Completion {
 pub(super) struct Writer {
     pub(super) file: File,
     pub(super) vote: PathBuf,
-    /// Whether the bug `lost-fsync` is on.
-    pub(super) defers_sync: bool,
+    pub(super) mode: SyncMode,
+}
+
+/// When the log is synchronized.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SyncMode {
+    /// Before each acknowledgement.
+    Always,
+    /// With the bug `lost-fsync`.
+    Deferred,
+    /// With the bug `no-fsync`.
+    Never,
 }
 
 /// Starts the thread. When the sender is dropped, the thread writes all remaining data and ends.
@@ -53,12 +63,11 @@ pub(super) fn start(
     writer: Writer,
 ) -> std::io::Result<(mpsc::Sender<Job>, std::thread::JoinHandle<()>)> {
     let (sender, jobs) = mpsc::channel();
-    let thread = std::thread::Builder::new().name("disk".into()).spawn(move || {
-        match writer.defers_sync {
-            true => writer.run_deferred(&jobs),
-            false => writer.run(&jobs),
-        }
-    })?;
+    let thread =
+        std::thread::Builder::new().name("disk".into()).spawn(move || match writer.mode {
+            SyncMode::Deferred => writer.run_deferred(&jobs),
+            SyncMode::Always | SyncMode::Never => writer.run(&jobs),
+        })?;
     Ok((sender, thread))
 }
 
@@ -131,7 +140,10 @@ impl Writer {
         if lines.is_empty() {
             return Ok(());
         }
-        let result = self.file.write_all(lines).and_then(|()| self.file.sync_data());
+        let mut result = self.file.write_all(lines);
+        if self.mode != SyncMode::Never {
+            result = result.and_then(|()| self.file.sync_data());
+        }
         *failure = result.as_ref().err().map(Error::kind);
         lines.clear();
         result

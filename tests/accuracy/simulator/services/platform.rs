@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use firedrill::agent::disks::protocol::{Done, Order, Processes};
 use firedrill::agent::folders::Examined;
 use firedrill::agent::plaintext::{Goal, Marks, Scan};
 use firedrill::condition::{Condition, Life};
@@ -14,6 +15,7 @@ use firedrill::history::traffic::Reading;
 use firedrill::history::{Call, Key, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
+use firedrill::target::disks::Disks;
 use firedrill::target::{Notice, Proof, Storage, Target, TargetError};
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{History, Server, Subscriber};
@@ -98,6 +100,15 @@ pub trait Behavior: Send + Sync {
 
     fn size(&self, _: &Platform) -> Option<GroupSize> {
         None
+    }
+
+    fn has_disks(&self) -> bool {
+        false
+    }
+
+    /// Carries out an order of the disk agent.
+    fn order_disks(&self, _: Order, _now: Millis) -> Done {
+        Done::Nothing
     }
 }
 
@@ -203,8 +214,30 @@ impl Target for Platform {
         Some(self)
     }
 
+    fn disks(&self) -> Option<&dyn Disks> {
+        self.behavior.has_disks().then_some(self)
+    }
+
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async { vec![] })
+    }
+}
+
+impl Disks for Platform {
+    fn request(&self, order: Order) -> BoxFuture<'_, Result<Done, TargetError>> {
+        Box::pin(async { Ok(self.behavior.order_disks(order, self.now())) })
+    }
+
+    fn is_lost(&self) -> bool {
+        false
+    }
+
+    fn processes(&self, _: &NodeId) -> Result<Processes, TargetError> {
+        Ok(Processes::OfRun("simulated".into()))
+    }
+
+    fn failure<'a>(&'a self, _: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async { None })
     }
 }
 

@@ -102,7 +102,7 @@ impl Drill {
         self.emit(EventKind::Protection(observation));
     }
 
-    fn marks(&self) -> Marks {
+    pub(super) fn marks(&self) -> Marks {
         self.protection.marks.get().cloned().unwrap_or_default()
     }
 

@@ -1,0 +1,59 @@
+//! What the disk agent needs of its machine.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+
+use rustix::thread::{CapabilitySet, LinkNameSpaceType, capabilities, move_into_link_name_space};
+
+use super::protocol::Missing;
+use crate::error::MissingRequirement;
+
+/// Where programs are searched after `PATH`.
+const SYSTEM_PATH: &str = "/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// What this machine, with the privileges of this process, lacks.
+pub fn missing() -> Missing {
+    let power = || {
+        check_root()?;
+        check_device("/dev/loop-control", "loop")?;
+        find_program("mkfs.ext4", "e2fsprogs")?;
+        find_program("mount", "util-linux").map(drop)
+    };
+    let stall = check_root().and_then(|()| check_device("/dev/fuse", "fuse"));
+    let describe = |result: Result<(), MissingRequirement>| result.err().map(|e| e.to_string());
+    Missing { power: describe(power()), stall: describe(stall) }
+}
+
+fn check_root() -> Result<(), MissingRequirement> {
+    let may_mount =
+        capabilities(None).is_ok_and(|all| all.effective.contains(CapabilitySet::SYS_ADMIN));
+    // The root of a user namespace may not mount ext4.
+    let map = fs::read_to_string("/proc/self/uid_map");
+    let is_initial = map.map_or(true, |map| map.split_whitespace().eq(["0", "0", "4294967295"]));
+    if may_mount && is_initial { Ok(()) } else { Err(MissingRequirement::Root) }
+}
+
+fn check_device(path: &'static str, module: &'static str) -> Result<(), MissingRequirement> {
+    let opened = File::options().read(true).write(true).open(path);
+    opened.map(drop).map_err(|cause| MissingRequirement::Device { path, module, cause })
+}
+
+pub(super) fn find_program(
+    program: &'static str,
+    package: &'static str,
+) -> Result<PathBuf, MissingRequirement> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::env::split_paths(&path).chain(std::env::split_paths(SYSTEM_PATH));
+    let found = folders.map(|folder| folder.join(program)).find(|path| path.is_file());
+    found.ok_or(MissingRequirement::Program { program, package })
+}
+
+/// Enters the mount namespace of the parent process. For a container in the host's PID namespace, that is where the
+/// engine resolves volumes. The process must have a single thread.
+pub fn enter_parent_mounts() -> io::Result<()> {
+    let parent = std::os::unix::process::parent_id();
+    let namespace = File::open(format!("/proc/{parent}/ns/mnt"))?;
+    Ok(move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Mount))?)
+}

@@ -1,0 +1,97 @@
+//! Tests the verdict and the wording of each kind of facts.
+
+use super::*;
+use crate::fixtures::{add, done, kill, ms, record, whole};
+use firedrill_record::history::disks::{DamageKind, DiskObservation};
+use firedrill_record::history::{Call, NodeEvent, Outcome, Reply};
+use firedrill_record::inventory::{Inventory, Node};
+
+/// A run of two nodes with one write, and a fault with these facts about n1.
+fn run(facts: &[DiskFact]) -> Run {
+    let mut record = record("set");
+    let node = |id: &str| Node { id: id.into(), zone: "a".into(), endpoints: Default::default() };
+    record.header.inventory = Inventory::new(vec![node("n1"), node("n2")]);
+    add(&mut record, 0, Call::Insert { key: 0, element: 1 }, ms(1e3), ms(2e3), done());
+    whole(&mut record, 1e4);
+    record.faults.push(kill(0, ms(5e3), ms(6e3)));
+    let mut run = Run::from(record);
+    run.disks.extend(facts.iter().map(|fact| DiskObservation::new(0, "n1".into(), fact.clone())));
+    run
+}
+
+fn read(run: &mut Run, stage: Stage, elements: &[i64]) {
+    let (reply, at) = (Outcome::Ok(Reply::Values(elements.into())), run.record.operations.len());
+    let from = 11e3 + 10.0 * at as f64;
+    add(&mut run.record, 1, Call::Elements { key: 0 }, ms(from), ms(from + 1.0), reply);
+    let read = &mut run.record.operations[at];
+    (read.stage, read.node) = (stage, (stage == Stage::Replica).then(|| "n1".into()));
+}
+
+fn damaged() -> DiskFact {
+    DiskFact::Damaged { file: "1.blk".into(), length: 900, offset: 17, how: DamageKind::Flip }
+}
+
+/// The finding of each kind of facts.
+pub(crate) fn all() -> Vec<Finding> {
+    let usage = |has_written, elsewhere: &[&str]| DiskFact::Usage {
+        has_written,
+        elsewhere: elsewhere.iter().map(ToString::to_string).collect(),
+    };
+    let lost = |files: &[(&str, u64)]| DiskFact::Lost {
+        files: files.iter().map(|(file, bytes)| (file.to_string(), *bytes)).collect(),
+        follows_write: true,
+    };
+    let down =
+        || DiskFact::Down { log: "it ended (exit code 1); the end of its log:\n  bad".into() };
+    let all = [
+        vec![usage(true, &[]), lost(&[])],
+        vec![usage(true, &[]), lost(&[("wal", 20_000), ("heap", 5)])],
+        vec![usage(false, &[]), lost(&[])],
+        vec![usage(true, &["/srv/wal"]), lost(&[])],
+        vec![usage(true, &[]), lost(&[]), down()],
+        vec![usage(false, &[]), DiskFact::Syncs { count: 3, failed: false }],
+        vec![usage(true, &[]), DiskFact::Syncs { count: 0, failed: false }],
+        vec![damaged()],
+        vec![damaged(), down()],
+    ];
+    all.map(|facts| cases(&run(&facts)).remove(0).finding).into()
+}
+
+#[test]
+fn each_kind_of_facts_has_its_verdict() {
+    let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
+    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    ok: no file has lost any bytes
+    ok: 2 files lost 20 kB that were not synced, most of all wal of n1
+    data-elsewhere: the nodes wrote no data to their disks under load, so the power loss could discard none; let them keep their data in `{data}`, or in a volume of their own
+    data-elsewhere: n1 writes to /srv/wal, which the fault does not reach; let it keep its data in `{data}`, or in a volume of its own
+    node-not-started: n1 cannot run on its own files: it ended (exit code 1)
+    ok: the fault met 3 syncs of the nodes
+    no-syncs: the nodes made no sync during the fault, so it did not affect them; let it last longer, or use `power-loss` to test nodes that never sync
+    ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 runs again
+    ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 refuses to run
+    ");
+    assert_eq!(cases(&run(&[DiskFact::Usage { has_written: true, elsewhere: vec![] }])), []);
+}
+
+#[test]
+fn damaged_replica_must_have_the_data_of_the_system() {
+    for (elements, verdict) in [(&[1][..], Verdict::Pass), (&[], Verdict::Fail)] {
+        let mut run = run(&[damaged()]);
+        read(&mut run, Stage::Final, &[1]);
+        read(&mut run, Stage::Replica, elements);
+        assert_eq!(cases(&run)[0].finding.verdict, verdict);
+        assert!(unread_nodes(&run, false).is_empty());
+    }
+}
+
+#[test]
+fn damaged_node_is_unread_unless_it_leads_at_the_end() {
+    let mut run = run(&[damaged()]);
+    assert_eq!(unread_nodes(&run, true).len(), 1);
+    for (node, unread) in [("n1", 0), ("n2", 1)] {
+        let kind = NodeEventKind::Leads;
+        run.record.nodes.push(NodeEvent { at: ms(7e3), node: node.into(), kind });
+        assert_eq!((unread_nodes(&run, true).len(), unread_nodes(&run, false).len()), (unread, 1));
+    }
+}

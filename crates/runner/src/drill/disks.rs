@@ -1,0 +1,384 @@
+//! Injects and heals the faults `power-loss`, `disk-stall` and `damage`. Their conditions stop the nodes and hold back
+//! the syncs. Losing and changing data cannot be reverted, so these are steps around the conditions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
+
+use super::Drill;
+use super::reconcile::{ExcusedNodes, Reconciler};
+use crate::error::{Abort, DiskError};
+use firedrill_agent::disks::protocol::{DamageOrder, Done, Hold, Order};
+use firedrill_core::condition::{Condition, Drive, Life};
+use firedrill_core::event::EventKind;
+use firedrill_record::history::disks::{DiskFact, DiskObservation};
+use firedrill_record::history::{Change, Evidence, Time};
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::fault::{Damage, Effect, SeededRng, Spec};
+use firedrill_target::disks::Disks;
+
+/// How often a cut is tried, if the kernel writes during the copies.
+const CUTS_MAX: u32 = 8;
+/// For how long a cut looks for a write that has not reached the disk.
+const SEARCH_TIME: Duration = Duration::from_millis(300);
+/// For how long it holds back the syncs of a write: this many times the latency, and at least that long.
+const HOLD: (u32, Duration) = (3, Duration::from_millis(100));
+/// How many syncs one write may need.
+const SYNCS_MAX: u32 = 8;
+/// The shortest and the longest wait for one write.
+const WRITE_TIMEOUT: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
+/// How long a node may take to end after a sync has failed: at least, and as long as no write succeeds.
+const EXIT_TIME: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(10)];
+/// How many files of a node the record lists.
+const FILES_MAX: usize = 1_000;
+
+/// The parts of a drill's state that only this module changes.
+#[derive(Default)]
+pub(super) struct State {
+    /// The nodes that may end by themselves, because their files are damaged or their syncs fail.
+    pub excused: ExcusedNodes,
+    active: Mutex<BTreeMap<u32, Active>>,
+    /// The nodes that were started on what a fault has left of their files, and had no fault since.
+    restarted: Mutex<BTreeMap<NodeId, u32>>,
+}
+
+struct Active {
+    drive: Drive,
+    /// Its nodes, each with the number of syncs that earlier stalls had released.
+    nodes: BTreeMap<NodeId, u64>,
+}
+
+impl Drill {
+    fn disks(&self) -> Result<&dyn Disks, DiskError> {
+        self.target.disks().ok_or(DiskError::NoAgent)
+    }
+
+    async fn order(&self, order: Order) -> Result<Done, DiskError> {
+        Ok(self.disks()?.request(order).await?)
+    }
+
+    async fn order_at(&self, node: &NodeId, order: Order) -> Result<Done, DiskError> {
+        self.order(order).await.map_err(|error| DiskError::Node(node.clone(), error.into()))
+    }
+
+    fn record_disk(&self, fault: u32, node: &NodeId, fact: DiskFact) {
+        self.emit(EventKind::Disk(DiskObservation::new(fault, node.clone(), fact)));
+    }
+
+    /// Syncs the data from before the load. A power loss would otherwise also discard what the setup has created.
+    pub(super) async fn sync_disks(&self) -> Result<(), Abort> {
+        let Some(disks) = self.target.disks() else { return Ok(()) };
+        disks.request(Order::Sync).await.map(drop).map_err(Abort::failed)
+    }
+
+    /// Records the nodes that accepted connections after their restart, and ended later. Called before each fault and
+    /// after the load, because later ends have other causes.
+    pub(super) async fn review_restarts(&self, reconciler: &Reconciler) {
+        let restarted = std::mem::take(&mut *self.disks.restarted.lock());
+        for (node, fault) in restarted {
+            let is_dead = self.dead.lock().contains(&node);
+            if !(is_dead && reconciler.is_healthy(&node) && self.record_failure(fault, &node).await)
+            {
+                self.disks.excused.lock().remove(&(node, fault));
+            }
+        }
+    }
+
+    /// Returns whether the node is down.
+    async fn record_failure(&self, fault: u32, node: &NodeId) -> bool {
+        let Ok(disks) = self.disks() else { return false };
+        let Some(log) = disks.failure(node).await else { return false };
+        self.dead.lock().insert(node.clone());
+        self.record_disk(fault, node, DiskFact::Down { log });
+        true
+    }
+
+    /// `seed`: that of the fault.
+    pub(super) async fn inject_at_disks(
+        &self,
+        reconciler: &Reconciler,
+        (id, seed): (u32, u64),
+        spec: &Spec,
+        effect: Effect,
+    ) -> Change {
+        let nodes = effect.victims.iter().map(|node| (node.clone(), 0)).collect();
+        let (mut active, issued) = (Active { drive: spec.drive(), nodes }, self.clock.now());
+        let change = match spec {
+            Spec::Damage(damage) => Ok(self.damage(reconciler, (id, seed), damage, effect).await),
+            Spec::DiskStall(_) => self.stall(reconciler, id, &mut active, effect).await,
+            _ => self.cut_power(reconciler, id, effect).await,
+        };
+        if change.is_ok() {
+            self.disks.active.lock().insert(id, active);
+        }
+        change.unwrap_or_else(|error| {
+            let (effective, unproven) = (self.clock.now(), Some(error.to_string()));
+            Change { issued, effective, measured: effective, evidence: vec![], unproven }
+        })
+    }
+
+    /// Records where the nodes keep their data.
+    async fn survey(&self, id: u32, nodes: &[NodeId]) -> Result<(), DiskError> {
+        let client = self.options.header.workload.client.as_str();
+        let has_texts = self.options.workload.is_some() && !matches!(client, "store" | "exec");
+        for node in nodes {
+            let (processes, marks) =
+                (self.disks()?.processes(node)?, has_texts.then(|| self.marks()));
+            let order = Order::Survey(node.clone(), processes, marks);
+            if let Done::Fact(fact) = self.order_at(node, order).await? {
+                self.record_disk(id, node, fact);
+            }
+        }
+        Ok(())
+    }
+
+    async fn cut_power(
+        &self,
+        reconciler: &Reconciler,
+        id: u32,
+        effect: Effect,
+    ) -> Result<Change, DiskError> {
+        let nodes = effect.victims.clone();
+        let cut = async {
+            let cut = self.cut(&nodes, nodes.iter().any(|node| reconciler.is_stalled(node))).await;
+            self.order(Order::Release(nodes.clone())).await?;
+            // The stopped nodes still have their files open.
+            Ok::<_, DiskError>((cut?, self.survey(id, &nodes).await))
+        };
+        let ((([issued, effective], follows_write), survey), change) =
+            reconciler.inject_after(id, effect, cut).await?;
+        let mut change = Change { issued, effective, ..change };
+        // Only the disk of a node that has ended can be replaced.
+        for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
+            match self.order_at(node, Order::Replace(node.clone())).await {
+                Ok(Done::Replaced { mut files, proofs }) => {
+                    files.truncate(FILES_MAX);
+                    self.record_disk(id, node, DiskFact::Lost { files, follows_write });
+                    let evidence = |measured| Evidence { node: node.clone(), measured };
+                    change.evidence.extend(proofs.into_iter().map(evidence));
+                }
+                other => change.unproven = Some(DiskError::of(other).to_string()),
+            }
+        }
+        let unproven = change.unproven.or(survey.err().map(|error| error.to_string()));
+        Ok(Change { measured: self.clock.now(), unproven, ..change })
+    }
+
+    /// Stops the nodes and copies their disks. Returns when it began to slow them down and when they stopped, and
+    /// whether it has held back the syncs of a write.
+    async fn cut(
+        &self,
+        nodes: &[NodeId],
+        is_stalled: bool,
+    ) -> Result<([Time; 2], bool), DiskError> {
+        let with_processes = |node: &NodeId| Ok((node.clone(), self.disks()?.processes(node)?));
+        let all = nodes.iter().map(with_processes).collect::<Result<_, DiskError>>()?;
+        let issued = self.clock.now();
+        self.order(Order::Trace(all)).await?;
+        let (latency, is_unsynced) = match is_stalled {
+            true => (self.options.workload.as_ref().map(|_| Duration::ZERO), true),
+            false => self.await_unsynced_write(nodes).await?,
+        };
+        let patience = latency.map(|latency| HOLD.1.max(HOLD.0 * latency));
+        match patience.filter(|_| !is_unsynced) {
+            Some(patience) => self.hold_syncs_after_answer(nodes, patience).await?,
+            None => drop(self.order(Order::HoldSyncs(nodes.to_vec(), Hold::AtStart)).await?),
+        }
+        for _ in 0..CUTS_MAX {
+            // A correct system does not answer.
+            OptionFuture::from(patience.map(|patience| self.await_write(patience))).await;
+            let now = self.clock.now();
+            if let Done::Cut { after, holds_all_syncs } =
+                self.order(Order::Cut(nodes.to_vec())).await?
+            {
+                return Ok((
+                    [issued, now + after],
+                    latency.is_some() && (holds_all_syncs || is_stalled),
+                ));
+            }
+        }
+        Err(DiskError::Disturbed(CUTS_MAX))
+    }
+
+    /// Lets one sync end late, and the next ones run one at a time until a write is acknowledged. All further syncs
+    /// wait, because they could save what that write has missed.
+    async fn hold_syncs_after_answer(
+        &self,
+        nodes: &[NodeId],
+        patience: Duration,
+    ) -> Result<(), DiskError> {
+        let hold = |place| self.order(Order::HoldSyncs(nodes.to_vec(), place));
+        hold(Hold::AtEnd).await?;
+        sleep(patience).await;
+        let mut acknowledgements = self.monitor.acknowledgements();
+        for _ in 0..SYNCS_MAX {
+            if hold(Hold::AtStart).await? != Done::Released(true)
+                || timeout(patience, acknowledgements.changed()).await.is_ok()
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until a write is sent, and for at most `patience` until one is acknowledged. Returns its latency.
+    async fn await_write(&self, patience: Duration) -> Option<Duration> {
+        let workload = self.options.workload.as_ref().map(|_| &self.options.header.workload)?;
+        let [shortest, longest] = WRITE_TIMEOUT.map(|limit| limit.as_secs_f64());
+        let limit = (10.0 / workload.rate.per_second()).clamp(shortest, longest);
+        let (limit, after) = (Duration::from_secs_f64(limit), self.clock.now());
+        let write = async {
+            timeout(limit, self.monitor.await_sent_write(after)).await?;
+            timeout(patience, self.monitor.await_write(after)).await
+        };
+        self.unless_stopped(write).await.ok()?.ok()
+    }
+
+    /// Waits for an acknowledged write, if possible for one during which nothing has reached the disks: a system may
+    /// skip only some syncs. Returns the longest latency of the writes, and whether it has found one.
+    async fn await_unsynced_write(
+        &self,
+        nodes: &[NodeId],
+    ) -> Result<(Option<Duration>, bool), DiskError> {
+        let (end, mut longest) = (self.clock.now() + SEARCH_TIME, None);
+        let count = || self.order(Order::CountWrites(nodes.to_vec()));
+        loop {
+            let before = count().await?;
+            let latency = self.await_write(self.options.header.workload.timeout.0).await;
+            longest = longest.max(latency);
+            let is_unsynced = latency.is_some() && count().await? == before;
+            if is_unsynced || latency.is_none() || self.clock.now() >= end {
+                return Ok((longest, is_unsynced));
+            }
+        }
+    }
+
+    async fn count_syncs(&self, node: &NodeId) -> Result<(u64, u64), DiskError> {
+        match self.order_at(node, Order::CountSyncs(node.clone())).await {
+            Ok(Done::Syncs { affected, waiting }) => Ok((affected, waiting)),
+            other => Err(DiskError::of(other)),
+        }
+    }
+
+    async fn stall(
+        &self,
+        reconciler: &Reconciler,
+        id: u32,
+        active: &mut Active,
+        effect: Effect,
+    ) -> Result<Change, DiskError> {
+        self.survey(id, &effect.victims).await?;
+        for (node, released) in &mut active.nodes {
+            let (affected, waiting) = self.count_syncs(node).await?;
+            *released = affected.saturating_sub(waiting);
+        }
+        if active.drive.stall.fails {
+            self.disks.excused.lock().extend(effect.victims.iter().map(|node| (node.clone(), id)));
+        }
+        Ok(reconciler.inject(id, effect).await)
+    }
+
+    async fn damage(
+        &self,
+        reconciler: &Reconciler,
+        (id, seed): (u32, u64),
+        damage: &Damage,
+        effect: Effect,
+    ) -> Change {
+        let nodes = effect.victims.clone();
+        let mut change = reconciler.inject(id, effect).await;
+        for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
+            let seed = SeededRng::new(seed, &format!("damage/{node}")).seed();
+            let (files, how) = (damage.files.clone(), damage.how);
+            let order = DamageOrder { files, marks: self.marks(), how, seed };
+            match self.order_at(node, Order::Damage(node.clone(), order)).await {
+                Ok(Done::Fact(fact)) => {
+                    self.disks.excused.lock().insert((node.clone(), id));
+                    self.record_disk(id, node, fact);
+                }
+                other => change.unproven = Some(DiskError::of(other).to_string()),
+            }
+        }
+        Change { measured: self.clock.now(), ..change }
+    }
+
+    /// Heals a fault, if it is one of these.
+    pub(super) async fn heal_at_disks(&self, reconciler: &Reconciler, id: u32) -> Option<Change> {
+        let Active { drive, nodes } = self.disks.active.lock().remove(&id)?;
+        let mut restarted = Vec::from_iter(nodes.keys().cloned());
+        let mut change = None;
+        if !drive.stall.is_healthy() {
+            restarted.clear();
+        }
+        if drive.stall.fails {
+            let (ended, healed) = self.end_failures(reconciler, id, nodes.keys()).await;
+            (restarted, change) = (ended, Some(healed));
+        }
+        let mut healed = reconciler.heal(id).await;
+        if let Some(first) = change {
+            let effective = if restarted.is_empty() { first.effective } else { healed.effective };
+            healed = Change { issued: first.issued, effective, ..healed };
+        }
+        for (node, released) in nodes.iter().filter(|_| !drive.stall.is_healthy()) {
+            match self.count_syncs(node).await {
+                Ok((all, _)) => self.record_disk(
+                    id,
+                    node,
+                    DiskFact::Syncs { count: all - released, failed: drive.stall.fails },
+                ),
+                Err(error) => healed.unproven = Some(error.to_string()),
+            }
+        }
+        for node in restarted {
+            let may_be_down = drive.is_damaged || healed.unproven.is_some();
+            if !(may_be_down
+                && reconciler.is_healthy(&node)
+                && self.record_failure(id, &node).await)
+            {
+                self.disks.restarted.lock().insert(node, id);
+            }
+        }
+        Some(healed)
+    }
+
+    /// Lets the syncs succeed again. A node that has ended did right, so it is marked as killed, and the heal starts it
+    /// as a supervisor would. Returns those nodes, and the change of the syncs.
+    async fn end_failures(
+        &self,
+        reconciler: &Reconciler,
+        id: u32,
+        nodes: impl Iterator<Item = &NodeId>,
+    ) -> (Vec<NodeId>, Change) {
+        let conditions = nodes.map(|node| (node.clone(), Condition::default())).collect();
+        let mut effect = Effect { what: String::new(), victims: vec![], conditions };
+        let change = reconciler.inject(id, effect.clone()).await;
+        sleep(EXIT_TIME[0]).await;
+        // A server may first try to recover, and end only then.
+        let has_ended = || effect.conditions.keys().any(|node| self.dead.lock().contains(node));
+        let until = self.clock.now() + EXIT_TIME[1];
+        while self.options.workload.is_some() && !has_ended() && self.clock.now() < until {
+            let write = timeout(EXIT_TIME[0], self.monitor.await_write(change.effective));
+            if !matches!(self.unless_stopped(write).await, Ok(Err(_))) {
+                break;
+            }
+        }
+        for (node, condition) in &mut effect.conditions {
+            if let Ok(disks) = self.disks()
+                && disks.failure(node).await.is_some()
+            {
+                condition.life = Life::Killed;
+                effect.victims.push(node.clone());
+                self.record_disk(id, node, DiskFact::Restarted);
+            }
+        }
+        let ended = effect.victims.clone();
+        if !ended.is_empty() {
+            reconciler.inject(id, effect).await;
+        }
+        self.disks.excused.lock().retain(|(_, fault)| *fault != id);
+        (ended, change)
+    }
+}

@@ -1,0 +1,192 @@
+//! A database with a page cache, which loses its power.
+
+use std::sync::{Arc, Mutex};
+
+use firedrill::agent::disks::protocol::{Done, Hold, Order};
+use firedrill::condition::{Condition, Life};
+use firedrill::history::disks::DiskFact;
+use firedrill::history::run::Run;
+use firedrill::history::{Call, Key, Outcome, Reply, Stage};
+use firedrill::inventory::NodeId;
+
+use super::platform::{Behavior, Platform};
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::{self, Drill};
+use crate::simulator::truth::{Reality, Truth};
+use crate::simulator::{self, Millis, NEVER, Simulation};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Defect {
+    /// It syncs only at intervals. A cut at an arbitrary time would often find nothing to lose.
+    SyncsLater,
+    /// It syncs just after each acknowledgement.
+    SyncsAfterAnswer,
+    /// Each write has two syncs, and a last step that only the first sync of the next write saves.
+    SkipsLastSync,
+    /// It never syncs, and its files are not on the disk that loses power.
+    WritesElsewhere,
+}
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    seed: u64,
+    defect: Option<Defect>,
+    /// The time between two syncs, with `SyncsLater`.
+    interval: Millis,
+    /// Operations per second.
+    rate: f64,
+    cut_at: Millis,
+    /// How many copies the kernel disturbs.
+    disturbances: usize,
+}
+
+#[derive(Default)]
+struct State {
+    /// The elements, each with the time of its write.
+    items: Vec<(Millis, Key, i64)>,
+    /// When it stopped, until it starts again.
+    stopped_at: Option<Millis>,
+    /// Since when its syncs wait.
+    held_at: Option<Millis>,
+    /// How often its waiting syncs were released.
+    releases: usize,
+    cuts: usize,
+}
+
+struct Database(Setup, Mutex<State>);
+
+impl Setup {
+    /// The time up to which writes are on the disk.
+    fn synced_until(&self, now: Millis) -> Millis {
+        match self.defect {
+            Some(Defect::SyncsLater) => now - now % self.interval,
+            _ => now,
+        }
+    }
+}
+
+impl Behavior for Database {
+    fn serves(&self, _: Millis) -> bool {
+        let state = self.1.lock().unwrap();
+        let answers_after = |held_at| match self.0.defect {
+            None => false,
+            Some(Defect::SkipsLastSync) => {
+                state.releases > 1 && state.items.iter().all(|item| item.0 <= held_at)
+            }
+            Some(_) => true,
+        };
+        state.stopped_at.is_none() && state.held_at.is_none_or(answers_after)
+    }
+
+    fn change(&self, _: &NodeId, condition: &Condition, _: Millis) {
+        if condition.life == Life::Running {
+            let state = &mut *self.1.lock().unwrap();
+            (state.stopped_at, state.held_at) = (None, None);
+        }
+    }
+
+    fn execute(&self, platform: &Platform, call: &Call, _: Millis) -> Reply {
+        let items = &mut self.1.lock().unwrap().items;
+        match *call {
+            Call::Insert { key, element } => items.push((platform.now(), key, element)),
+            Call::Elements { key } => {
+                let own = items.iter().filter(|item| item.1 == key);
+                return Reply::Values(own.map(|item| item.2).collect());
+            }
+            _ => panic!("unexpected {call:?}"),
+        }
+        Reply::Done
+    }
+
+    fn has_disks(&self) -> bool {
+        true
+    }
+
+    fn order_disks(&self, order: Order, now: Millis) -> Done {
+        let (setup, state) = (&self.0, &mut *self.1.lock().unwrap());
+        let has_written = setup.defect != Some(Defect::WritesElsewhere);
+        match order {
+            Order::Survey(..) => Done::Fact(DiskFact::Usage { has_written, elsewhere: vec![] }),
+            Order::CountWrites(_) => {
+                let synced = state.items.iter().filter(|item| item.0 <= setup.synced_until(now));
+                Done::Writes(synced.filter(|_| has_written).count() as u64)
+            }
+            Order::HoldSyncs(_, Hold::AtStart) => {
+                state.held_at.get_or_insert(now);
+                state.releases += 1;
+                Done::Released(setup.defect == Some(Defect::SkipsLastSync))
+            }
+            Order::Cut(_) => {
+                state.cuts += 1;
+                if state.cuts <= setup.disturbances {
+                    return Done::Disturbed;
+                }
+                state.stopped_at = Some(now);
+                Done::Cut { after: Default::default(), holds_all_syncs: true }
+            }
+            Order::Replace(_) => {
+                let synced_until = state.held_at.or(state.stopped_at);
+                let synced_until = synced_until.map_or(NEVER, |at| setup.synced_until(at));
+                state.items.retain(|item| item.0 <= synced_until || !has_written);
+                Done::Replaced { files: vec![], proofs: vec![] }
+            }
+            _ => Done::Nothing,
+        }
+    }
+}
+
+impl Simulation for Setup {
+    fn draw(seed: u64) -> Setup {
+        let dice = &mut Dice::new(seed);
+        let defects = [
+            Defect::SyncsLater,
+            Defect::SyncsAfterAnswer,
+            Defect::SkipsLastSync,
+            Defect::WritesElsewhere,
+        ];
+        Setup {
+            seed,
+            defect: defects.get(dice.index(6)).copied(),
+            interval: dice.between(300.0, 5_000.0),
+            rate: dice.between(3.0, 100.0),
+            cut_at: dice.between(5_000.0, 9_000.0),
+            disturbances: dice.index(3),
+        }
+    }
+
+    fn yaml(&self) -> String {
+        let Setup { seed, rate, cut_at, .. } = self;
+        format!(
+            "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 1}}}}}}\n\
+             workload: {{client: store, model: set, rate: {rate}/s, keys: 3}}\nrecover: 5s\n\
+             faults: [{{at: {cut_at}ms, for: 3s, inject: {{power-loss: {{nodes: all}}}}}}]\n\
+             checks: [lost-writes]\n"
+        )
+    }
+
+    fn defect(&self) -> Option<simulator::Defect> {
+        self.defect.map(simulator::Defect::Disks)
+    }
+
+    fn run(&self) -> (Drill, Reality) {
+        let database = Arc::new(Database(self.clone(), Mutex::default()));
+        let (drill, ()) =
+            drill::run(&self.yaml(), None, |all| Platform::new(all, database), |_| ());
+        // The fault should expose each defect.
+        let defects = self.defect.iter().len();
+        let truths = vec![("lost-writes", Truth::of_count(defects, defects, 0))];
+        let (is_well_designed, description) = (!drill.has_warning, format!("{self:?}"));
+        (drill, Reality { truths, is_well_designed, description })
+    }
+
+    fn stricter(&self) -> Setup {
+        self.clone()
+    }
+
+    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
+        for read in run.record.operations.iter_mut().filter(|read| read.stage != Stage::Load) {
+            read.outcome = Outcome::Fail("no route to host".into());
+        }
+        "failed final reads"
+    }
+}
