@@ -95,8 +95,8 @@ fn answer_just_before_its_sync_is_too_early() {
     for (mode, rate) in [("late", 5), ("group", 80), ("sqlite-DELETE", 15)] {
         let Some(home) = home("python3") else { return };
         write_journal_drill(&home, (mode, "{data}"), CUT);
-        run(&home, "s.yaml", &[&format!("workload.rate={rate}/s")])
-            .expect(1, &["FAIL  lost-writes"]);
+        let settings = [&format!("workload.rate={rate}/s"), "workload.timeout=10s"];
+        run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
     }
 }
 

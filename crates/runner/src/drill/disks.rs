@@ -26,8 +26,9 @@ const CUTS_MAX: u32 = 8;
 const SEARCH_TIME: Duration = Duration::from_millis(300);
 /// For how long it holds back the syncs of a write: this many times the latency, and at least that long.
 const HOLD: (u32, Duration) = (3, Duration::from_millis(100));
-/// How many syncs one write may need.
-const SYNCS_MAX: u32 = 8;
+/// How often a cut lets the next sync run, and how many of these steps a client must be able to wait for.
+const STEPS_MAX: u32 = 10;
+const STEPS_PER_TIMEOUT: u32 = 7;
 /// The shortest and the longest wait for one write.
 const WRITE_TIMEOUT: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 /// How long a node may take to end after a sync has failed: at least, and as long as no write succeeds.
@@ -182,46 +183,53 @@ impl Drill {
             true => (self.options.workload.as_ref().map(|_| Duration::ZERO), true),
             false => self.await_unsynced_write(nodes).await?,
         };
-        let patience = latency.map(|latency| HOLD.1.max(HOLD.0 * latency));
-        match patience.filter(|_| !is_unsynced) {
-            Some(patience) => self.hold_syncs_after_answer(nodes, patience).await?,
-            None => drop(self.order(Order::HoldSyncs(nodes.to_vec(), Hold::AtStart)).await?),
-        }
+        let limit = self.options.header.workload.timeout.0;
+        let patience = latency.map(|latency| HOLD.1.max(HOLD.0 * latency).min(limit));
+        let follows_write = match patience.filter(|_| !is_unsynced) {
+            Some(patience) => {
+                self.hold_syncs_after_answer(nodes, patience.min(limit / STEPS_PER_TIMEOUT)).await?
+            }
+            None => {
+                self.order(Order::HoldSyncs(nodes.to_vec(), Hold::AtStart)).await?;
+                latency.is_some()
+            }
+        };
         for _ in 0..CUTS_MAX {
             // A correct system does not answer.
             OptionFuture::from(patience.map(|patience| self.await_write(patience))).await;
-            let now = self.clock.now();
-            if let Done::Cut { after, holds_all_syncs } =
-                self.order(Order::Cut(nodes.to_vec())).await?
-            {
-                return Ok((
-                    [issued, now + after],
-                    latency.is_some() && (holds_all_syncs || is_stalled),
-                ));
+            let (now, cut) = (self.clock.now(), self.order(Order::Cut(nodes.to_vec())).await?);
+            if let Done::Cut { after, holds_all_syncs } = cut {
+                let is_tested = follows_write && (holds_all_syncs || is_stalled);
+                return Ok(([issued, now + after], is_tested));
             }
         }
         Err(DiskError::Disturbed(CUTS_MAX))
     }
 
     /// Lets one sync end late, and the next ones run one at a time until a write is acknowledged. All further syncs
-    /// wait, because they could save what that write has missed.
+    /// wait, because they could save what that write has missed. Returns whether there was such a write.
     async fn hold_syncs_after_answer(
         &self,
         nodes: &[NodeId],
-        patience: Duration,
-    ) -> Result<(), DiskError> {
+        step: Duration,
+    ) -> Result<bool, DiskError> {
         let hold = |place| self.order(Order::HoldSyncs(nodes.to_vec(), place));
         hold(Hold::AtEnd).await?;
-        sleep(patience).await;
+        sleep(step).await;
         let mut acknowledgements = self.monitor.acknowledgements();
-        for _ in 0..SYNCS_MAX {
-            if hold(Hold::AtStart).await? != Done::Released(true)
-                || timeout(patience, acknowledgements.changed()).await.is_ok()
-            {
-                break;
+        for _ in 0..STEPS_MAX {
+            let is_idle = hold(Hold::AtStart).await? != Done::Released(true);
+            let has_answered = tokio::select! {
+                biased;
+                _ = acknowledgements.changed() => true,
+                () = sleep(step), if !is_idle => false,
+                _ = self.await_write(step), if is_idle => false,
+            };
+            if has_answered || self.stop.soft.is_cancelled() {
+                return Ok(has_answered);
             }
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Waits until a write is sent, and for at most `patience` until one is acknowledged. Returns its latency.

@@ -38,6 +38,8 @@ pub struct Setup {
     cut_at: Millis,
     /// How many copies the kernel disturbs.
     disturbances: usize,
+    /// The duration of a request.
+    latency: Millis,
 }
 
 #[derive(Default)]
@@ -66,10 +68,15 @@ impl Setup {
 }
 
 impl Behavior for Database {
+    fn latency(&self) -> Millis {
+        self.0.latency
+    }
+
     fn serves(&self, _: Millis) -> bool {
         let state = self.1.lock().unwrap();
         let answers_after = |held_at| match self.0.defect {
-            None => false,
+            // The sync that was released last is for one write.
+            None => state.items.iter().all(|item| item.0 <= held_at),
             Some(Defect::SkipsLastSync) => {
                 state.releases > 1 && state.items.iter().all(|item| item.0 <= held_at)
             }
@@ -114,7 +121,7 @@ impl Behavior for Database {
             Order::HoldSyncs(_, Hold::AtStart) => {
                 state.held_at.get_or_insert(now);
                 state.releases += 1;
-                Done::Released(setup.defect == Some(Defect::SkipsLastSync))
+                Done::Released(true)
             }
             Order::Cut(_) => {
                 state.cuts += 1;
@@ -127,7 +134,9 @@ impl Behavior for Database {
             Order::Replace(_) => {
                 let synced_until = state.held_at.or(state.stopped_at);
                 let synced_until = synced_until.map_or(NEVER, |at| setup.synced_until(at));
-                state.items.retain(|item| item.0 <= synced_until || !has_written);
+                state.items.retain(|item| {
+                    item.0 <= synced_until || !has_written || setup.defect.is_none()
+                });
                 Done::Replaced { files: vec![], proofs: vec![] }
             }
             _ => Done::Nothing,
@@ -151,6 +160,7 @@ impl Simulation for Setup {
             rate: dice.between(3.0, 100.0),
             cut_at: dice.between(5_000.0, 9_000.0),
             disturbances: dice.index(3),
+            latency: dice.pick(&[5.0, 5.0, 400.0]),
         }
     }
 
