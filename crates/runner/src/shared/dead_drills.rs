@@ -25,8 +25,8 @@ pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(120);
 #[derive(Debug)]
 pub struct Healer {
     providers: Providers,
-    /// The revision of each entry when it was first seen.
-    first_seen: BTreeMap<String, u64>,
+    /// The revision of each entry when it was first seen, by its ID and its scope. Each store counts its own revisions.
+    first_seen: BTreeMap<(String, String), u64>,
     /// Whether the commands in a run's own journal may run.
     pub(super) runs_commands: bool,
     /// Whether a person gets the result. Otherwise the entry continues to name the clients' data.
@@ -69,7 +69,8 @@ impl Healer {
             let mut all = store.entries().await?;
             all.retain(|(entry, _)| is_wanted(entry));
             let with_changes = all.iter().filter(|(entry, _)| !entry.changes.is_empty());
-            let uncertain = with_changes.filter(|(entry, state)| self.is_uncertain(entry, *state));
+            let uncertain = with_changes
+                .filter(|(entry, state)| self.is_uncertain(&store.scope, entry, *state));
             if uncertain.count() == 0 || Instant::now() >= deadline {
                 return Ok(all);
             }
@@ -78,12 +79,14 @@ impl Healer {
     }
 
     /// Whether a drill elsewhere has not renewed its lock during a wait for it.
-    pub fn is_silent(&self, entry: &DrillEntry) -> bool {
-        self.first_seen.get(&entry.id).is_some_and(|first| entry.revision <= *first)
+    pub fn is_silent(&self, scope: &Scope, entry: &DrillEntry) -> bool {
+        self.first_seen
+            .get(&(entry.id.clone(), scope.to_string()))
+            .is_some_and(|first| entry.revision <= *first)
     }
 
     /// Whether waiting may change the state of an entry to dead. Also announces the wait.
-    pub(super) fn is_uncertain(&mut self, entry: &DrillEntry, state: State) -> bool {
+    pub(super) fn is_uncertain(&mut self, scope: &Scope, entry: &DrillEntry, state: State) -> bool {
         let why = match state {
             _ if entry.revision == 0 => return false, // its renewals cannot be seen
             State::Healing => "waiting for the watchdog of a dead drill",
@@ -92,11 +95,11 @@ impl Healer {
             }
             State::Running | State::Dead => return false,
         };
-        self.first_seen.entry(entry.id.clone()).or_insert_with(|| {
+        if self.first_seen.keys().all(|(id, _)| *id != entry.id) {
             tracing::warn!("{why}: {}", plain(&entry.to_string()));
-            entry.revision
-        });
-        state == State::Healing || self.is_silent(entry)
+        }
+        self.first_seen.entry((entry.id.clone(), scope.to_string())).or_insert(entry.revision);
+        state == State::Healing || self.is_silent(scope, entry)
     }
 
     /// Reverts the changes of a dead drill in one store, and leaves the others in its entry.
@@ -303,5 +306,22 @@ impl RunEntries {
             }
         }
         left
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn higher_revision_in_another_store_is_no_sign_of_life() {
+        let mut healer = Healer::new(&Providers::default());
+        let mut is_uncertain = |scope, revision| {
+            let entry = DrillEntry { host: "other".into(), revision, ..DrillEntry::default() };
+            healer.is_uncertain(&scope, &entry, State::Running)
+        };
+        assert!(is_uncertain(Scope::Machine, 3));
+        assert!(is_uncertain(Scope::Engine(None), 4));
+        assert!(!is_uncertain(Scope::Engine(None), 5));
     }
 }

@@ -71,8 +71,8 @@ impl Handover {
     }
 
     /// Whether the holder of a lock may be dead, so that waiting would free its nodes.
-    pub fn may_be_dead(&mut self, holder: &DrillEntry) -> bool {
-        self.healer.is_uncertain(holder, holder.state())
+    pub fn may_be_dead(&mut self, store: &Store, holder: &DrillEntry) -> bool {
+        self.healer.is_uncertain(&store.scope, holder, holder.state())
     }
 
     fn overlaps(&self, entry: &DrillEntry) -> bool {

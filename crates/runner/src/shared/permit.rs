@@ -165,7 +165,9 @@ impl Applicant {
             self.handover.run(self.target().cloned().as_ref(), &machine).await?;
             let pause = match self.conflict().await? {
                 Some((nodes, holder)) if began.elapsed() >= rules.wait => {
-                    if began.elapsed() >= WAIT_LIMIT || !self.handover.may_be_dead(&holder) {
+                    let store = self.target().unwrap_or(&machine).clone();
+                    if began.elapsed() >= WAIT_LIMIT || !self.handover.may_be_dead(&store, &holder)
+                    {
                         return Err(Refusal::Locked { nodes, holder: holder.to_string() });
                     }
                     POLL

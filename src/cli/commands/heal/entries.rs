@@ -193,10 +193,9 @@ impl Entries {
 
     /// Names the drills that may be dead although their locks have not expired.
     pub fn report_silent(&self) -> Exit {
-        let silent = self
-            .found
-            .iter()
-            .filter(|found| found.is_running && self.healer.is_silent(&found.entry));
+        let silent = self.found.iter().filter(|found| {
+            found.is_running && self.healer.is_silent(&found.store.scope, &found.entry)
+        });
         let mut exit = Exit::Pass;
         for Found { store, entry, .. } in silent {
             let (name, option, seconds) =
