@@ -6,10 +6,13 @@
 POST /rooms/ROOM/messages   stores {"text": "..."}, and answers 201 after the commit
 GET  /rooms/ROOM/messages   answers {"messages": [{"id": 1, "text": "..."}]}
 GET  /health                answers 200
+
+With FORMAT=2, it is a second version that stores each text in an envelope, and reads both formats.
 """
 
 import contextlib
 import json
+import os
 import re
 import sys
 import threading
@@ -25,6 +28,7 @@ SCHEMA = """
 """
 INSERT = "INSERT INTO messages (room, text) VALUES (%s, %s) RETURNING id"
 SELECT = "SELECT id, text FROM messages WHERE room = %s ORDER BY id"
+ENVELOPE = "v2:" if os.environ.get("FORMAT") == "2" else ""
 
 
 class Database:
@@ -114,10 +118,10 @@ class Handler(BaseHTTPRequestHandler):
         if not room:
             return 404, {"error": "not found"}
         if self.command == "POST":
-            rows = self.database.query(INSERT, room[1], str(json.loads(body)["text"]))
+            rows = self.database.query(INSERT, room[1], ENVELOPE + str(json.loads(body)["text"]))
             return 201, {"id": rows[0][0]}
         rows = self.database.query(SELECT, room[1])
-        return 200, {"messages": [{"id": number, "text": text} for number, text in rows]}
+        return 200, {"messages": [{"id": number, "text": text.removeprefix(ENVELOPE)} for number, text in rows]}
 
     def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
         pass

@@ -5,6 +5,7 @@ mod callers;
 mod cancelled;
 mod chat_api;
 mod clients;
+mod deploys;
 mod events;
 mod exclusive;
 mod explore;

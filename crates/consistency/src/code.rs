@@ -111,6 +111,10 @@ codes! {
         MemberNotRestored "member-not-restored",
         /// A node cannot run on the files that a power loss or failed syncs have left.
         NodeNotStarted "node-not-started",
+        /// A migration failed, or a new version did not become ready or did not keep running.
+        DeployFailed "deploy-failed",
+        /// The old version did not become ready after a rollback, or did not keep running.
+        RollbackFailed "rollback-failed",
         /// An acknowledged message reached some subscribers, but not all.
         MissedMessage "missed-message",
         /// The session guarantee `monotonic-reads` does not hold.
@@ -271,6 +275,8 @@ codes! {
         NoSuccess "no-success",
         /// The nodes made no sync while their disks stalled.
         NoSyncs "no-syncs",
+        /// One version of a deploy got no traffic.
+        VersionUnused "version-unused",
         /// A fault cut off a whole group, which had no traffic on any link of that fault.
         NoTraffic "no-traffic",
         /// No operation met a fault, so nothing would have shown its effect.

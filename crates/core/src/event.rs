@@ -12,6 +12,7 @@ use crate::condition::Condition;
 use crate::status::Status;
 use firedrill_record::history::action::Action;
 use firedrill_record::history::deliveries;
+use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::protection::Observation;
@@ -215,6 +216,8 @@ pub enum EventKind {
     Traffic(TrafficObservation),
     /// A fact about a power loss, a stalled disk or a damaged file.
     Disk(DiskObservation),
+    /// A step of a deploy or of its rollback has ended.
+    Deploy(DeployStep),
     /// The drill has ended.
     Ended(End),
 }

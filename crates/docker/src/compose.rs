@@ -57,6 +57,8 @@ pub struct Service {
     pub is_one_shot: bool,
     /// The service whose network namespace it joins.
     pub joins: Option<String>,
+    /// Whether it has a fixed address.
+    pub is_fixed: bool,
 }
 
 #[derive(Deserialize)]
@@ -86,6 +88,8 @@ struct RawService {
     deploy: Deploy,
     #[serde(default)]
     depends_on: Value,
+    #[serde(default)]
+    networks: Value,
     network_mode: Option<String>,
     container_name: Option<String>,
 }
@@ -151,6 +155,10 @@ impl Compose {
             labels: raw.labels.0.iter().map(|(k, v)| (k.clone(), as_text(v))).collect(),
             is_one_shot: config.services.values().any(|other| other.waits_for_completion(name)),
             joins: config.joined_by(raw),
+            is_fixed: raw
+                .networks
+                .as_object()
+                .is_some_and(|all| all.values().any(|network| !network["ipv4_address"].is_null())),
         };
         Ok(config.services.iter().map(service).collect())
     }
@@ -255,6 +263,16 @@ impl Compose {
         let mut command = process::guarded(guard, &argv)?;
         in_new_process_group(&mut command)
             .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);
+        self.run_command(&mut command, &argv).map(drop)
+    }
+
+    /// Pulls an image.
+    pub(super) fn pull(&self, image: &str, guard: &Path) -> Result<(), Error> {
+        let model = serde_json::json!({"services": {"new": {"image": image.replace('$', "$$")}}});
+        let argv = self.argv(&["--file", "-", "--project-name", "firedrill", "pull", "--quiet"]);
+        let mut command = process::guarded(guard, &argv)?;
+        in_new_process_group(&mut command)
+            .stdin(input(&model).map_err(|e| self.invalid_output(e))?);
         self.run_command(&mut command, &argv).map(drop)
     }
 

@@ -104,6 +104,8 @@ pub(super) struct ContainerState {
     /// The container's ID.
     pub container: String,
     pub name: String,
+    /// The ID of its image.
+    pub image: String,
     pub running: bool,
     /// Its process has ended, and the engine is about to restart it.
     pub restarting: bool,
@@ -399,6 +401,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let health = state.health.and_then(|h| h.status);
     ContainerState {
         container: inspected.id.unwrap_or_default(),
+        image: inspected.image.unwrap_or_default(),
         name: inspected.name.unwrap_or_default().trim_start_matches('/').to_string(),
         restarting: state.status == Some(ContainerStateStatusEnum::RESTARTING),
         running: state.running.unwrap_or_default()

@@ -10,8 +10,6 @@ use std::sync::Arc;
 
 use bollard::Docker as Api;
 use bollard::models::HostConfig;
-use bollard::query_parameters::LogsOptionsBuilder;
-use futures::TryStreamExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use serde_json::Value;
@@ -25,14 +23,10 @@ use crate::running::RunningTarget;
 use crate::{Compose, Options, leftover};
 use firedrill_agent::control::DiskAgent;
 use firedrill_agent::disks::protocol::{Done, Folder, LEASE, Missing, Order, Processes};
-use firedrill_core::condition::Life;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 use firedrill_target::disks::Disks;
 use firedrill_target::handle::Handle;
-
-/// The number of lines from the end of a log that a failure shows.
-const LOG_LINES: &str = "8";
 
 /// The drives of a target.
 #[derive(Debug)]
@@ -147,25 +141,6 @@ impl Disks for Drives {
 
     fn processes(&self, node: &NodeId) -> Result<Processes, TargetError> {
         Ok(Processes::InContainer(self.handle.up()?.member(node)?.container()))
-    }
-
-    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async {
-            let target = self.handle.up().ok()?;
-            let (member, context) = (target.member(node).ok()?, &target.context);
-            let mut state = member.state.lock().await;
-            member.refresh(context, &mut state).await.ok()?;
-            if state.life != Life::Running || state.ready {
-                return None;
-            }
-            let exit_code = (!state.observed.running).then_some(state.observed.exit_code);
-            let options = LogsOptionsBuilder::default().stdout(true).stderr(true).tail(LOG_LINES);
-            let log = context.api.logs(&member.container(), Some(options.build()));
-            let log: Vec<_> = log.try_collect().await.unwrap_or_default();
-            let log =
-                log.iter().map(|line| format!("\n  {}", line.to_string().trim_end())).collect();
-            Some(NodeError::Down { exit_code, log }.to_string())
-        })
     }
 }
 

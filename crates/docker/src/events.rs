@@ -117,7 +117,12 @@ async fn handle_event(target: &Arc<RunningTarget>, event: EventMessage) {
 }
 
 /// Reports the end of a node's process, unless it has been reported.
-fn report_exit(target: &RunningTarget, member: &Member, cause: String, exit: Option<Exit>) {
+pub(super) fn report_exit(
+    target: &RunningTarget,
+    member: &Member,
+    cause: String,
+    exit: Option<Exit>,
+) {
     let kind = match member.expects_exit.load(Ordering::Acquire) {
         true => NodeEventKind::Ended(cause),
         false => NodeEventKind::Died(cause),
@@ -139,11 +144,12 @@ async fn rediscover(target: &Arc<RunningTarget>) {
     };
     for found in found {
         let Some(member) = target.members.get(&found.node) else { continue };
-        if member.container() != found.state.container {
+        let is_known = member.own_containers.lock().contains(&found.state.container);
+        if member.container() != found.state.container && !is_known {
             // The old container's `die` event may still be unread, and will then match no node.
             report_exit(target, member, "its container was replaced".into(), None);
             let is_running = found.state.running;
-            member.replace_container(found.state).await;
+            member.move_to(&mut *member.state.lock().await, found.state);
             if !is_running {
                 continue; // its start event follows
             }
@@ -262,6 +268,9 @@ async fn reconcile(
     }
     applied?;
     let mut state = member.state.lock().await;
+    if state.replacement.is_on_trial {
+        return Ok(()); // the replacement waits for it, and a second wait would delay the rollback
+    }
     let can_start = state.can_start();
     tokio::select! {
         () = target.shutdown.cancelled() => Ok(()),

@@ -30,6 +30,7 @@ mod client_agent;
 mod components;
 mod compose;
 mod compose_output;
+mod container_copy;
 mod container_files;
 mod crash;
 mod data_helper;
@@ -76,6 +77,7 @@ mod survey;
 mod taken_addresses;
 mod target;
 mod used_resources;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -7,6 +7,7 @@ use futures::StreamExt;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
+use super::member::Member;
 use super::running::RunningTarget;
 use crate::error::describe;
 use firedrill_target::node_log::{self, LINES, NodeLog, READ_TIMEOUT};
@@ -16,27 +17,47 @@ const CHUNKS_MAX: usize = 1000;
 
 /// Saves the nodes' logs since the drill began.
 pub(super) async fn save(target: &RunningTarget) {
-    let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
     let deadline = Instant::now() + READ_TIMEOUT;
     let saved = target.members.values().map(|member| async {
-        let log = NodeLog::create(&folder, member.id.as_str());
-        let saved = match log {
-            Ok(log) => read(target, &member.container(), log, deadline).await,
-            Err(e) => Err(e),
-        };
-        if let Err(e) = saved {
-            tracing::warn!("{}: cannot save the log of {}: {e}", folder.display(), member.id);
+        if let Some((log, broken)) = append(target, member, deadline).await
+            && let Err(e) = log.end(broken.as_deref())
+        {
+            tracing::warn!("cannot save the log of {}: {e}", member.id);
         }
     });
     join_all(saved).await;
 }
 
+/// Saves the log of a container that is about to be removed. That of the node's next one follows in the same file.
+pub(super) async fn keep(target: &RunningTarget, member: &Member) {
+    let log = append(target, member, Instant::now() + READ_TIMEOUT).await;
+    *member.log.lock() = log.map(|(log, _)| log);
+}
+
+/// Returns the node's log with the output of its container, and why the end of that is missing.
+async fn append(
+    target: &RunningTarget,
+    member: &Member,
+    deadline: Instant,
+) -> Option<(NodeLog, Option<String>)> {
+    let folder = node_log::folder(&target.context.options.folder)?;
+    let earlier = member.log.lock().take();
+    let appended = async {
+        let mut log = earlier.map_or_else(|| NodeLog::create(&folder, member.id.as_str()), Ok)?;
+        let broken = read(target, &member.container(), &mut log, deadline).await?;
+        io::Result::Ok((log, broken))
+    };
+    let warn =
+        |e| tracing::warn!("{}: cannot save the log of {}: {e}", folder.display(), member.id);
+    appended.await.map_err(warn).ok()
+}
+
 async fn read(
     target: &RunningTarget,
     container: &str,
-    mut log: NodeLog,
+    log: &mut NodeLog,
     deadline: Instant,
-) -> io::Result<()> {
+) -> io::Result<Option<String>> {
     let options = LogsOptionsBuilder::default()
         .stdout(true)
         .stderr(true)
@@ -55,14 +76,14 @@ async fn read(
                         Ok(chunk) => bytes.extend_from_slice(&chunk.into_bytes()),
                         Err(e) => {
                             log.write(&bytes)?;
-                            return log.end(Some(&describe(&e)));
+                            return Ok(Some(describe(&e)));
                         }
                     }
                 }
                 log.write(&bytes)?;
             }
-            Ok(None) => return log.end(None),
-            Err(_) => return log.end(Some(&format!("reading timed out after {READ_TIMEOUT:?}"))),
+            Ok(None) => return Ok(None),
+            Err(_) => return Ok(Some(format!("reading timed out after {READ_TIMEOUT:?}"))),
         }
     }
 }

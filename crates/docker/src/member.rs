@@ -33,6 +33,7 @@ use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::Exit;
 use firedrill_target::managed::NewAgent;
+use firedrill_target::node_log::NodeLog;
 use firedrill_target::{Notice, TargetError};
 
 /// How long the engine may take to complete a change after it has accepted the request.
@@ -63,6 +64,10 @@ pub(super) struct Member {
     pub exit_reported: AtomicBool,
     /// The ID of its container, for callers that must not wait for the lock on `state`.
     container: parking_lot::Mutex<String>,
+    /// The IDs of the containers that the drill itself has replaced or created.
+    pub own_containers: parking_lot::Mutex<Vec<String>>,
+    /// The output of its earlier containers.
+    pub log: parking_lot::Mutex<Option<NodeLog>>,
 }
 
 /// The known state of a node, and the condition that firedrill requested.
@@ -96,6 +101,7 @@ pub(super) struct NodeState {
     pub is_stalled: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
     pub has_completed: bool,
+    pub replacement: super::versions::Replacement,
 }
 
 impl NodeState {
@@ -213,6 +219,8 @@ impl Member {
             expects_exit,
             exit_reported,
             container,
+            own_containers: Default::default(),
+            log: Default::default(),
         }
     }
 
@@ -222,8 +230,7 @@ impl Member {
     }
 
     /// Moves the node to a new container.
-    pub async fn replace_container(&self, observed: ContainerState) {
-        let mut state = self.state.lock().await;
+    pub fn move_to(&self, state: &mut NodeState, observed: ContainerState) {
         *self.container.lock() = observed.container.clone();
         state.forget_agents();
         state.resource_agents.original_limits = None; // the limits of the new container may differ
@@ -365,6 +372,9 @@ impl Member {
             let result =
                 context.api.start_container(&container, None::<StartContainerOptions>).await;
             self.check_response(result)?;
+        }
+        if state.replacement.is_on_trial {
+            return self.refresh(context, state).await; // a new version may end at once
         }
         self.wait_until(context, state, "run", |observed| observed.running).await
     }

@@ -64,6 +64,7 @@ impl RunningTarget {
             findings
                 .push(refuted(format!("clients -> {}: cannot be measured: {reason}", member.id)));
         }
+        findings.extend(self.prove_version(&state).await);
         findings.extend(member.prove_resource_faults(&state).await);
         let mut current = member.state.lock().await;
         self.find_bypasses(member, &mut current).await;

@@ -116,6 +116,9 @@ async fn inspect(
     let groups = groups::members(spec, &nodes)?;
     let names =
         nodes.iter().filter_map(|node| Some((node.id.clone(), node.container.clone()?))).collect();
+    let services = compose.iter().flat_map(|compose| compose.services()).flatten().collect();
+    let service_of =
+        nodes.iter().filter_map(|node| Some((node.id.clone(), node.service.clone()?))).collect();
     let node = |PlannedNode { id, zone, .. }| Node { id, zone, endpoints: Default::default() };
     let inventory = Inventory::new(nodes.into_iter().map(node).collect());
     crate::ports::check(
@@ -131,6 +134,8 @@ async fn inspect(
         has_old_kernel: OnceLock::new(),
         containers: OnceLock::new(),
         names,
+        services,
+        service_of,
     });
     Ok(Inspection { inventory, groups, platform, notes, keeps_data })
 }
@@ -257,6 +262,9 @@ struct DockerPlatform {
     containers: OnceLock<Option<Survey>>,
     /// The names of the running containers.
     names: BTreeMap<NodeId, String>,
+    /// The services of the drill's own project, and the name of each node's one.
+    services: Vec<crate::compose::Service>,
+    service_of: BTreeMap<NodeId, String>,
 }
 
 impl DockerPlatform {
@@ -278,6 +286,25 @@ impl DockerPlatform {
         let engine = self.spec.engine.as_deref();
         let query = || block_on(|| crate::disks::missing(engine, &self.binary)).ok().flatten();
         MISSING.lock().entry(self.spec.engine.clone()).or_insert_with(query).as_ref()?.of(drive)
+    }
+
+    fn cannot_replace(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let name = self
+            .service_of
+            .get(node)
+            .filter(|_| condition.recreate || !condition.version.is_original())?;
+        self.services.iter().find_map(|service| match service.name == *name {
+            true if condition.recreate && (service.is_fixed || service.joins.is_some()) => {
+                Some(format!(
+                    "{node} cannot get another address; remove its `ipv4_address` or `network_mode`"
+                ))
+            }
+            _ if service.joins.as_ref() == Some(name) => Some(format!(
+                "service {} shares the network of {node}, and would lose it with that container",
+                service.name
+            )),
+            _ => None,
+        })
     }
 
     /// Whether the engine's kernel may not support all network faults.
@@ -304,6 +331,7 @@ impl Platform for DockerPlatform {
         undefined_port(self.spec.ports.keys(), condition)
             .or_else(|| supported_faults::cannot(condition))
             .or_else(|| self.survey()?.cannot(node, condition))
+            .or_else(|| self.cannot_replace(node, condition))
             .or_else(|| self.cannot_shape(condition))
             .or_else(|| firedrill_target::disks::conflict(condition))
             .or_else(|| self.cannot_mount(&condition.drive))

@@ -93,8 +93,9 @@ impl Member {
                 let container = state.observed.name.clone();
                 return Err(self.error(NodeError::Paused { container }));
             }
-            let healthy = state.observed.running
-                && (!is_first_start || state.observed.healthy != Some(false));
+            let needs_health = is_first_start || state.replacement.is_on_trial;
+            let healthy =
+                state.observed.running && (!needs_health || state.observed.healthy != Some(false));
             let check_ready_port = match healthy {
                 true => self.check_ready_port(context, state).await?,
                 false if state.observed.restarting => {
@@ -103,7 +104,7 @@ impl Member {
                 false => Err(NotReady::Unhealthy { container: state.observed.name.clone() }),
             };
             let Err(error) = check_ready_port else {
-                state.ready = true;
+                (state.ready, state.replacement.is_on_trial) = (true, false);
                 self.notice(context, NodeEventKind::Ready);
                 return Ok(());
             };

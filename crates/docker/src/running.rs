@@ -187,6 +187,10 @@ impl RunningTarget {
             true => self.silence(member, &mut state).await,
             false => Ok(()),
         };
+        let NodeState { replacement, observed, .. } = &mut *state;
+        if replacement.is_due(condition, observed) {
+            Box::pin(self.replace(member, &mut state, &condition.version)).await?;
+        }
         member.set_life(&self.context, &mut state, condition.life).await?;
         silenced?;
         // Continue after an error: a fault that cannot be injected must not prevent another fault from healing.

@@ -33,6 +33,7 @@ use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
+use firedrill_target::versions::RunningVersion;
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 
 /// The Docker target.
@@ -353,6 +354,20 @@ impl Target for Docker {
         Some(execution.boxed())
     }
 
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.failure(target.member(node).ok()?).await
+        })
+    }
+
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.version(target.member(node).ok()?).await
+        })
+    }
+
     fn storage(&self) -> Option<&dyn firedrill_target::Storage> {
         Some(&self.volumes)
     }
@@ -376,6 +391,7 @@ impl Target for Docker {
         async move {
             let target = self.handle.up()?;
             target.refuse_completed(&upcoming).await?;
+            target.find_images(&upcoming).await?;
             let ready = upcoming.into_iter().filter_map(|(node, condition)| {
                 let member = target.members.get(&node)?;
                 let target = &target;

@@ -8,9 +8,9 @@ use crate::topology::{Role, Subject};
 use firedrill_scenario::fault::{self, At, Spec};
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind, flow_yaml, name_hint};
 
-/// Faults that destroy data, or have no selection of nodes.
-const NOT_EXPLORABLE: [&str; 6] =
-    ["disaster", "restore-copy", "scale", "rollout-restart", "rolling-restart", "surge"];
+/// Faults that destroy data, take several steps, or have no selection of nodes.
+const NOT_EXPLORABLE: [&str; 7] =
+    ["deploy", "disaster", "restore-copy", "scale", "rollout-restart", "rolling-restart", "surge"];
 /// Faults that may leave wrong data behind, or take the memory of a whole machine.
 const RISKY: [&str; 3] = ["corrupt", "clock-skew", "memory-stress"];
 /// The fields that select nodes.

@@ -142,6 +142,11 @@ impl Requirement for ScopedCheck {
         let (reduced, remark) = reduced.flatten().unzip();
         let record = self.scope.select(reduced.as_ref().unwrap_or(run))?;
         let mut record = record.or(reduced.map(|run| run.record));
+        if let Spec::Recovery(rule) = &self.spec {
+            record =
+                crate::deploys::in_steps(run, record.as_ref().unwrap_or(&run.record), rule.from)
+                    .or(record);
+        }
         let refusing = run.refusing_nodes();
         if self.spec == Spec::Convergence && !refusing.is_empty() {
             let inventory = &mut record.get_or_insert_with(|| run.record.clone()).header.inventory;

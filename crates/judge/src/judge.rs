@@ -11,8 +11,8 @@ use super::protection::{ProtectionCheck, restores};
 use super::requirement::{Drill, Subject};
 use super::scaling::Demand;
 use super::{
-    Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, actions, disks, guards,
-    injection, traffic, validity,
+    Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, actions, deploys, disks,
+    guards, injection, traffic, validity,
 };
 use firedrill_record::history::run::Run;
 
@@ -60,7 +60,7 @@ pub fn judge_all(
     cases.extend(hypotheses);
     for (index, (check, _)) in (first_check..).zip(requirements()) {
         if check.subject() == Subject::Results {
-            let figures = KeyFigures::measure(record, checks, &cases);
+            let figures = KeyFigures::of_run(run, checks, &cases);
             cases[index].finding = decide(check, Drill { figures: Some(&figures), ..drill });
         }
     }
@@ -74,8 +74,9 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     let mut cases = vec![
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
-        drill_case("nodes", validity::nodes(record, has_deaths_check)),
     ];
+    cases.extend(deploys::cases(run, has_checks, has_deaths_check));
+    cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
     if record.header.workload.has_clients() {
         cases.push(drill_case("enough work", validity::work(record)));
     }

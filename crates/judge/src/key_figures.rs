@@ -12,6 +12,7 @@ use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::spec::{self, Since, When};
 use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
+use firedrill_record::history::run::Run;
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -21,6 +22,28 @@ const LATENCY_RESOLUTION_MS: f64 = 0.5;
 impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
+        KeyFigures::with_times(
+            record,
+            checks,
+            cases,
+            &Recovery(recovery_rule(checks)).times(record),
+        )
+    }
+
+    /// Like [`KeyFigures::measure`], with the further facts of a run.
+    pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
+        let rule = recovery_rule(checks);
+        let steps = crate::deploys::in_steps(run, &run.record, rule.from);
+        let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record));
+        KeyFigures::with_times(&run.record, checks, cases, &times)
+    }
+
+    fn with_times(
+        record: &Record,
+        checks: &[RunCheck],
+        cases: &[Case],
+        times: &[Option<RecoveryTime>],
+    ) -> KeyFigures {
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
         let mut figures = KeyFigures::default();
         let (header, workload) = (&record.header, &record.header.workload);
@@ -35,7 +58,7 @@ impl KeyFigures {
             {
                 figures.set_condition("peak rate", format!("{peak}/s"));
             }
-            figures.measure_service(record, &recovery_rule(checks));
+            figures.measure_service(record, &recovery_rule(checks), times);
             let times = [figures.get(Metric::Recovery)].into_iter();
             let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
             figures.set(Metric::Recovery, slowest(times.chain(others)));
@@ -50,12 +73,16 @@ impl KeyFigures {
         figures
     }
 
-    fn measure_service(&mut self, record: &Record, rule: &spec::Recovery) {
+    fn measure_service(
+        &mut self,
+        record: &Record,
+        rule: &spec::Recovery,
+        times: &[Option<RecoveryTime>],
+    ) {
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
         let spec::Recovery { window, success, rate, .. } = rule;
         let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
         self.set_condition("recovery", definition);
-        let times = Recovery(rule.clone()).times(record);
         self.set(Metric::Recovery, slowest(times.iter().map(|time| time.map(|time| time.figure))));
         for fault in record.faults.iter().filter(|_| record.faults.len() > 1) {
             let own = times.iter().flatten().filter(|time| time.fault == fault.number());

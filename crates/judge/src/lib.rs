@@ -30,6 +30,7 @@ mod claim;
 mod client_delay;
 mod clients;
 pub mod delivery;
+pub mod deploys;
 mod disks;
 mod doubts;
 mod evidence;

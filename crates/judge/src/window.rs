@@ -67,8 +67,9 @@ impl<'a> Window<'a> {
         held.map(|other| other.fault).find(|other| {
             other.healed.as_ref().is_some_and(|heal| {
                 let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
-                (other.id == self.fault.id || overlaps && was_down_at(heal.issued))
-                    && !was_served_before(heal.issued)
+                // The steps of a rollback have the number of their deploy, and come after its heal.
+                let is_own = other.id == self.fault.id && heal.issued >= self.injected.issued;
+                (is_own || overlaps && was_down_at(heal.issued)) && !was_served_before(heal.issued)
             })
         })
     }

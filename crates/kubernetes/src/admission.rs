@@ -97,6 +97,7 @@ mod tests {
                 "nodes: one",
                 "",
                 "to: 2",
+                "image: a, rollback_is_safe: true",
                 "zone: n1",
                 "nodes: one, key: x",
                 "nodes: one, down: 1s",

@@ -58,6 +58,7 @@ impl RunningTarget {
         {
             all.push(restore(What::Replicas { kind, name }));
         }
+        all.extend(self.version_change(member, &requested.version).await.map(restore));
         all
     }
 
@@ -67,7 +68,7 @@ impl RunningTarget {
     }
 
     /// The nodes that have the same controller as this one.
-    fn siblings(&self, member: &Member) -> impl Iterator<Item = &Member> {
+    pub(super) fn siblings(&self, member: &Member) -> impl Iterator<Item = &Member> {
         let controller = self.controller_of(&member.id);
         self.members.values().filter(move |other| self.controller_of(&other.id) == controller)
     }
@@ -131,11 +132,12 @@ impl RunningTarget {
             }
             std::mem::replace(&mut state.controller, requested.controller.clone())
         };
+        let version_changed = self.request_version(member, &requested.version).await;
         let controller_changed =
             self.change_controller(member, &previous, &requested.controller).await;
         member.state.lock().await.lapses.extend(self.machine_faults.lapses.take());
         member.join_errors(
-            [machines_changed, controller_changed]
+            [machines_changed, version_changed, controller_changed]
                 .map(|result| result.map_err(|error| member.failed(error))),
         )
     }
@@ -195,7 +197,7 @@ impl RunningTarget {
     }
 
     /// How long a controller may take to end one pod: the longest grace period, and a margin.
-    fn pod_termination_timeout(&self) -> Duration {
+    pub(super) fn pod_termination_timeout(&self) -> Duration {
         let graces = self.members.values().map(|member| member.current.borrow().grace);
         graces.fold(DEFAULT_GRACE_PERIOD, Duration::max) + SETTLE_TIMEOUT
     }
@@ -313,6 +315,7 @@ impl RunningTarget {
         if state.machine.evicts() {
             findings.push(prove_taint_eviction(member, state).await);
         }
+        findings.extend(self.prove_version(member).await);
         // Report the controller only once, for its first node.
         if self.siblings(member).next().is_some_and(|first| first.id == member.id) {
             findings.extend(self.prove_controller(member, &state.controller).await);

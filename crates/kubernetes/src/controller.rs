@@ -11,10 +11,10 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, is_missing, is_missing_or_conflict};
 use super::error::{ChangeError, Subject};
-use super::objects::{Deployment, StatefulSet};
+use super::objects::{ControllerSpec, Deployment, StatefulSet};
 use super::ownership;
 use super::setting::{Lapses, Setting};
-use firedrill_core::condition::Controller;
+use firedrill_core::condition::{Controller, Version};
 pub use firedrill_target::restore_kubernetes::Kind;
 
 /// How many times to retry a patch after a conflicting change.
@@ -22,7 +22,7 @@ pub(super) const PATCH_ATTEMPTS: u32 = 5;
 /// Pause between checks of a rollout.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The annotation that `kubectl rollout restart` sets in the pod template.
-const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+pub(super) const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
 /// The state of a controller.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -37,6 +37,8 @@ pub(super) struct ControllerStatus {
     pub is_observed: bool,
     /// Whether the rollout is complete.
     pub is_complete: bool,
+    /// How long a pod must be ready before the next one is replaced.
+    pub min_ready: Duration,
     metadata: ObjectMeta,
 }
 
@@ -61,6 +63,10 @@ pub(super) struct ControllerChanges {
     scaled: bool,
     /// Its pods were restarted.
     rolled_out: bool,
+    /// The version of its template.
+    pub version: Version,
+    /// Whether the last request to change that has failed.
+    pub is_version_unknown: bool,
 }
 
 impl ControllerChanges {
@@ -118,8 +124,13 @@ pub(super) async fn read_status(
     })
 }
 
+fn min_ready(spec: Option<&ControllerSpec>) -> Duration {
+    Duration::from_secs(spec.map_or(0, |spec| spec.min_ready_seconds))
+}
+
 fn from_stateful_set(set: StatefulSet) -> ControllerStatus {
     let status = set.status.unwrap_or_default();
+    let min_ready = min_ready(set.spec.as_ref());
     let replicas = set.spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let is_observed = status.observed_generation >= set.metadata.generation;
     let (updated, ready) =
@@ -127,11 +138,20 @@ fn from_stateful_set(set: StatefulSet) -> ControllerStatus {
     let has_one_revision = status.current_revision == status.update_revision;
     let is_complete =
         is_observed && has_one_revision && ready >= replicas && status.replicas == Some(replicas);
-    ControllerStatus { replicas, updated, ready, is_observed, is_complete, metadata: set.metadata }
+    ControllerStatus {
+        replicas,
+        updated,
+        ready,
+        is_observed,
+        is_complete,
+        min_ready,
+        metadata: set.metadata,
+    }
 }
 
 fn from_deployment(deployment: Deployment) -> ControllerStatus {
     let status = deployment.status.unwrap_or_default();
+    let min_ready = min_ready(deployment.spec.as_ref());
     let replicas = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
     let is_observed = status.observed_generation >= deployment.metadata.generation;
     let count = |n: Option<i32>| n.unwrap_or_default();
@@ -144,6 +164,7 @@ fn from_deployment(deployment: Deployment) -> ControllerStatus {
         ready,
         is_observed,
         is_complete,
+        min_ready,
         metadata: deployment.metadata,
     }
 }

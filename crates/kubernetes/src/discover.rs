@@ -169,8 +169,14 @@ async fn read_label_selector(
                 found.map_err(|e| (Lookup::Controller(Kind::StatefulSet, name.clone()), e))?.spec;
             let strategy =
                 spec.as_ref().and_then(|spec| spec.update_strategy.as_ref()?.type_.clone());
-            let rollout_blocker =
-                (strategy.as_deref() == Some("OnDelete")).then_some(RolloutBlocker::OnDelete);
+            let partition = spec
+                .iter()
+                .flat_map(|spec| &spec.update_strategy)
+                .any(|update| update.rolling_update.partition > 0);
+            let rollout_blocker = (strategy.as_deref() == Some("OnDelete"))
+                .then_some(RolloutBlocker::OnDelete)
+                .or(partition.then_some(RolloutBlocker::Partition))
+                .or(no_history(spec.as_ref()));
             (spec.map(|spec| spec.selector), rollout_blocker)
         }
         PodSelector::Deployment(name) => {
@@ -178,13 +184,18 @@ async fn read_label_selector(
             let spec =
                 found.map_err(|e| (Lookup::Controller(Kind::Deployment, name.clone()), e))?.spec;
             let paused = spec.as_ref().is_some_and(|spec| spec.paused == Some(true));
-            let rollout_blocker = paused.then_some(RolloutBlocker::Paused);
+            let rollout_blocker =
+                paused.then_some(RolloutBlocker::Paused).or(no_history(spec.as_ref()));
             (spec.map(|spec| spec.selector), rollout_blocker)
         }
     };
     // The API server accepts only valid selectors.
     let label_selector = Selector::try_from(label_selector.unwrap_or_default()).unwrap_or_default();
     Ok((label_selector.to_string(), rollout_blocker))
+}
+
+fn no_history(spec: Option<&super::objects::ControllerSpec>) -> Option<RolloutBlocker> {
+    (spec?.revision_history_limit? == 0).then_some(RolloutBlocker::NoHistory)
 }
 
 pub(super) async fn list_pods(

@@ -50,7 +50,7 @@ fn affected_objects(
                 target.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
             objects.extend(zone_machines.map(|(name, _)| Object::Machine(name.clone())));
         }
-        if !condition.controller.is_healthy() {
+        if super::changes_controller(condition) {
             let controller = target.controller_of(id).cloned();
             objects.extend(controller.map(|(kind, name)| Object::Controller(kind, name)));
         }

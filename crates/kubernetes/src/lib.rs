@@ -59,6 +59,7 @@ mod fake;
 mod forward;
 mod group_sizes;
 mod heartbeat;
+mod image_probe;
 mod job;
 mod kubeconfig;
 mod labels;
@@ -89,6 +90,7 @@ mod relays;
 mod request_timeout;
 mod resource_faults;
 mod restore;
+mod revisions;
 mod routing;
 mod runner_pod;
 mod running_drills;
@@ -106,6 +108,7 @@ mod survey;
 mod sweep;
 mod target;
 mod termination;
+mod versions;
 mod zones;
 
 use std::path::PathBuf;
@@ -210,6 +213,11 @@ fn needs_process_agent(condition: &Condition) -> bool {
 /// Whether a condition ends the pod, by deletion or eviction.
 fn terminates_pod(condition: &Condition) -> bool {
     condition.life >= Life::Evicted || condition.machine.evicts()
+}
+
+/// Whether a condition changes the node's controller.
+fn changes_controller(condition: &Condition) -> bool {
+    !condition.controller.is_healthy() || !condition.version.is_original()
 }
 
 /// Whether a condition deletes the pod.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
@@ -49,6 +49,8 @@ pub(super) struct Member {
     requested_links: Mutex<Links>,
     /// Whether the drill expects the node to end: a fault on its controller or Kubernetes node may end it at any time.
     pub expects_termination: AtomicBool,
+    /// Whether its controller rolls a version out or back, and so deletes its pod.
+    pub is_replaced: AtomicBool,
 }
 
 /// The known state of a node, and its requested condition.
@@ -179,7 +181,15 @@ impl Member {
             causes: Mutex::default(),
             requested_links: Mutex::default(),
             expects_termination: AtomicBool::new(false),
+            is_replaced: AtomicBool::new(false),
         }
+    }
+
+    /// Whether a fault may give it another pod at any time.
+    pub fn may_move(&self) -> bool {
+        [&self.expects_termination, &self.is_replaced]
+            .iter()
+            .any(|flag| flag.load(Ordering::Acquire))
     }
 
     /// Lets faults of the clients' links apply to all clients of a drill.

@@ -117,6 +117,16 @@ objects! {
     }
     Container {
         name: String,
+        #[serde(skip_serializing)]
+        image: String,
+        #[serde(skip_serializing)]
+        image_pull_policy: Option<String>,
+        #[serde(skip_serializing)]
+        command: serde_json::Value,
+        #[serde(skip_serializing)]
+        args: serde_json::Value,
+        #[serde(skip_serializing)]
+        env: serde_json::Value,
         liveness_probe: Option<Probe>,
         readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
@@ -161,6 +171,8 @@ objects! {
         name: String,
         #[serde(rename = "containerID")]
         container_id: Option<String>,
+        #[serde(rename = "imageID")]
+        image_id: String,
         last_state: Option<ContainerState>,
         restart_count: i32,
         state: Option<ContainerState>,
@@ -236,12 +248,19 @@ objects! {
         replicas: Option<i32>,
         selector: LabelSelector,
         paused: Option<bool>,
+        min_ready_seconds: u64,
+        revision_history_limit: Option<i32>,
         update_strategy: Option<UpdateStrategy>,
     }
     /// When a StatefulSet replaces its pods.
     UpdateStrategy {
         #[serde(rename = "type")]
         type_: Option<String>,
+        rolling_update: RollingUpdate,
+    }
+    RollingUpdate {
+        /// The pods with lower numbers keep their revision.
+        partition: u32,
     }
     /// The progress of a rollout. Only StatefulSets have revisions.
     RolloutStatus {

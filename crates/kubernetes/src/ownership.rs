@@ -37,6 +37,19 @@ pub(super) struct Mark {
     /// The change of a controller's replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<Replicas>,
+    /// The change of a controller's template.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deployed: Option<Deployed>,
+}
+
+/// A controller's template during a deploy.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Deployed {
+    /// The revision from before it.
+    pub revision: i64,
+    /// A hash of the template that firedrill set.
+    pub template: String,
 }
 
 /// A controller's number of replicas.
@@ -79,7 +92,7 @@ pub(super) fn is_marked(node: &Node) -> bool {
 
 impl Mark {
     fn is_empty(&self) -> bool {
-        !self.closed && self.taints.is_empty() && self.replicas.is_none()
+        !self.closed && self.taints.is_empty() && self.replicas.is_none() && self.deployed.is_none()
     }
 
     /// The run that changed an object with these annotations, if any.
@@ -110,7 +123,7 @@ impl Mark {
     }
 
     /// A patch of the object's metadata that sets the label and the annotation.
-    fn metadata(&self, resource_version: Option<&str>) -> Value {
+    pub fn metadata(&self, resource_version: Option<&str>) -> Value {
         let (label, recorded) = match self.is_empty() {
             true => (Value::Null, Value::Null),
             false => {

@@ -206,10 +206,23 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
             permissions.push(Permission { cluster_wide: true, ..permission });
         }
     }
-    if let Some(purpose) = purpose_of(&|condition| !condition.controller.is_healthy()) {
+    if let Some(purpose) = purpose_of(&super::changes_controller) {
         for (kind, name) in facts.changed_controllers.iter().cloned() {
             permissions
                 .push(Permission::new("patch", "apps", kind.plural(), &purpose).named(&[name]));
+        }
+    }
+    if let Some(purpose) = purpose_of(&|condition| !condition.version.is_original()) {
+        for kind in BTreeSet::from_iter(facts.changed_controllers.iter().map(|(kind, _)| *kind)) {
+            permissions.push(Permission::new(
+                "list",
+                "apps",
+                super::revisions::history_of(kind).1,
+                &purpose,
+            ));
+            if kind == Kind::StatefulSet && purpose_of(&deletes_pod).is_none() {
+                permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
+            }
         }
     }
     let mut optional = |verb, path, names: &[String], purpose| {
@@ -261,7 +274,21 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     optional("create", "events", &[], "to tell on the pods that they are drilled");
     optional("get", "pods/log", names, "to keep the nodes' logs");
     permissions.extend(mark_permissions(facts));
-    permissions
+    with_advised(permissions, deploy_permissions(facts))
+}
+
+/// Without these, a deploy notices a missing image only in the rollout, and may not know why a pod does not start.
+fn deploy_permissions(facts: &DrillFacts) -> Vec<Permission> {
+    let releases = || facts.faults.iter().flat_map(|(_, condition)| condition.version.releases());
+    let jobs = ["create", "delete"]
+        .map(|verb| Permission::new(verb, "batch", "jobs", "to test the image of a deploy first"));
+    let jobs = jobs.into_iter().filter(|_| releases().any(|release| release.image.is_some()));
+    let events = releases()
+        .next()
+        .map(|_| Permission::new("list", "", "events", "to say why a new pod does not start"));
+    jobs.chain(events)
+        .map(|permission| Permission { optional: true, advised: true, ..permission })
+        .collect()
 }
 
 /// Adds optional permissions that the printed roles grant.
@@ -281,7 +308,11 @@ fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let any =
         |predicate: &dyn Fn(&Condition) -> bool| facts.faults.iter().any(|(_, c)| predicate(c));
     let machines = any(&|condition| !condition.machine.is_healthy());
-    if !machines && !any(&|condition| condition.controller.replicas.is_some()) {
+    if !machines
+        && !any(&|condition| {
+            condition.controller.replicas.is_some() || !condition.version.is_original()
+        })
+    {
         return vec![];
     }
     let optional = |permission| Permission { optional: true, ..permission };

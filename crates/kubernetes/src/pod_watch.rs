@@ -168,7 +168,7 @@ impl PodWatch {
         self.vacant |= current.uid.is_empty() || current.terminating;
         let startup = self.surge_pods.remove(&current.uid).map(|surge| surge.startup);
         // Without a fault of the controller, the pod may have started long before, for another reason.
-        let startup = startup.filter(|_| member.expects_termination.load(Ordering::Acquire));
+        let startup = startup.filter(|_| member.may_move());
         update_member(&self.target, member, current, startup.unwrap_or_default());
     }
 
@@ -178,7 +178,7 @@ impl PodWatch {
         let is_next = |surge: &&SurgePod| {
             surge.startup.ready_at.is_some() && deployment(&surge.pod) == deployment(old)
         };
-        let is_expected = member.expects_termination.load(Ordering::Acquire)
+        let is_expected = member.may_move()
             && !self.target.origins.get(&member.id).is_some_and(|origin| origin.is_by_name);
         let Some(next) = self.surge_pods.values().find(is_next).filter(|_| is_expected) else {
             return false;
@@ -301,10 +301,11 @@ fn update_member(
         (&before.container, &current.container, before.uid == current.uid);
     let is_new_process = !same_pod || container.id != before_container.id;
     if before_container.running && (is_new_process || !container.running) {
+        let is_deleted = !same_pod || current.terminating;
+        let is_expected =
+            member.expects_termination.load(Ordering::Acquire) || is_deleted && member.may_move();
         let kind = match member.causes().classify(&before, &current, Instant::now()) {
-            NodeEventKind::Died(cause) if member.expects_termination.load(Ordering::Acquire) => {
-                NodeEventKind::Ended(cause)
-            }
+            NodeEventKind::Died(cause) if is_expected => NodeEventKind::Ended(cause),
             kind => kind,
         };
         events.push(kind);
@@ -320,7 +321,11 @@ fn update_member(
         }
     }
     // An end before `Started` is that of the previous process.
-    let mut exit = if same_pod { container.reason.exit() } else { Some(Exit::Deleted) };
+    let mut exit = match same_pod {
+        _ if before.is_draining || same_pod && current.is_draining => Some(Exit::Drained),
+        true => container.reason.exit(),
+        false => Some(Exit::Deleted),
+    };
     let notices = startup.timed(events).into_iter().map(|(at, kind)| {
         if kind == NodeEventKind::Started {
             exit = container.reason.exit();

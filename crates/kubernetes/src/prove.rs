@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::{BoxFuture, FutureExt, join_all};
@@ -101,7 +102,9 @@ impl RunningTarget {
     async fn prove_life(&self, member: &Member, state: &NodeState) -> Vec<Finding> {
         let PodState { pod, container, machine, .. } = &state.current;
         match state.life {
-            Life::Running if state.may_be_absent() => {
+            Life::Running
+                if state.may_be_absent() || member.is_replaced.load(Ordering::Acquire) =>
+            {
                 let has_pod = !state.current.uid.is_empty() && container.running;
                 let description =
                     if has_pod { format!("pod {pod} runs") } else { "it has no pod".into() };

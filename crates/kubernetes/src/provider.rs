@@ -339,7 +339,11 @@ impl Platform for KubernetesPlatform {
             .filter(|(_, condition)| condition.controller.replicas.is_some());
         let notes = scaled
             .filter_map(|(node, _)| self.survey.autoscaled.get(self.survey.controller_of(&node)?));
-        BTreeSet::from_iter(notes.cloned()).into_iter().collect()
+        let versions = plan
+            .upcoming()
+            .into_iter()
+            .flat_map(|(node, c)| self.survey.describe_versions(&node, &c.version));
+        BTreeSet::from_iter(notes.cloned().chain(versions)).into_iter().collect()
     }
 
     fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
@@ -388,7 +392,7 @@ impl Platform for KubernetesPlatform {
         {
             return Err(Refused::because(UnsupportedFault::NotPrepared.to_string()));
         }
-        let changed = conditions.iter().filter(|(_, c)| !c.controller.is_healthy());
+        let changed = conditions.iter().filter(|(_, c)| kubernetes::changes_controller(c));
         let mut survey = survey.clone();
         survey.changed_controllers =
             changed.filter_map(|(node, _)| self.survey.controller_of(node).cloned()).collect();
@@ -443,8 +447,10 @@ fn unsupported_fault(
     } else if !has_commands && condition.machine.closed != Closed::Zone {
         // The loss of a whole zone needs no commands, because the Kubernetes API does the rest.
         Some(UnsupportedFault::NoCommands(power))
-    } else if !has_controller && !condition.controller.is_healthy() {
+    } else if !has_controller && kubernetes::changes_controller(condition) {
         Some(UnsupportedFault::NoController)
+    } else if condition.version.releases().count() > 1 {
+        Some(UnsupportedFault::OverlappingDeploys)
     } else if spec.agent_image.is_none() && kubernetes::needs_agent(condition) {
         Some(UnsupportedFault::NoAgentImage)
     } else {

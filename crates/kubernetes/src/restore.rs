@@ -18,6 +18,7 @@ use super::controller::{self, ControllerStatus, Kind};
 use super::error::{ChangeError, RestoreError, SetupError, Subject};
 use super::machines;
 use super::ownership::{self, MachineSettings};
+use super::revisions::{Rollback, Template};
 use firedrill_target::api;
 pub use firedrill_target::restore_kubernetes::{Restore, What};
 
@@ -76,6 +77,15 @@ pub(super) async fn revert(
                 None => format!("scaled {name} back"),
             }))
         }
+        What::Version { kind, name, .. } => {
+            Ok(match (Template { cluster, kind: *kind, name, run }).roll_back().await? {
+                Rollback::NotNeeded => None,
+                Rollback::Started => Some(format!("rolled {name} back")),
+                Rollback::Overtaken(revision) => {
+                    Some(ChangeError::Overtaken { name: name.clone(), revision }.to_string())
+                }
+            })
+        }
     }
 }
 
@@ -99,7 +109,7 @@ pub(super) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
             What::Machine(name) => {
                 (Subject::Machine(name.clone()), remove_mark(cluster.machines(), name, run).await)
             }
-            What::Replicas { kind, name } => (
+            What::Replicas { kind, name } | What::Version { kind, name, .. } => (
                 Subject::Controller(name.clone()),
                 match kind {
                     Kind::Deployment => remove_mark(cluster.deployments(), name, run).await,
@@ -111,9 +121,11 @@ pub(super) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
     })
 }
 
-/// Waits until a controller that was scaled back has all its pods. Blocks.
+/// Waits until a controller that was scaled or rolled back has all its pods. Blocks.
 pub(super) fn await_pods(restore: &Restore) -> Result<(), RestoreError> {
-    let What::Replicas { kind, name } = &restore.what else { return Ok(()) };
+    let (What::Replicas { kind, name } | What::Version { kind, name, .. }) = &restore.what else {
+        return Ok(());
+    };
     block_on(restore, async |cluster| {
         controller::wait_for_rollout(cluster, *kind, name, PODS_TIMEOUT).await
     })

@@ -226,8 +226,8 @@ impl RunningTarget {
             peers_result,
             added_pods_result,
         ])?;
-        if condition.life == Life::Running && !expects_termination && condition.machine.is_healthy()
-        {
+        let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
+        if condition.life == Life::Running && !may_be_absent && condition.machine.is_healthy() {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
             if before == Life::Running

@@ -22,6 +22,10 @@ pub(super) struct Setting<T> {
 pub(super) struct Lapses(Mutex<Vec<String>>);
 
 impl Lapses {
+    pub fn add(&self, lapse: String) {
+        self.0.lock().push(lapse);
+    }
+
     pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock())
     }

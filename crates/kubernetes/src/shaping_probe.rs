@@ -74,6 +74,16 @@ fn job(name: &str, machine: &str, sandbox: &Sandbox, image: &AgentImage) -> serd
     for input in ["stdin", "stdinOnce"] {
         container[input] = json!(false);
     }
+    test_job(name, machine, sandbox, container)
+}
+
+/// A Job that runs a container once on a Kubernetes node, and then removes itself.
+pub(super) fn test_job(
+    name: &str,
+    machine: &str,
+    sandbox: &Sandbox,
+    container: serde_json::Value,
+) -> serde_json::Value {
     let secrets: Vec<_> = sandbox.pull_secrets.iter().map(|name| json!({"name": name})).collect();
     let metadata = json!({"labels": {RUN_LABEL: name}});
     json!({

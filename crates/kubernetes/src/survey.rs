@@ -26,7 +26,7 @@ use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_
 use super::{relays, service_traffic, shaping_probe};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
-use firedrill_core::condition::{Condition, Peer};
+use firedrill_core::condition::{Condition, Peer, Release, Version};
 use firedrill_record::inventory::{Groups, NodeId};
 use firedrill_target::{Refused, TargetError};
 
@@ -133,10 +133,29 @@ impl Survey {
         self.found.iter().find(|found| found.node == *node)?.origin.controller.as_ref()
     }
 
+    /// Names both versions of each deploy of a node.
+    pub(super) fn describe_versions(&self, node: &NodeId, version: &Version) -> Vec<String> {
+        let found = self.found.iter().find(|found| found.node == *node);
+        let Some((found, (kind, name))) = found.zip(self.controller_of(node)) else {
+            return vec![];
+        };
+        let old = &found.state.version.image;
+        let describe = |release: &Release| {
+            let command = if release.command.is_some() { " and another command" } else { "" };
+            let new = release.label(release.image.as_ref().unwrap_or(old));
+            format!("{} {name} goes from {old} to {new}{command}, and back", kind.name())
+        };
+        version.releases().map(describe).collect()
+    }
+
     /// Names a volume that the condition would delete with the node's pod.
     pub(super) fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
         let found = self.found.iter().find(|found| found.node == *node)?;
-        let name = found.state.ephemeral_volume.as_ref().filter(|_| terminates_pod(condition))?;
+        let name = found
+            .state
+            .ephemeral_volume
+            .as_ref()
+            .filter(|_| terminates_pod(condition) || !condition.version.is_original())?;
         Some(format!("the ephemeral volume {name}"))
     }
 
@@ -178,8 +197,12 @@ impl Survey {
             let cut = condition.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
             let cut = cut.map(|_| NodeError::ClientsForwarded);
             let rollout_blocker = condition
-                .filter(|c| c.controller.rollout)
-                .and_then(|_| self.rollout_blockers.get(found.origin.controller.as_ref()?).copied())
+                .and_then(|c| {
+                    let blocker = *self.rollout_blockers.get(found.origin.controller.as_ref()?)?;
+                    let is_restarted =
+                        c.controller.rollout && !matches!(blocker, RolloutBlocker::NoHistory);
+                    (is_restarted || !c.version.is_original()).then_some(blocker)
+                })
                 .map(NodeError::NoRollout);
             let shared_processes = condition
                 .filter(|c| needs_process_agent(c))

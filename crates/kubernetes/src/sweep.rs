@@ -44,13 +44,18 @@ pub async fn sweep(
             if is_run_active(&run) {
                 continue;
             }
-            let what = match kind_of_object {
-                Object::Machine => What::Machine(name),
-                Object::Controller(kind) => What::Replicas { kind, name },
+            let changes = match kind_of_object {
+                Object::Machine => vec![What::Machine(name)],
+                Object::Controller(kind) => vec![
+                    What::Version { kind, name: name.clone(), revision: None },
+                    What::Replicas { kind, name },
+                ],
             };
-            match restore::revert(&cluster, &run, &what).await {
-                Ok(description) => swept.restored.extend(description.map(|text| (run, text))),
-                Err(error) => swept.left.push(format!("{run}: {error}")),
+            for what in changes {
+                match restore::revert(&cluster, &run, &what).await {
+                    Ok(done) => swept.restored.extend(done.map(|text| (run.clone(), text))),
+                    Err(error) => swept.left.push(format!("{run}: {error}")),
+                }
             }
         }
     }

@@ -28,6 +28,7 @@ use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::handle::Handle;
+use firedrill_target::versions::{RolloutError, RunningVersion};
 use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
@@ -145,6 +146,7 @@ impl Kubernetes {
                 return Err(member.failed(error));
             }
         }
+        target.check_versions(&upcoming).await?;
         let is_network_affected = upcoming.values().any(needs_network_agent);
         let process_conditions = self
             .options
@@ -319,6 +321,29 @@ impl Target for Kubernetes {
             execute(&target.context.pods, &pod, argv, limit).await.map_err(|e| member.failed(e))
         };
         Some(execution.boxed())
+    }
+
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            let pod = Some(target.member(node).ok()?.current.borrow().clone())
+                .filter(|pod| !pod.ready)?;
+            Some(target.describe_failure(&pod, &pod.container.reason.to_string()).await)
+        })
+    }
+
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.version(target.member(node).ok()?).await
+        })
+    }
+
+    fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
+        Box::pin(async {
+            let target = self.handle.up().map_err(RolloutError::Other)?;
+            target.await_rollout(target.member(node).map_err(RolloutError::Other)?).await
+        })
     }
 
     fn zones(&self) -> BTreeMap<NodeId, String> {

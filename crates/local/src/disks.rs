@@ -51,8 +51,4 @@ impl Disks for Local {
     fn processes(&self, _: &NodeId) -> Result<Processes, TargetError> {
         Ok(Processes::OfRun(self.options.run.clone()))
     }
-
-    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async { self.handle.up().ok()?.node(node).ok()?.failure().await })
-    }
 }

@@ -60,6 +60,11 @@ pub(crate) enum NodeError {
     Folder { path: PathBuf, source: io::Error },
     #[error("no ready port is defined")]
     NoReadyPort,
+    #[error(
+        "cannot find `{0}`, the program of its new version; paths are relative to the current \
+         folder"
+    )]
+    NoProgram(String),
     #[error("the run is ending")]
     RunEnding,
     #[error("its process ended, but its exit status cannot be read")]
@@ -68,7 +73,6 @@ pub(crate) enum NodeError {
     #[error("`{command}` {cause}; {}", describe_log(log, log_end))]
     NotReady { command: String, cause: NotReady, log: PathBuf, log_end: String },
     /// `exit` is `None` if its process runs.
-    #[cfg(feature = "agents")]
     #[error(
         "{}; {}",
         exit.as_ref().map_or("it did not become ready".into(), |exit| format!("it ended ({exit})")),

@@ -17,6 +17,7 @@ mod probe;
 mod prove;
 mod provider;
 mod storage;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -38,6 +39,7 @@ use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_scenario::Template;
 use firedrill_target::handle::Handle;
+use firedrill_target::versions::RunningVersion;
 use firedrill_target::{self as target, Notice, Proof, Target, TargetError};
 use node::LocalNode;
 use placeholders::Values;
@@ -187,7 +189,7 @@ impl Local {
         if self.handle.up().is_ok() {
             return Err(Error::AlreadyStarted.into());
         }
-        let target = Arc::new(self.prepare()?);
+        let target = Arc::new(self.allocate()?);
         #[cfg(feature = "agents")]
         target.attach_disks(&self.options).await?;
         let book = self.handle.book();
@@ -212,7 +214,7 @@ impl Local {
     }
 
     /// Prepares everything except the processes.
-    fn prepare(&self) -> Result<RunningTarget, TargetError> {
+    fn allocate(&self) -> Result<RunningTarget, TargetError> {
         let options = &self.options;
         let ids: Vec<NodeId> = options.nodes().map(|(id, ..)| id.clone()).collect();
         let spawner = Spawner::start().map_err(Error::Spawner)?;
@@ -413,6 +415,21 @@ impl Target for Local {
         (!self.options.drives.is_empty()).then_some(self)
     }
 
+    fn prepare(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        async move { self.find_programs(&upcoming).await }.boxed()
+    }
+
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        async { self.handle.up().ok()?.node(node).ok()?.failure().await }.boxed()
+    }
+
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        self.running_version(node).boxed()
+    }
+
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
         self.handle.notices()
     }
@@ -434,6 +451,10 @@ impl Target for Local {
                 Life::Crashed => Life::Killed, // this target does not restart processes
                 life => life,
             };
+            if life == Life::Running {
+                let launch = self.launch(&target, node, &condition.version.combined())?;
+                local.replace(&condition.version, launch).await?;
+            }
             local.set_life(life, target.can_start(node)).await
         }
         .boxed()

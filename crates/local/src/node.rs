@@ -20,7 +20,7 @@ use crate::error::{IN_BACKGROUND, NodeError, NotReady};
 use firedrill_agent::AgentError;
 use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
 use firedrill_agent::proxy::Meter;
-use firedrill_core::condition::Life;
+use firedrill_core::condition::{Life, Version};
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
@@ -36,6 +36,7 @@ const READY_WITH_FAULTS: Duration = Duration::from_secs(1);
 /// One node of the run.
 #[derive(Debug)]
 pub(super) struct LocalNode {
+    /// How its original version starts.
     pub launch: Launch,
     /// The address that accepts connections when the node is ready.
     pub ready: SocketAddr,
@@ -58,6 +59,10 @@ pub(super) struct State {
     /// The last established life. `None` before the first start.
     pub life: Option<Life>,
     pub process: Option<Process>,
+    /// The version of its last process.
+    pub version: Version,
+    /// How that starts. `None`: the node was never replaced.
+    pub deployed: Option<Launch>,
     /// Whether the process has been ready.
     ready: bool,
     /// Whether firedrill is ending the process on purpose.
@@ -69,7 +74,7 @@ pub(super) struct State {
 }
 
 impl State {
-    fn root(&self) -> Option<rustix::process::Pid> {
+    pub fn root(&self) -> Option<rustix::process::Pid> {
         self.process.as_ref().filter(|p| p.ended().is_none()).map(|p| p.pid)
     }
 }
@@ -96,6 +101,26 @@ impl LocalNode {
         Ok(())
     }
 
+    /// Ends the process if it has another version. The next one starts with `launch`.
+    pub async fn replace(&self, version: &Version, launch: Launch) -> Result<(), TargetError> {
+        let mut state = self.state.lock().await;
+        if state.version == *version {
+            return Ok(());
+        }
+        // A start that failed leaves the earlier life, and perhaps a process.
+        if state.life.is_some_and(Life::has_process) || state.root().is_some() {
+            self.terminate(&mut state, Life::Stopped).await?;
+            state.life = Some(Life::Stopped);
+        }
+        (state.version, state.deployed) = (version.clone(), Some(launch));
+        Ok(())
+    }
+
+    /// How its last process was started.
+    pub fn launch_of<'a>(&'a self, state: &'a State) -> &'a Launch {
+        state.deployed.as_ref().unwrap_or(&self.launch)
+    }
+
     /// Waits for a running node that could not become ready earlier. Its links must be healthy now.
     pub async fn await_pending_start(&self) -> Result<(), TargetError> {
         let mut state = self.state.lock().await;
@@ -106,7 +131,6 @@ impl LocalNode {
     }
 
     /// Describes how the node has ended by itself, or that it is not ready.
-    #[cfg(feature = "agents")]
     pub async fn failure(&self) -> Option<String> {
         let state = self.state.lock().await;
         let exit = state.process.as_ref()?.ended();
@@ -150,7 +174,8 @@ impl LocalNode {
         state.is_exit_expected = Arc::new(AtomicBool::new(false));
         state.ready = false;
         state.log_from = fs::metadata(&self.launch.log).map_or(0, |m| m.len());
-        let process = self.spawner.launch(self.launch.clone()).await.map_err(|e| self.failed(e))?;
+        let process =
+            self.spawner.launch(self.launch_of(state).clone()).await.map_err(|e| self.failed(e))?;
         self.roster.add(process.pid, process.started, &self.launch.node);
         self.notice(NodeEventKind::Started);
         self.watch(process.clone(), state.is_exit_expected.clone());
@@ -248,7 +273,7 @@ impl LocalNode {
     }
 
     fn not_ready(&self, state: &State, cause: NotReady) -> TargetError {
-        let (command, log) = (self.launch.argv.join(" "), self.launch.log.clone());
+        let (command, log) = (self.launch_of(state).argv.join(" "), self.launch.log.clone());
         let log_end = log_end(&log, state.log_from);
         TargetError::of_node(
             &self.launch.node,

@@ -93,7 +93,8 @@ async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Finding> {
         None => vec![refuted("it was never started".into())],
         Some(Life::Running) => {
             let (port, is_open) = port_open(node, can_start).await;
-            vec![alive(&state, &members, is_open), port]
+            let process = [alive(&state, &members, is_open), port];
+            process.into_iter().chain(super::versions::prove(&state)).collect()
         }
         Some(Life::Paused) => vec![alive(&state, &members, false), paused(&members)],
         Some(Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed) => {
@@ -202,7 +203,7 @@ mod tests {
             binary: "/nowhere".into(),
             drives: BTreeMap::new(),
         };
-        Local::new(options).unwrap().prepare().unwrap()
+        Local::new(options).unwrap().allocate().unwrap()
     }
 
     /// Returns the finding for `n1 -> n2` if `request` is requested, but the proxy does `done`.

@@ -31,6 +31,8 @@ fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
     let (links, commands) = (Links::default(), BTreeSet::new());
     let is_indirect = Condition { links, commands, ..condition.clone() }.is_healthy();
     match life {
+        // The steps of a deploy say when a node was down.
+        _ if !condition.version.is_original() => None,
         _ if machine.power == Power::Off => Some(NodeState::Down),
         Life::Paused => Some(NodeState::Paused),
         Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed => Some(NodeState::Down),
@@ -53,6 +55,7 @@ fn describe(condition: &Condition) -> String {
         Life::Crashed => Some("process crashed".to_string()),
         Life::Paused => Some("process paused".into()),
         Life::Evicted => Some("pod evicted".into()),
+        Life::Stopped if condition.recreate => Some("stopped gracefully, and recreated".into()),
         Life::Stopped => Some("stopped gracefully".into()),
         Life::Killed if condition.drive.is_off => Some("lost power".into()),
         Life::Killed => Some("killed".into()),
@@ -86,6 +89,14 @@ fn describe(condition: &Condition) -> String {
     ];
     let others = others.into_iter().filter(|(_, is_changed, _)| *is_changed);
     parts.extend(others.map(|(name, _, fields)| format!("{name} {fields}").trim_end().to_string()));
+    parts.extend(condition.version.releases().map(|release| {
+        let command = release.command.as_ref().map(|argv| format!("`{}`", argv.join(" ")));
+        let base = Vec::from_iter(release.image.clone().into_iter().chain(command)).join(" ");
+        format!(
+            "replaced by {}",
+            release.label(if base.is_empty() { "its version" } else { &base })
+        )
+    }));
     parts.extend(commands.iter().map(|command| format!("command `{}`", command.inject.join(" "))));
     parts.join("; ")
 }

@@ -5,11 +5,13 @@ use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
 use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
+use firedrill_judge::deploys::in_steps;
 use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric};
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::Record;
+use firedrill_record::history::run::Run;
 use firedrill_record::quantity::{Ratio, Span};
 
 /// A check with its result.
@@ -20,20 +22,21 @@ impl RunReport {
     #[must_use]
     pub fn with_key_figures(
         mut self,
-        record: &Record,
+        run: &Run,
         checks: &[RunCheck],
         judgement: &Judgement,
     ) -> RunReport {
-        let figures = KeyFigures::measure(record, checks, &judgement.cases);
+        let (record, figures) = (&run.record, KeyFigures::of_run(run, checks, &judgement.cases));
         let rule = key_figures::recovery_rule(checks);
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
         let judged: Vec<Judged> = checks.iter().zip(cases).collect();
         self.headlines = vec![
-            outage(record, &rule, &figures, &judged, &judgement.cases),
+            outage(run, &rule, &figures, &judged, &judgement.cases),
             loss(record, &figures, &judged),
             availability(&self, &figures, &judged),
         ];
-        self.recoveries = key_figures::recovery_times(record, &rule);
+        let steps = in_steps(run, record, rule.from);
+        self.recoveries = key_figures::recovery_times(steps.as_ref().unwrap_or(record), &rule);
         self.key_figures = Some(figures);
         self
     }
@@ -77,16 +80,20 @@ fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
 }
 
 fn outage(
-    record: &Record,
+    run: &Run,
     rule: &spec::Recovery,
     all: &KeyFigures,
     judged: &[Judged],
     cases: &[Case],
 ) -> Headline {
+    let record = &run.record;
     let has_clients = record.header.workload.has_clients();
     let of_all_faults = spec::Recovery { from: Since::Injection, ..rule.clone() };
     let mut figure = match has_clients && *rule != of_all_faults {
-        true => key_figures::longest_recovery(record, &of_all_faults),
+        true => {
+            let steps = in_steps(run, record, Since::Injection);
+            key_figures::longest_recovery(steps.as_ref().unwrap_or(record), &of_all_faults)
+        }
         false => all.get(Metric::Recovery),
     };
     let mut note = match has_clients {

@@ -3,6 +3,7 @@
 
 use anstyle::Style;
 
+use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 
 use super::commands::{next_steps, shell_quote};
@@ -62,7 +63,9 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
         run.cases.iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
     let (listed, counted): (Vec<_>, Vec<_>) = passed.into_iter().partition(|case| {
-        is_full || case.kind == CaseKind::Check || case.name.ends_with(DISKS_CASE_SUFFIX)
+        let has_results =
+            [DISKS_CASE_SUFFIX, VERSIONS_CASE_SUFFIX].iter().any(|end| case.name.ends_with(end));
+        is_full || case.kind == CaseKind::Check || has_results
     });
     let render = |cases: Vec<&CaseReport>| -> Vec<String> {
         cases.into_iter().flat_map(|case| case_lines(case, colour)).collect()

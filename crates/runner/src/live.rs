@@ -67,11 +67,8 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
         LiveCheck { name: written.scope().qualify(written.name()), result }
     });
     let checks = checks.collect();
-    let report = RunReport::from_run(&run, &judgement, None).with_key_figures(
-        &run.record,
-        &quick,
-        &judgement,
-    );
+    let report =
+        RunReport::from_run(&run, &judgement, None).with_key_figures(&run, &quick, &judgement);
     let mut report = RunReport { cases: vec![], ..report };
     let thresholds = reports::thresholds(scenario);
     let render = |report: &RunReport, run: &Run| {

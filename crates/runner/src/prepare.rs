@@ -148,10 +148,14 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
     let backup = scenario.backup.iter().map(|backup| ("backup", backup.command()));
     let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.restore_steps());
     let restores = steps.map(|step| ("a restore", step.command()));
-    let commands = initialize.chain(backup).chain(restores).map(|(name, command)| {
-        let place = command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
-        format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
-    });
+    let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.migration_steps());
+    let migrations = steps.map(|step| ("a migration", step.command()));
+    let commands =
+        initialize.chain(backup).chain(restores).chain(migrations).map(|(name, command)| {
+            let place =
+                command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
+            format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
+        });
     let cleanups = scenario.all_faults().filter_map(|(_, fault)| {
         let firedrill_scenario::fault::Spec::RestoreCopy(copy) = &fault.value else { return None };
         Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))

@@ -67,6 +67,7 @@ impl Recorder {
             EventKind::Protection(observation) => self.append(Entry::Protection(observation)),
             EventKind::Traffic(observation) => self.append(Entry::Traffic(observation)),
             EventKind::Disk(observation) => self.append(Entry::Disk(observation)),
+            EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),

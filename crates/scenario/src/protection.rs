@@ -108,9 +108,11 @@ impl Target {
 }
 
 impl Scenario {
-    /// The commands of `backup` and of all restores.
+    /// The commands of `backup`, of all restores, and of all migrations.
     pub fn recovery_commands(&self) -> Vec<Initialize> {
-        let steps = self.all_faults().flat_map(|(_, fault)| fault.value.restore_steps());
+        let faults = self.all_faults().map(|(_, fault)| &fault.value);
+        let steps =
+            faults.flat_map(|fault| fault.restore_steps().iter().chain(fault.migration_steps()));
         let backup = self.backup.iter().map(|backup| backup.command());
         backup.chain(steps.map(RestoreStep::command)).collect()
     }
@@ -161,11 +163,12 @@ impl Scenario {
 
     /// Whether the drill needs a backup folder.
     pub fn has_backups(&self) -> bool {
-        let mut initialize =
-            self.initialize.iter().flat_map(|command| placeholders_in(&command.run));
-        !self.recovery_commands().is_empty()
+        let commands = [self.initialize.clone(), self.recovery_commands()].concat();
+        let mut used = commands.iter().flat_map(|command| placeholders_in(&command.run));
+        self.backup.is_some()
+            || self.all_faults().any(|(_, fault)| fault.is_restore())
             || self.searches(Place::Backups)
-            || initialize.any(|variable| variable == Variable::Backups)
+            || used.any(|variable| variable == Variable::Backups)
     }
 
     /// A scenario that only connects the workload's client to a target.

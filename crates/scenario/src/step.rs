@@ -122,10 +122,10 @@ impl TryFrom<RawStep> for Step {
             (Some(_), Some(_)) => return Err(ValueError::BothInjectAndChoose),
             (None, None) => return Err(ValueError::MissingFault),
         };
-        let is_restore = faults.iter().all(|fault| fault.is_restore());
+        let is_optional = faults.iter().all(|fault| !fault.needs_length());
         let none = SpanRange { low: Span::secs(0), high: Span::secs(0) };
-        let length = length.or(is_restore.then_some(none)).ok_or(ValueError::MissingLength)?;
-        if length.low.0.is_zero() && !is_restore {
+        let length = length.or(is_optional.then_some(none)).ok_or(ValueError::MissingLength)?;
+        if length.low.0.is_zero() && !is_optional {
             return Err(ValueError::ZeroLength(length));
         }
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {

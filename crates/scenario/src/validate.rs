@@ -1,6 +1,7 @@
 //! Checks rules that involve several fields. Each error is reported at the position of the field that violates the
 //! rule.
 
+mod deploys;
 mod groups;
 mod messages;
 mod operations;
@@ -39,6 +40,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.probes();
     rules.steering();
     rules.protection();
+    rules.deploys();
     rules.surges();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()

@@ -17,9 +17,6 @@ pub trait Disks: Send + Sync {
 
     /// How the agent finds the processes of a node.
     fn processes(&self, node: &NodeId) -> Result<Processes, TargetError>;
-
-    /// If a node that firedrill has started has ended by itself or is not ready: how, and the end of its log.
-    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>>;
 }
 
 /// Returns why no target can apply the faults of a drive together with the rest of a condition.

@@ -20,6 +20,7 @@ pub mod restore_docker;
 pub mod restore_kubernetes;
 pub mod state_store;
 mod storage;
+pub mod versions;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,6 +40,7 @@ use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use restore::{PlatformChange, Restore};
 pub use storage::Storage;
+use versions::{RolloutError, RunningVersion};
 
 /// The result of measuring whether a node's condition is in effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,6 +110,8 @@ pub enum Exit {
     Signal(i32),
     /// Its pod was deleted.
     Deleted,
+    /// Its pod was deleted with a grace period, as in a rollout.
+    Drained,
 }
 
 /// Returns the node with this name.
@@ -186,6 +190,19 @@ pub trait Target: Send + Sync {
     ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
         let error = TargetError::of_node(node, "this target runs no commands in nodes");
         Some(async { Err(error) }.boxed())
+    }
+    /// If a node that firedrill has started has ended by itself or is not ready: how, and the end of its log.
+    fn failure<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        async { None }.boxed()
+    }
+    /// The version that a node runs. `None`: it does not run.
+    fn version<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        async { None }.boxed()
+    }
+    /// Waits until the controller of a node has replaced all its nodes. On such a target, [`Target::apply`] only
+    /// requests a version.
+    fn await_rollout<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
+        async { Ok(()) }.boxed()
     }
     /// Its access to the nodes' data. `None`: it has none.
     fn storage(&self) -> Option<&dyn Storage> {

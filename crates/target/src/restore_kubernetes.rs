@@ -33,6 +33,15 @@ pub enum What {
         /// The controller's name.
         name: String,
     },
+    /// Roll a controller back, unless others have changed its template since.
+    Version {
+        /// The controller's kind.
+        kind: Kind,
+        /// The controller's name.
+        name: String,
+        /// The revision from before the deploy, if it could be read.
+        revision: Option<i64>,
+    },
 }
 
 impl std::fmt::Display for What {
@@ -40,6 +49,7 @@ impl std::fmt::Display for What {
         match self {
             What::Machine(name) => write!(f, "cordon or taints of Kubernetes node {name}"),
             What::Replicas { kind, name } => write!(f, "scaled {} {name}", kind.name()),
+            What::Version { kind, name, .. } => write!(f, "new version of {} {name}", kind.name()),
         }
     }
 }
@@ -123,6 +133,11 @@ impl Restore {
                 "{kubectl} --namespace {namespace} scale {} {name} --replicas, to as many as its \
                  annotation says",
                 kind.plural()
+            ),
+            What::Version { kind, name, revision } => format!(
+                "{kubectl} --namespace {namespace} rollout undo {}/{name}{}",
+                kind.plural(),
+                revision.map(|number| format!(" --to-revision {number}")).unwrap_or_default()
             ),
         }
     }

@@ -105,6 +105,10 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
                 }
             }
         }
+        EventKind::Deploy(step) => {
+            let (text, has_failed) = firedrill_judge::deploys::describe_step(step)?;
+            (if has_failed { Severity::Alarm } else { Severity::Plain }, text)
+        }
         EventKind::Aborting(why) => (Severity::Alarm, format!("ABORTING: {why}")),
         EventKind::LoadEnded(_) => (Severity::Plain, format!("{load} ends")),
         EventKind::Subscribed { count, all } => {
@@ -148,6 +152,7 @@ pub(super) fn hook_name(stage: Stage) -> &'static str {
         Stage::Initialize => "initialize",
         Stage::Backup => "backup",
         Stage::Recovery => "restore",
+        Stage::Migration => "migration",
         Stage::Cleanup => "cleanup",
         _ => "teardown",
     }

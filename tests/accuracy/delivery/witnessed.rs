@@ -186,6 +186,12 @@ fn chat_resumes_from_a_stream() {
 }
 
 #[test]
+fn chat_delivers_while_both_gateways_are_replaced() {
+    let deploy = "faults.0.inject={deploy: {group: gateway, env: {RELEASE: '2'}, pause: 3s}}";
+    CHAT.drill("chat 2 0.2", &[SHORT, &["workload.reconnect={}", deploy]].concat(), 0);
+}
+
+#[test]
 fn chat_without_a_stream_misses_messages() {
     let settings = [SHORT, &["target.local.groups.gateway.command.4=pubsub"]].concat();
     let Some(drill) = CHAT.drill("chat 2 4", &settings, 1) else { return };

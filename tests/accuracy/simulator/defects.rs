@@ -3,7 +3,7 @@
 use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
-use super::services::{application, autoscaler, backups, broker, disks, monitoring};
+use super::services::{application, autoscaler, backups, broker, deploys, disks, monitoring};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,6 +15,7 @@ pub enum Defect {
     Autoscaler(autoscaler::Defect),
     Backups(backups::Defect),
     Disks(disks::Defect),
+    Deploys(deploys::Defect),
     SlowerRelease,
 }
 
@@ -33,6 +34,10 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                     disks::Defect::SkipsLastSync,
                 ];
                 [of_store(store::found_by(spec)), late.map(Defect::Disks).into()].concat()
+            }
+            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => {
+                [of_store(store::found_by(spec)), deploys::DEFECTS.map(Defect::Deploys).into()]
+                    .concat()
             }
             spec => of_store(store::found_by(spec)),
         },

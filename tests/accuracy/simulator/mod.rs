@@ -72,7 +72,9 @@ fn simulate<S: Simulation>(seeds: Range<u64>) -> Tally {
 mod sample {
     use std::ops::Range;
 
-    use super::services::{application, autoscaler, backups, broker, disks, monitoring, releases};
+    use super::services::{
+        application, autoscaler, backups, broker, deploys, disks, monitoring, releases,
+    };
     use super::{Simulation, store};
 
     fn laws_hold<S: Simulation>(seeds: Range<u64>) {
@@ -140,6 +142,11 @@ mod sample {
     }
 
     #[test]
+    fn laws_hold_for_deploys() {
+        laws_hold::<deploys::Setup>(0..60);
+    }
+
+    #[test]
     fn laws_hold_for_releases() {
         laws_hold::<releases::Setup>(0..60);
     }
@@ -149,7 +156,9 @@ mod long {
     use std::env;
     use std::ops::Range;
 
-    use super::services::{application, autoscaler, backups, broker, disks, monitoring, releases};
+    use super::services::{
+        application, autoscaler, backups, broker, deploys, disks, monitoring, releases,
+    };
     use super::store;
 
     const SEEDS: u64 = 5_000;
@@ -202,6 +211,11 @@ mod long {
         if firedrill_testkit::may_mount() {
             super::simulate::<disks::Setup>(seeds()).assert_laws_hold();
         }
+    }
+
+    #[test]
+    fn laws_hold_for_new_deploys() {
+        super::simulate::<deploys::Setup>(seeds()).assert_laws_hold();
     }
 
     #[test]

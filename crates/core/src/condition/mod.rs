@@ -27,6 +27,7 @@ mod machine;
 mod meet;
 mod replaced;
 mod resources;
+mod version;
 
 use std::collections::BTreeSet;
 
@@ -40,6 +41,7 @@ pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;
 pub use replaced::Revision;
 pub use resources::{Disk, Limit, Resources};
+pub use version::{Release, Version};
 
 /// All faults of a node at one point in time. The default is healthy.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +53,12 @@ pub struct Condition {
     /// Whether its eviction is expected to be refused: [`Life::Evicted`] is then in effect while it is.
     #[serde(default, skip_serializing_if = "is_false")]
     pub expect_refusal: bool,
+    /// Whether it returns in a new container, at another address.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub recreate: bool,
+    /// The version that it runs.
+    #[serde(default, skip_serializing_if = "Version::is_original")]
+    pub version: Version,
     /// Network faults.
     #[serde(default, skip_serializing_if = "Links::is_healthy")]
     pub links: Links,
@@ -136,6 +144,8 @@ impl Condition {
         Condition {
             life: self.life.max(other.life),
             expect_refusal: self.expect_refusal || other.expect_refusal,
+            recreate: self.recreate || other.recreate,
+            version: self.version.join(other.version),
             links: self.links.join(other.links),
             load: self.load.join(other.load),
             disk: self.disk.join(other.disk),

@@ -133,11 +133,16 @@ fn condition() -> impl Strategy<Value = Condition> {
     let name = prop::sample::select(&["*", "*.a", "b"][..]).prop_map(|n| n.parse().unwrap());
     let dns = prop::collection::btree_map(name, resolution, 0..2).prop_map(|names| Dns { names });
     let node_faults = (disk(), drive(), clock, dns, commands);
-    let life = (life, any::<bool>());
+    let release =
+        prop::option::of("[ab]").prop_map(|image| Release { image, ..Release::default() });
+    let version = prop::collection::btree_set((0..2_u32, release), 0..3).prop_map(Version);
+    let life = (life, any::<bool>(), any::<bool>(), version);
     (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
             expect_refusal: life.1,
+            recreate: life.2,
+            version: life.3,
             links,
             load,
             disk,
@@ -203,6 +208,8 @@ fn is_at_most(a: &Condition, b: &Condition) -> bool {
         && a.machine.power <= b.machine.power
         && a.machine.taints.is_subset(&b.machine.taints)
         && a.controller.rollout <= b.controller.rollout
+        && a.recreate <= b.recreate
+        && a.version.0.is_subset(&b.version.0)
         && match (a.controller.replicas, b.controller.replicas) {
             (None, _) => true,
             (Some(a), b) => b.is_some_and(|b| b <= a),

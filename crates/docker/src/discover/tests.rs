@@ -4,7 +4,14 @@ use super::*;
 
 fn service(name: &str, containers: u32, dc: &str) -> Service {
     let labels = BTreeMap::from([("dc".to_string(), dc.to_string())]);
-    Service { name: name.into(), containers, labels, is_one_shot: false, joins: None }
+    Service {
+        name: name.into(),
+        containers,
+        labels,
+        is_one_shot: false,
+        joins: None,
+        is_fixed: false,
+    }
 }
 
 #[test]

@@ -150,6 +150,10 @@ pub enum Error {
     SweepHelper(Box<Error>),
     #[error(transparent)]
     EncodeLimits(serde_json::Error),
+    #[error("cannot copy the settings of its container: {0}")]
+    ContainerCopy(serde_json::Error),
+    #[error("cannot find image {image} for the deploy; build it, or correct its name: {reason}")]
+    NoImage { image: String, reason: String },
 
     /// No runtime for async work could be started.
     #[error(transparent)]

@@ -19,7 +19,9 @@ use super::load::Load;
 use super::protection::ProtectionCheck;
 use super::spec::{self, When};
 use super::timeline::Timeline;
-use super::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict, disks};
+use super::{
+    Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict, deploys, disks,
+};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Time};
@@ -57,6 +59,8 @@ pub enum NotTestedCode {
     PartOfTls,
     /// No check has read the data of a damaged node.
     UnreadDamage,
+    /// A deploy has replaced the nodes with the version that they already ran.
+    SameVersion,
 }
 
 impl NotTestedCode {
@@ -77,6 +81,7 @@ impl NotTestedCode {
             NotTestedCode::EventSource => "event-source",
             NotTestedCode::PartOfTls => "part-of-tls",
             NotTestedCode::UnreadDamage => "unread-damage",
+            NotTestedCode::SameVersion => "same-version",
         }
     }
 }
@@ -109,6 +114,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
         (NotTestedCode::PartOfTls, part_of_tls(run)),
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
+        (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     let all =
@@ -194,6 +200,12 @@ fn unsynced_writes(run: &Run, passed: &[Passed]) -> Option<String> {
 fn unread_damage(run: &Run, passed: &[Passed]) -> Option<String> {
     let nodes = disks::unread_nodes(run, passed.iter().any(|(check, _)| needs_durability(check)));
     (!nodes.is_empty()).then(|| disks::text::unread(nodes))
+}
+
+fn same_version(run: &Run) -> Option<String> {
+    let same = deploys::Deploy::all(run).filter(deploys::Deploy::is_same_version);
+    let faults = Vec::from_iter(same.map(|deploy| deploy.fault));
+    (!faults.is_empty()).then(|| deploys::text::same_version(&faults))
 }
 
 /// Whether a check fails if the system forgets an acknowledged write.

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::{NotTestedCode, text};
 use crate::delivery::untested_nodes;
-use crate::traffic::{NetworkFault, Reach, busy_routes, reach};
+use crate::traffic::{NetworkFault, Reach, busy_at_times, reach};
 use crate::window::Window;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::traffic::{Period, Route};
+use firedrill_record::history::traffic::Route;
 use firedrill_record::history::{FaultSpan, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -17,8 +17,6 @@ use firedrill_record::inventory::NodeId;
 const RETURN_TIME: Duration = Duration::from_secs(2);
 /// The traffic of this time before a fault shows whether its nodes were in use.
 const RECENT: Duration = Duration::from_secs(4);
-/// Fewer samples than this do not tell a light load from health checks.
-const BUSY_SAMPLES: usize = 4;
 
 pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
     let faults = |is_selected: fn(&NetworkFault) -> bool| {
@@ -47,7 +45,12 @@ fn unmeasured(run: &Run) -> Option<String> {
         false => fault.is_idle(),
     });
     let nodes = BTreeSet::from_iter(idle.flat_map(|fault| fault.unmeasured()));
-    (!nodes.is_empty()).then(|| text::unmeasured("the system felt each network fault", nodes))
+    let all = [
+        ("the system felt each network fault", nodes),
+        ("the load used each version", crate::deploys::unmeasured_nodes(run)),
+    ];
+    let (question, nodes) = all.into_iter().find(|(_, nodes)| !nodes.is_empty())?;
+    Some(text::unmeasured(question, nodes))
 }
 
 /// The nodes that had at most health checks before a fault stopped them, and those that served callers only before it.
@@ -97,12 +100,6 @@ fn unused_nodes(run: &Run) -> Option<String> {
         }
     }
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
-}
-
-/// The routes that were busy in some seconds of a period.
-fn busy_at_times<'a>(run: &Run, period: Period<'a>) -> BTreeSet<&'a Route> {
-    let parts = period.0.windows(BUSY_SAMPLES.min(period.0.len()).max(1));
-    parts.flat_map(|part| busy_routes(run, Period(part))).collect()
 }
 
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {

@@ -41,7 +41,9 @@ impl Recovery {
 fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
     let fault = result.fault.number();
     let mut figure = |what: &str, value: Duration| {
-        finding.figures.insert(format!("fault{fault}_{what}_ms"), millis(value));
+        // A deploy has a result for each replacement.
+        let longest = finding.figures.entry(format!("fault{fault}_{what}_ms")).or_default();
+        *longest = longest.max(millis(value));
     };
     if let Some((elapsed, resolution)) = result.recovery() {
         figure("recovery", elapsed);

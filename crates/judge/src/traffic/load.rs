@@ -1,6 +1,8 @@
 //! Tells the load from the traffic that nodes have without it: health checks, scrapes, and firedrill's queries for the
 //! leader.
 
+use std::collections::BTreeSet;
+
 use crate::load::Load;
 use crate::window::first_injection;
 use firedrill_record::history::Time;
@@ -22,6 +24,8 @@ const COUNT_SPREAD: f64 = 1.25;
 const SIZE_SPREAD: f64 = 1.5;
 /// More messages per second on one route are not health checks, but another load.
 const CHECK_RATE_MAX: f64 = 100.0;
+/// Fewer samples than this do not tell a light load from health checks.
+const BUSY_SAMPLES: usize = 4;
 
 /// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
 /// travel with heartbeats. In a drill without a load, all routes with traffic.
@@ -46,6 +50,12 @@ pub(crate) fn busy_routes<'a>(run: &Run, period: Period<'a>) -> Vec<&'a Route> {
     let all = period.flows().into_iter();
     let busy = all.filter(|flow| run.record.operations.is_empty() || is_busy(flow));
     busy.map(|(route, _)| route).collect()
+}
+
+/// The routes that were busy in some seconds of a period.
+pub(crate) fn busy_at_times<'a>(run: &Run, period: Period<'a>) -> BTreeSet<&'a Route> {
+    let parts = period.0.windows(BUSY_SAMPLES.min(period.0.len()).max(1));
+    parts.flat_map(|part| busy_routes(run, Period(part))).collect()
 }
 
 /// Whether a route has messages with this property in nearly each sample.

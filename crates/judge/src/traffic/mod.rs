@@ -19,7 +19,7 @@ use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
-pub(crate) use load::{Reach, busy_routes, reach, steady};
+pub(crate) use load::{Reach, busy_at_times, busy_routes, reach, steady};
 
 /// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
 /// arrival, and a caller may wait for a lost answer.

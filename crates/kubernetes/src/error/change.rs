@@ -44,6 +44,19 @@ pub enum ChangeError {
          {ready} are ready"
     )]
     RolloutTimeout { name: String, timeout: Duration, updated: i32, replicas: i32, ready: i32 },
+    #[error("the history of {0} lacks the revision for a rollback")]
+    NoRevision(String),
+    #[error("{0} is in the middle of a rollout; start the drill after that")]
+    RolloutInProgress(String),
+    #[error(
+        "cannot find image {image} for the deploy; push it, or correct its name: its pod {reason}"
+    )]
+    NoImage { image: String, reason: String },
+    #[error(
+        "{name} was changed after the drill's deploy, so firedrill did not roll it back; it may \
+         still have the drill's version, and revision {revision} is the one from before"
+    )]
+    Overtaken { name: String, revision: i64 },
     #[error("{name} was scaled to {replicas}, and {pods} pods are there")]
     ScaleDownTimeout { name: String, replicas: usize, pods: usize },
     #[error("{}", join(.0))]

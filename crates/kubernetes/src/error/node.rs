@@ -91,6 +91,11 @@ pub(crate) enum RolloutBlocker {
     OnDelete,
     #[error("its Deployment is paused: `kubectl rollout resume` it first")]
     Paused,
+    #[error("its StatefulSet replaces only the pods from its `partition`; set that to 0")]
+    Partition,
+    /// Only for a deploy.
+    #[error("its controller keeps no revision for a rollback; raise `revisionHistoryLimit`")]
+    NoHistory,
 }
 
 /// An agent could not be started, or failed.

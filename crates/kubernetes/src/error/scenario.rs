@@ -17,6 +17,8 @@ pub(crate) enum UnsupportedFault {
          `firedrill image`, and name it in `agent_image`"
     )]
     NoAgentImage,
+    #[error("a controller has one deploy at a time; let them follow each other, or combine them")]
+    OverlappingDeploys,
     #[error(
         "the Kubernetes API cannot do this to a Kubernetes node: define {} in the target's \
          `node_commands`",

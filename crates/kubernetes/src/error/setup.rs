@@ -18,11 +18,12 @@ use firedrill_target::restore_kubernetes::Kind;
 use firedrill_target::{Refused, TargetError, api};
 
 /// The faults that need no agent, and therefore work in every namespace. `kill` works better with one.
-pub(crate) const AGENTLESS_FAULTS: [&str; 14] = [
+pub(crate) const AGENTLESS_FAULTS: [&str; 15] = [
     "kill",
     "stop",
     "restart",
     "rolling-restart",
+    "deploy",
     "evict",
     "cordon",
     "drain",

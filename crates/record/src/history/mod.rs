@@ -5,6 +5,7 @@
 
 pub mod action;
 pub mod deliveries;
+pub mod deploys;
 mod detail;
 pub mod disks;
 pub mod encoding;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Action;
 use super::deliveries::Subscriptions;
+use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
@@ -64,6 +65,8 @@ pub struct Run {
     pub service_imitated: Option<String>,
     /// Power losses, stalled disks and damaged files, in order.
     pub disks: Vec<DiskObservation>,
+    /// The steps of deploys and of their rollbacks, in the order of their ends.
+    pub deploys: Vec<DeployStep>,
 }
 
 /// What a fault changed on one node.
@@ -177,6 +180,8 @@ pub enum Stage {
     Restore,
     /// The commands of `teardown` run.
     Teardown,
+    /// A command of a deploy's `before` runs, during the load. Only steps have this stage.
+    Migration,
 }
 
 /// A command of the scenario.
@@ -252,6 +257,8 @@ pub enum Entry {
     ServiceImitated(String),
     /// A fact about a fault of a disk.
     Disk(DiskObservation),
+    /// A step of a deploy.
+    Deploy(DeployStep),
 }
 
 impl From<Record> for Run {
@@ -272,6 +279,7 @@ impl From<Record> for Run {
             traffic: Traffic::default(),
             service_imitated: None,
             disks: vec![],
+            deploys: vec![],
         }
     }
 }
@@ -347,6 +355,7 @@ impl Run {
             Entry::Changes(changes) => self.changes.extend(changes),
             Entry::Protection(observation) => self.protection.push(observation),
             Entry::Disk(observation) => self.disks.push(observation),
+            Entry::Deploy(step) => self.deploys.push(step),
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),

@@ -18,6 +18,7 @@
 mod audit;
 mod axis;
 mod chart;
+mod deploys;
 mod lane;
 mod load;
 mod map;
@@ -96,6 +97,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
             "map": page.run.and_then(|run| map::map(run, limit, false)),
             "responses": page.run.map(people::responses),
+            "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
             "audit": audit::audit(page, limit),
         });

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
 use super::row::{Row, active_time};
+use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{Node, NodeId};
@@ -82,7 +83,32 @@ fn lane(axis: &Axis, run: &Run, node: &NodeId) -> Lane {
         _ => Bar::new(axis, span, "degraded", "other fault"),
     };
     let up = Bar { title: "up".into(), ..Bar::new(axis, (axis.from, axis.end()), "up", "") };
-    Lane::new(node.as_str(), [up].into_iter().chain(states.iter().map(bar)).chain(terms).collect())
+    let background = [up].into_iter().chain(versions(axis, run, node));
+    Lane::new(node.as_str(), background.chain(states.iter().map(bar)).chain(terms).collect())
+}
+
+/// A bar for each version of a node that a deploy has replaced.
+fn versions(axis: &Axis, run: &Run, node: &NodeId) -> Vec<Bar> {
+    let (mut starts, mut deployed) = (vec![], 0);
+    for step in run.deploys.iter().filter(|step| step.node() == Some(node)) {
+        deployed += if step.is_rollback { -1 } else { 1 };
+        let name = match &step.fact {
+            DeployFact::Replaced { before, after, .. } => {
+                let first = before.as_deref().filter(|_| starts.is_empty());
+                starts.extend(first.map(|name| (axis.from, "up", name)));
+                after
+            }
+            _ if step.is_rollback => "old version",
+            _ => "new version",
+        };
+        starts.push((step.to.as_secs_f64(), if deployed > 0 { "deployed" } else { "up" }, name));
+    }
+    let ends = starts.iter().skip(1).map(|(at, ..)| *at).chain([axis.end()]);
+    starts
+        .iter()
+        .zip(ends)
+        .map(|(&(from, kind, name), to)| Bar::new(axis, (from, to), kind, name))
+        .collect()
 }
 
 /// The most severe state at each time of the axis, as disjoint spans in order.

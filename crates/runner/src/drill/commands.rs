@@ -1,4 +1,4 @@
-//! Runs the scenario's commands for nodes: those of `initialize`, of `backup`, and of restores.
+//! Runs the scenario's commands for nodes: those of `initialize`, of `backup`, of restores, and of migrations.
 
 use std::collections::HashMap;
 use std::time::Duration;

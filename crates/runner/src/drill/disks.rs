@@ -90,8 +90,7 @@ impl Drill {
 
     /// Returns whether the node is down.
     async fn record_failure(&self, fault: u32, node: &NodeId) -> bool {
-        let Ok(disks) = self.disks() else { return false };
-        let Some(log) = disks.failure(node).await else { return false };
+        let Some(log) = self.target.failure(node).await else { return false };
         self.dead.lock().insert(node.clone());
         self.record_disk(fault, node, DiskFact::Down { log });
         true
@@ -374,9 +373,7 @@ impl Drill {
             }
         }
         for (node, condition) in &mut effect.conditions {
-            if let Ok(disks) = self.disks()
-                && disks.failure(node).await.is_some()
-            {
+            if self.target.failure(node).await.is_some() {
                 condition.life = Life::Killed;
                 effect.victims.push(node.clone());
                 self.record_disk(id, node, DiskFact::Restarted);

@@ -12,6 +12,7 @@ mod actions;
 mod admission;
 mod cleanup;
 mod commands;
+mod deploys;
 mod disks;
 mod gates;
 pub mod groups;
@@ -235,6 +236,7 @@ pub async fn run(
         subscribers: Mutex::default(),
         protection: Default::default(),
         disks: Default::default(),
+        deploys: Default::default(),
         reserve: Arc::default(),
         pace: Default::default(),
         scaling: Default::default(),
@@ -291,6 +293,7 @@ struct Drill {
     subscribers: Mutex<Option<Subscribers>>,
     protection: protection::State,
     disks: disks::State,
+    deploys: deploys::State,
     reserve: Arc<engine::Reserve>,
     pace: pace::State,
     scaling: scaling::State,

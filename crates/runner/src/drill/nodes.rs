@@ -16,7 +16,7 @@ use firedrill_target::{ClientNotice, Exit};
 /// names the node, so the command may also have killed it or deleted its pod.
 fn looks_requested(exit: Exit, is_named: bool) -> bool {
     match exit {
-        Exit::Code(0 | 143) | Exit::Signal(15) => true,
+        Exit::Code(0 | 143) | Exit::Signal(15) | Exit::Drained => true,
         Exit::Signal(9) | Exit::Deleted => is_named,
         Exit::Code(_) | Exit::Signal(_) => false,
     }

@@ -59,6 +59,8 @@ pub struct Reconciler {
     /// Environment of the user's `inject` commands: their processes are marked as part of the run.
     marked: CommandEnv,
     active: Mutex<BTreeMap<u32, Effect>>,
+    /// The faults that have ended, and whose versions stay.
+    kept: Mutex<BTreeSet<u32>>,
     pub command_targets: CommandTargets,
     pub excused: ExcusedNodes,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
@@ -103,13 +105,14 @@ impl Reconciler {
         let nodes = inventory.ids().map(|id| (id.clone(), Default::default())).collect();
         let (active, generation) = (Mutex::default(), AtomicU64::new(0));
         let marked = CommandEnv { guard, run: Some(run), folder: None };
-        let (command_targets, excused, stall_turn) = Default::default();
+        let (command_targets, excused, stall_turn, kept) = Default::default();
         Reconciler {
             target,
             clock,
             journal,
             marked,
             active,
+            kept,
             command_targets,
             excused,
             generation,
@@ -139,9 +142,10 @@ impl Reconciler {
         self.condition(node, &BTreeSet::new()).life == Condition::default().life
     }
 
-    /// Whether no active fault affects the node.
+    /// Whether no active fault affects the node, whatever its version.
     pub fn is_healthy(&self, node: &NodeId) -> bool {
-        self.condition(node, &BTreeSet::new()).is_healthy()
+        Condition { version: Default::default(), ..self.condition(node, &BTreeSet::new()) }
+            .is_healthy()
     }
 
     /// Whether an active fault delays or fails the syncs of the node.
@@ -171,7 +175,7 @@ impl Reconciler {
     /// Describes how a node is down, if it may be.
     async fn excuse(&self, node: &NodeId) -> Option<String> {
         let is_excused = self.excused.lock().iter().any(|(other, _)| other == node);
-        let failure = self.target.disks().filter(|_| is_excused)?.failure(node).await?;
+        let failure = is_excused.then(|| self.target.failure(node))?.await?;
         failure.split(';').next().map(String::from)
     }
 
@@ -183,6 +187,17 @@ impl Reconciler {
         }
         self.active().insert(id, effect);
         self.change(&nodes, Some(id)).await
+    }
+
+    /// Sets the effect of a fault that proceeds in steps, and applies it to the nodes of this step.
+    pub async fn update(&self, id: u32, effect: Effect, nodes: &[NodeId], adds: bool) -> Change {
+        self.active().insert(id, effect);
+        self.change(nodes, adds.then_some(id)).await
+    }
+
+    /// Ends a fault, and leaves its nodes as they are.
+    pub fn keep(&self, id: u32) {
+        self.kept.lock().insert(id);
     }
 
     /// Names the nodes that an injected `scale` has removed, because only the controller decides on them. Returns
@@ -211,7 +226,7 @@ impl Reconciler {
 
     /// The IDs of the active faults.
     pub fn active_faults(&self) -> BTreeSet<u32> {
-        self.active().keys().copied().collect()
+        &BTreeSet::from_iter(self.active().keys().copied()) - &self.kept.lock()
     }
 
     /// `injected`: the ID of the fault that this change injects, if it does.
@@ -423,7 +438,8 @@ impl Reconciler {
                 Err(_) => measured.insert(0, format!("`{line}` reports that the fault has ended")),
             }
         }
-        let nothing_else = Condition { commands: BTreeSet::new(), ..condition }.is_healthy();
+        let (commands, version) = Default::default();
+        let nothing_else = Condition { commands, version, ..condition }.is_healthy();
         if !active.is_empty() && nothing_else {
             // The custom fault may be the reason why the node does not respond. Only its `prove` command decides.
             let reason = why.take();

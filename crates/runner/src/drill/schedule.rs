@@ -68,6 +68,7 @@ impl Drill {
             .follow_plan(reconciler, systems, inventory, &mut timeline, &mut changes, commands)
             .await;
         *counts_from = timeline.counts_from;
+        self.deploys.ending.cancel();
         if let (Err(Abort::Interrupted), Some((_, Some(by)))) = (&result, self.stop.cause.get()) {
             self.record_action(Some(by), ActionKind::Stop);
         }
@@ -348,6 +349,9 @@ impl Drill {
     ) -> CompletedChange {
         let id = fault.id;
         self.review_restarts(reconciler).await;
+        if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_))) {
+            self.review_versions(None).await;
+        }
         let issued = self.clock.now();
         let mut leaders = find_leaders(systems, &fault).await;
         // People who ask for a follower mean one that runs.
@@ -380,6 +384,9 @@ impl Drill {
                 let change = reconciler.inject(id, effect.clone()).await;
                 self.begin_surge(id, surge.factor, fault.length, change).await
             }
+            Some(Spec::Deploy(spec)) => {
+                Box::pin(self.deploy(reconciler, systems, id, spec, effect.clone())).await
+            }
             Some(spec) if !spec.drive().is_healthy() => {
                 let injection =
                     self.inject_at_disks(reconciler, (id, fault.draw), &spec, effect.clone());
@@ -395,7 +402,8 @@ impl Drill {
 
     async fn heal(&self, reconciler: &Reconciler, systems: &Systems, id: u32) -> CompletedChange {
         self.emit(EventKind::Healing { id });
-        let change = match Box::pin(self.heal_at_disks(reconciler, id)).await {
+        let healed = Box::pin(self.heal_at_disks(reconciler, id)).await;
+        let change = match healed.or(Box::pin(self.roll_back(reconciler, id)).await) {
             Some(change) => change,
             None => Box::pin(self.restore_and_heal(reconciler, systems, id)).await,
         };
@@ -421,7 +429,8 @@ impl Drill {
             }
             Kind::Injection(effect) => {
                 self.samples.request_all();
-                let is_released = timeline.released.contains(&id);
+                timeline.failed.extend(self.has_deploy_stopped(id).then_some(id));
+                let is_released = timeline.released.contains(&id) || timeline.failed.contains(&id);
                 let length = if is_released { Duration::ZERO } else { span.planned_for };
                 let length = length.saturating_sub(self.heal_lead(id));
                 timeline.heals.insert((change.effective + length, id));

@@ -3,6 +3,7 @@
 //! The exception are the messages of serde's data model, such as an unknown field or an unexpected type: `decode` and
 //! the visitors word them.
 
+mod deploy;
 mod group;
 mod message;
 mod operation;
@@ -14,6 +15,7 @@ mod rule;
 mod syntax;
 mod value;
 
+pub use deploy::DeployError;
 pub use group::GroupError;
 pub use message::MessageError;
 pub use operation::OperationError;

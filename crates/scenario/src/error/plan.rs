@@ -175,6 +175,9 @@ pub enum NotAdmitted {
     /// Only planning checks what a restore may destroy.
     #[error("a fault with a restore must be in the scenario; add it to `on_demand`")]
     UnlistedRestore,
+    /// A deploy runs programs, and only planning checks what it may replace.
+    #[error("a fault that replaces nodes must be in the scenario; add it to `on_demand`")]
+    UnlistedReplacement,
     /// The load has neither the workers nor the schedule for it.
     #[error("the workload is not prepared for a surge; add one to `on_demand`")]
     UnpreparedSurge,

@@ -1,5 +1,6 @@
 //! Violations of the rules that involve several fields.
 
+use super::deploy::DeployError;
 use super::group::GroupError;
 use super::message::MessageError;
 use super::operation::OperationError;
@@ -31,6 +32,8 @@ pub enum RuleError {
     EmptyWindow,
     #[error(transparent)]
     Protection(ProtectionError),
+    #[error(transparent)]
+    Deploy(DeployError),
     #[error("expected one of {}, found none", list(.0))]
     NoneOf(Vec<&'static str>),
     #[error("expected one of {}, found several", list(.0))]

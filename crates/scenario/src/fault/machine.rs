@@ -156,6 +156,7 @@ impl Spec {
             Spec::Scale(Scale { group, .. }) | Spec::RolloutRestart(RolloutRestart { group }) => {
                 Some(group.as_ref().map(|group| group.as_str()))
             }
+            Spec::Deploy(deploy) => deploy.whole_group(),
             _ => None,
         }
     }

@@ -18,6 +18,7 @@ mod clients;
 mod clock_dns;
 mod command;
 mod datacenter;
+mod deploy;
 mod disks;
 mod link;
 mod link_faults;
@@ -43,6 +44,7 @@ pub use crate::place::{At, Place};
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::{Argv, Command};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
+pub use deploy::Deploy;
 pub use disks::{Damage, DiskStall, PowerLoss};
 pub use link::{BandwidthLimit, Latency, LinkEnds, Refusal};
 pub use link_faults::Direction;
@@ -50,7 +52,7 @@ pub use machine::{RolloutRestart, Scale, TaintFault};
 pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
 pub use partition::{Partition, Shape};
-pub use process::{Eviction, NodeRestart, Process, RollingRestart};
+pub use process::{Eviction, NodeRestart, Process, Restart, RollingRestart};
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
 };
@@ -89,9 +91,11 @@ pub enum Spec {
     /// Freeze processes (SIGSTOP). They keep their connections, but do nothing.
     Pause(Process),
     /// Restart processes gracefully: stop them as `stop` does, and start them again after `for`.
-    Restart(Process),
+    Restart(Restart),
     /// Restart nodes one after another, like an upgrade.
     RollingRestart(RollingRestart),
+    /// Replace nodes with another version, and keep their data. The heal is the rollback.
+    Deploy(Deploy),
     /// Isolate nodes from each other by silently dropping their traffic.
     Partition(Partition),
     /// Delay the traffic that nodes send or receive.
@@ -237,7 +241,11 @@ impl Spec {
             Spec::Crash(p) => Parts::process("crash", p, Life::Crashed),
             Spec::Stop(p) => Parts::process("stop", p, Life::Stopped),
             Spec::Pause(p) => Parts::process("pause", p, Life::Paused),
-            Spec::Restart(p) => Parts::process("restart", p, Life::Stopped),
+            Spec::Restart(r) => Parts::per_node("restart", r),
+            Spec::Deploy(d) => {
+                let description = d.describe(&d.selection().to_string());
+                Parts::new("deploy", &[d.selection()], description, |s| d.effect(s))
+            }
             Spec::RollingRestart(r) => {
                 let description = format!("restart {} one by one", r.nodes);
                 Parts::new("rolling-restart", from_ref(&r.nodes), description, |s| r.effect(s))

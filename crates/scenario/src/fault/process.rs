@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::nodes::Nodes;
+use super::resources::PerNodeFault;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::FaultError;
@@ -36,6 +37,29 @@ pub(super) fn life_effect(what: String, victims: Vec<NodeId>, life: Life) -> Eff
     let condition = Condition { life, ..Condition::default() };
     let conditions = victims.iter().map(|node| (node.clone(), condition.clone())).collect();
     Effect { what, victims, conditions }
+}
+
+/// Stop nodes gracefully, and start them again.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Restart {
+    /// The affected nodes.
+    pub nodes: Nodes,
+    /// Start a new container of the same version, at another address. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recreate: bool,
+}
+
+impl PerNodeFault for Restart {
+    fn nodes(&self) -> &Nodes {
+        &self.nodes
+    }
+    fn describe(&self, nodes: &str) -> String {
+        format!("{} {nodes}", if self.recreate { "recreate" } else { "restart" })
+    }
+    fn condition(&self) -> Condition {
+        Condition { life: Life::Stopped, recreate: self.recreate, ..Condition::default() }
+    }
 }
 
 /// A fault that asks for the eviction of nodes.

@@ -10,7 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Argv, At, Effect, Nodes, Spec};
+use super::{Argv, At, Deploy, Effect, Nodes, Spec};
 use crate::bounds;
 use crate::error::ProtectionError;
 use firedrill_record::quantity::Span;
@@ -124,7 +124,7 @@ pub enum RestorePhase {
     AfterStart,
 }
 
-fn name_default() -> String {
+pub(super) fn name_default() -> String {
     "restore".into()
 }
 
@@ -216,16 +216,30 @@ impl Spec {
         }
     }
 
+    /// The steps of its migration. Empty if it has none.
+    pub fn migration_steps(&self) -> &[RestoreStep] {
+        match self {
+            Spec::Deploy(Deploy { before: Some(before), .. }) => &before.0,
+            _ => &[],
+        }
+    }
+
+    /// Whether it needs a duration.
+    pub fn needs_length(&self) -> bool {
+        !self.is_restore() && !matches!(self, Spec::Deploy(Deploy { rollback: false, .. }))
+    }
+
     /// Whether it restores a backup.
     pub fn is_restore(&self) -> bool {
         !self.restore_steps().is_empty()
     }
 
-    /// The commands of its restore that run on this machine, to change them. `is_local`: so do the nodes.
+    /// The commands of its restore or migration that run on this machine, to change them. `is_local`: so do the nodes.
     pub fn restore_commands(&mut self, is_local: bool) -> Vec<&mut At<Argv>> {
         let (restore, cleanup) = match self {
             Spec::Disaster(disaster) => (&mut disaster.restore, None),
             Spec::RestoreCopy(copy) => (&mut copy.run, copy.cleanup.as_mut()),
+            Spec::Deploy(Deploy { before: Some(before), .. }) => (before, None),
             _ => return vec![],
         };
         let steps = restore.0.iter_mut().filter(|step| is_local || step.nodes.is_none());

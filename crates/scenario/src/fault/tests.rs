@@ -286,7 +286,7 @@ fn faults_round_trip_through_json() {
 #[test]
 fn catalogue_lists_all_faults_and_parameters() {
     let catalogue = catalogue();
-    assert_eq!(catalogue.len(), 41);
+    assert_eq!(catalogue.len(), 42);
     for entry in &catalogue {
         assert!(!entry.summary.is_empty(), "{entry:?}");
         assert!(!entry.parameters.is_empty() || entry.name == "rollout-restart", "{entry:?}");

@@ -19,7 +19,7 @@ use firedrill_record::history::{RateCurve, Time};
 use firedrill_record::quantity::Span;
 
 /// The faults whose own work takes an unknown time in addition to their `for`.
-const OUTLASTS_PLAN: [&str; 3] = ["rollout-restart", "disaster", "restore-copy"];
+const OUTLASTS_PLAN: [&str; 4] = ["deploy", "rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;
 /// With fewer registers, the load cannot keep one unchanged across a fault.

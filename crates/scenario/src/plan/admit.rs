@@ -10,7 +10,7 @@ use super::build::{UnsupportedReason, add_fault};
 use super::footprint::footprint;
 use crate::Scenario;
 use crate::error::{NotAdmitted, PlanError};
-use crate::fault::Spec;
+use crate::fault::{Restart, Spec};
 use firedrill_record::inventory::Inventory;
 
 const LENGTH_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -39,8 +39,14 @@ pub fn admit(
     fault: &Unplanned,
 ) -> Result<Vec<PlannedFault>, NotAdmitted> {
     let Unplanned { spec, id, at, length } = *fault;
-    if spec.is_restore() && scenario.all_faults().all(|(_, fault)| fault.value != *spec) {
-        return Err(NotAdmitted::UnlistedRestore);
+    let is_listed = scenario.all_faults().any(|(_, fault)| fault.value == *spec);
+    match spec {
+        _ if is_listed => {}
+        _ if spec.is_restore() => return Err(NotAdmitted::UnlistedRestore),
+        Spec::Deploy(_) | Spec::Restart(Restart { recreate: true, .. }) => {
+            return Err(NotAdmitted::UnlistedReplacement);
+        }
+        _ => {}
     }
     if matches!(spec, Spec::Surge(_)) && scenario.surge_factors().next().is_none() {
         return Err(NotAdmitted::UnpreparedSurge);
@@ -48,7 +54,7 @@ pub fn admit(
     if !scenario.drive_on_demand().covers(&spec.drive()) {
         return Err(NotAdmitted::UnpreparedDisks { fault: spec.name() });
     }
-    if length.is_zero() && !spec.is_restore() || length > LENGTH_MAX {
+    if length.is_zero() && spec.needs_length() || length > LENGTH_MAX {
         return Err(NotAdmitted::Length(length));
     }
     if spec.leaders().contains(&None) && scenario.workload.is_none() {

@@ -393,7 +393,7 @@ impl<'a> Builder<'a> {
             gate,
             expect,
             by_runner: (spec.is_restore()
-                || matches!(spec.value, Spec::Surge(_))
+                || matches!(spec.value, Spec::Surge(_) | Spec::Deploy(_))
                 || !spec.drive().is_healthy())
             .then(|| spec.value.clone().into()),
         };

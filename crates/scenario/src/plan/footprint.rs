@@ -17,8 +17,19 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
     let spec = written.and_then(|written| Spec::deserialize(&written.fault).ok());
     let has_two_sides = spec.is_some_and(|spec| spec.has_two_sides());
     // Leaders that lead to the same nodes count once.
-    let victims: BTreeSet<BTreeSet<_>> =
+    let mut victims: BTreeSet<BTreeSet<_>> =
         effects.iter().map(|effect| effect.victims.iter().cloned().collect()).collect();
+    let mut end = fault.end();
+    if let Some(Spec::Deploy(deploy)) = fault.by_runner.as_deref()
+        && !deploy.at_once
+    {
+        // One node is down at a time, also during the rollback.
+        let count = victims.iter().map(BTreeSet::len).max().unwrap_or_default() as u32;
+        let pauses = |count| deploy.pause().saturating_mul(count);
+        end = end.max(fault.at.saturating_add(pauses(count)));
+        end = end.saturating_add(pauses(count.saturating_sub(1) * u32::from(deploy.rollback)));
+        victims = victims.into_iter().flatten().map(|node| [node].into()).collect();
+    }
     let sides = effects.iter().filter(|_| has_two_sides).map(|effect| {
         (effect.victims.iter().cloned().collect(), effect.conditions.keys().cloned().collect())
     });
@@ -28,6 +39,6 @@ pub(super) fn footprint(fault: &PlannedFault, effects: &[Effect]) -> Footprint {
     };
     let (victims, sides) = (victims.into_iter().collect(), sides.collect());
     // A disaster has no planned length.
-    let end = fault.end().max(fault.at + std::time::Duration::from_nanos(1));
+    let end = end.max(fault.at + std::time::Duration::from_nanos(1));
     Footprint { at: fault.at, end, victims, sides, what }
 }

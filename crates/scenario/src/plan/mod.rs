@@ -89,7 +89,7 @@ pub struct PlannedFault {
     /// Its hypothesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// The fault as written, if the runner itself carries it out: a restore, a surge, or a fault of a drive.
+    /// The fault as written, if the runner itself carries it out: a restore, a surge, a deploy, or a fault of a drive.
     #[serde(skip)]
     pub by_runner: Option<Box<Spec>>,
 }

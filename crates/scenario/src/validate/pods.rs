@@ -69,7 +69,7 @@ impl Rules<'_> {
         self.refuse(text.place, RuleError::Pod(error));
     }
 
-    /// Checks that `scale` and `rollout-restart` each change one controller. Planning refuses nodes without one.
+    /// Checks that faults of a controller each change one controller. Planning refuses nodes without one.
     fn controller_faults(&mut self, sets: &[(Option<&str>, PodSet)]) {
         for (place, fault) in self.scenario.all_faults() {
             let Some(group) = Spec::controller_group(fault) else { continue };

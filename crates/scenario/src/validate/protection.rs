@@ -76,7 +76,12 @@ impl Rules<'_> {
     }
 
     /// `target`: that of the nodes for which the command runs.
-    fn placeholders(&mut self, command: &Initialize, target: Option<&Target>, is_disaster: bool) {
+    pub(super) fn placeholders(
+        &mut self,
+        command: &Initialize,
+        target: Option<&Target>,
+        is_disaster: bool,
+    ) {
         let is_inside = command.nodes.is_some();
         let has_value = |variable: &Variable| match (variable, target) {
             (Variable::Backups, _) => !is_inside || target.is_some_and(Target::is_created),

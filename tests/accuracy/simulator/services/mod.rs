@@ -1,10 +1,11 @@
-//! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks, and
-//! releases. They share their platform. Most also share their faults, which never overlap.
+//! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
+//! deploys, and releases. They share their platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
 pub mod backups;
 pub mod broker;
+pub mod deploys;
 pub mod disks;
 pub mod monitoring;
 mod platform;

@@ -16,6 +16,7 @@ use firedrill::history::{Call, Key, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, NodeId};
 use firedrill::scenario::Variable;
 use firedrill::target::disks::Disks;
+use firedrill::target::versions::RunningVersion;
 use firedrill::target::{Notice, Proof, Storage, Target, TargetError};
 use firedrill::workload::Error;
 use firedrill::workload::client::subscriber::{History, Server, Subscriber};
@@ -66,6 +67,15 @@ pub trait Behavior: Send + Sync {
 
     /// Learns the new condition of a node.
     fn change(&self, _node: &NodeId, _: &Condition, _now: Millis) {}
+
+    /// When a node is ready after its last change. `None`: never.
+    fn ready_at(&self, _: &NodeId) -> Option<Millis> {
+        Some(0.0)
+    }
+
+    fn version(&self, _: &NodeId) -> Option<RunningVersion> {
+        None
+    }
 
     /// Whether it answers a request that arrives now.
     fn serves(&self, _now: Millis) -> bool {
@@ -166,6 +176,11 @@ impl Target for Platform {
         Box::pin(async move {
             sleep(duration(ORDER_DELAY)).await;
             self.behavior.change(node, condition, self.now());
+            let ready_at =
+                self.behavior.ready_at(node).ok_or(TargetError::of_node(node, "not ready"))?;
+            if ready_at > self.now() {
+                sleep(duration(ready_at - self.now())).await;
+            }
             let mut faults = self.faults.lock().unwrap();
             let current = faults.last_mut().filter(|fault| fault.end == NEVER);
             match (current, condition.life == Life::Running) {
@@ -210,6 +225,14 @@ impl Target for Platform {
         Box::pin(async { self.behavior.traffic(self.now()) })
     }
 
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async { self.behavior.ready_at(node).is_none().then(|| "it ended".into()) })
+    }
+
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async { self.behavior.version(node) })
+    }
+
     fn storage(&self) -> Option<&dyn Storage> {
         Some(self)
     }
@@ -234,10 +257,6 @@ impl Disks for Platform {
 
     fn processes(&self, _: &NodeId) -> Result<Processes, TargetError> {
         Ok(Processes::OfRun("simulated".into()))
-    }
-
-    fn failure<'a>(&'a self, _: &'a NodeId) -> BoxFuture<'a, Option<String>> {
-        Box::pin(async { None })
     }
 }
 

@@ -48,6 +48,8 @@ pub(super) struct Timeline {
     pub held_since: Option<Time>,
     /// The faults whose heals a person has requested.
     pub released: BTreeSet<u32>,
+    /// The deploys that have failed, and are rolled back at once.
+    pub failed: BTreeSet<u32>,
     /// How much a hold may lengthen a fault.
     pub max_hold: Duration,
     /// The time that the system gets after a fault on demand.
@@ -87,6 +89,7 @@ impl Timeline {
             requested: BTreeMap::new(),
             held_since: None,
             released: BTreeSet::new(),
+            failed: BTreeSet::new(),
             max_hold: Duration::ZERO,
             recover: Duration::ZERO,
             is_steered: false,
@@ -224,12 +227,13 @@ impl Timeline {
     }
 
     /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
-    /// system gets the full recovery time again.
+    /// system gets the full recovery time again. Shortens it if the last fault was a deploy that failed.
     pub fn extend_recovery(&mut self, id: u32, healed: Time) {
         let is_demanded = self.is_steered && !self.is_planned(id);
         let rest = if is_demanded || self.is_finishing { self.recover } else { self.rest };
         let healed = self.held_since.map_or(healed, |since| since.min(healed));
-        if self.end.since(healed) < rest.mul_f64(0.9) {
+        let is_last = self.failed.contains(&id) && self.queued().next().is_none();
+        if is_last || self.end.since(healed) < rest.mul_f64(0.9) {
             self.end = healed + rest;
         }
     }

@@ -1,0 +1,114 @@
+//! Whether the load has used each version of a deploy. A version without traffic would pass whatever it does.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use super::{Deploy, text, until};
+use crate::traffic::busy_at_times;
+use firedrill_record::history::deploys::{DeployFact, DeployStep};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{NodeEventKind, Stage, Time};
+use firedrill_record::inventory::NodeId;
+
+/// What the record shows of the use of a node, from the least to the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Use {
+    None,
+    /// Its traffic was not measured, and the clients do not know which node has answered.
+    Unknown,
+    Some,
+}
+
+/// A time in which some nodes had to be in use.
+#[derive(Debug, Clone, Copy)]
+pub enum Requirement {
+    Old,
+    New,
+    /// One version, while both ran.
+    Mixed {
+        is_new: bool,
+    },
+    RolledBack,
+}
+
+/// A node, and the time in which it ran one version.
+type Term<'a> = (&'a NodeId, Range<Time>);
+
+fn use_of(run: &Run, (node, time): &Term) -> Use {
+    let operations = &run.record.operations;
+    let later = &operations[operations.partition_point(|o| o.invoked < time.start)..];
+    let mut sent =
+        later.iter().take_while(|o| o.invoked < time.end).filter(|o| o.stage == Stage::Load);
+    let period = run.traffic.within(time.start, time.end);
+    let is_busy = || busy_at_times(run, period).iter().any(|route| route.peer_of(node).is_some());
+    match sent.clone().any(|o| o.node.as_ref() == Some(node)) || is_busy() {
+        true => Use::Some,
+        // A time without a whole sample is too short, if the node is measured otherwise.
+        false
+            if period.measures(node) || period.0.is_empty() && run.traffic.all().measures(node) =>
+        {
+            Use::None
+        }
+        false if sent.next().is_none() && !operations.is_empty() => Use::None,
+        false => Use::Unknown,
+    }
+}
+
+/// When the node of a step ran the version that the step gave it.
+fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
+    let node = step.node()?;
+    let mut events = run.record.nodes.iter().filter(|e| e.node == *node && e.at >= step.from);
+    let from = match step.fact {
+        DeployFact::Replaced { .. } => step.to,
+        _ => events.find(|event| event.kind == NodeEventKind::Ready)?.at,
+    };
+    Some((node, from..until(run, step)))
+}
+
+fn uses(deploy: &Deploy) -> Vec<(Requirement, Use)> {
+    let (run, rollout) = (deploy.run, deploy.replacements(false));
+    let old = Vec::from_iter(
+        rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))),
+    );
+    let new = Vec::from_iter(rollout.filter_map(|step| term(run, step)));
+    let back = Vec::from_iter(deploy.replacements(true).filter_map(|step| term(run, step)));
+    let within = |terms: &[Term], time: &Range<Time>| {
+        let parts = terms
+            .iter()
+            .map(|(node, own)| (*node, own.start.max(time.start)..own.end.min(time.end)));
+        parts
+            .filter(|(_, part)| !part.is_empty())
+            .map(|part| use_of(run, &part))
+            .max()
+            .unwrap_or(Use::None)
+    };
+    let always = Time::ZERO..Time(u64::MAX);
+    let mut all = vec![(Requirement::New, within(&new, &always))];
+    // A standby gets traffic only when another node is replaced, and a canary's peers run the old version, too.
+    if deploy.replacements(false).count() > 1 || run.record.header.inventory.nodes().len() == 1 {
+        all.push((Requirement::Old, within(&old, &always)));
+    }
+    let pauses =
+        deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
+    if let Some((first, last)) = pauses.clone().next().zip(pauses.last()) {
+        for (is_new, terms) in [(true, &new), (false, &old)] {
+            all.push((Requirement::Mixed { is_new }, within(terms, &(first.from..last.to))));
+        }
+    }
+    all.extend((!back.is_empty()).then(|| (Requirement::RolledBack, within(&back, &always))));
+    all
+}
+
+/// Says which version got no traffic. A deploy that has ended early has other cases for that.
+pub(super) fn unused(deploy: &Deploy) -> Option<String> {
+    deploy.fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
+    let (requirement, _) = uses(deploy).into_iter().find(|(_, used)| *used == Use::None)?;
+    Some(text::unused(requirement))
+}
+
+/// The replaced nodes of which the record does not show whether the load has used them.
+pub(crate) fn unmeasured_nodes(run: &Run) -> BTreeSet<&NodeId> {
+    let unknown = Deploy::all(run)
+        .filter(|deploy| uses(deploy).iter().any(|(_, used)| *used == Use::Unknown));
+    unknown.flat_map(|deploy| &deploy.fault.nodes).collect()
+}

@@ -1,0 +1,269 @@
+//! Requests a version from a node's controller, and follows the rollout.
+//!
+//! Invariant: a pod may end without a fault only while its controller replaces the pods. A crash of the new version is
+//! a death.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use kube::api::{ListParams, LogParams};
+use tokio::time::{Instant, sleep};
+
+use super::discover::list_pods;
+use super::error::ChangeError;
+use super::member::Member;
+use super::pod::{Container, IMAGE_PULL_FAILURES, PodState};
+use super::restore::What;
+use super::revisions::{Rollback, Template, selector};
+use super::running_target::RunningTarget;
+use super::{controller, image_probe};
+use firedrill_core::condition::finding::{Finding, confirmed, refuted};
+use firedrill_core::condition::{Condition, Version};
+use firedrill_record::inventory::NodeId;
+use firedrill_target::TargetError;
+use firedrill_target::versions::{RolloutError, RunningVersion, short_digest};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The number of lines from the end of a log that a failure shows.
+const LOG_LINES: i64 = 8;
+
+impl RunningTarget {
+    fn template(&self, member: &Member) -> Option<Template<'_>> {
+        let (kind, name) = self.controller_of(&member.id)?;
+        Some(Template { cluster: &self.cluster, kind: *kind, name, run: &self.context.options.run })
+    }
+
+    /// The version that was last requested from a node's controller.
+    async fn requested_version(&self, member: &Member) -> Version {
+        let shared =
+            self.controller_of(&member.id).and_then(|key| self.controller_changes.get(key));
+        let Some(shared) = shared else { return Version::default() };
+        shared.changes().await.version.clone()
+    }
+
+    /// Fails if a controller could not complete a coming rollout and its rollback, or if an image does not exist.
+    pub(super) async fn check_versions(
+        &self,
+        upcoming: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), TargetError> {
+        let mut seen = vec![];
+        for (id, Condition { version, .. }) in
+            upcoming.iter().filter(|(_, c)| !c.version.is_original())
+        {
+            let member = self.member(id)?;
+            let Some(template) =
+                self.template(member).filter(|t| !seen.contains(&(t.kind, t.name)))
+            else {
+                continue;
+            };
+            seen.push((template.kind, template.name));
+            let status = controller::read_status(&self.cluster, template.kind, template.name).await;
+            let status = status.map_err(|e| member.failed(template.failed(e)))?;
+            if !status.is_observed || status.updated < status.replicas {
+                return Err(member.failed(ChangeError::RolloutInProgress(template.name.into())));
+            }
+            let pod = member.current.borrow().clone();
+            for image in version.releases().filter_map(|release| release.image.as_deref()) {
+                if let Some(reason) = image_probe::missing(&self.cluster, &pod, image).await {
+                    return Err(member.failed(ChangeError::NoImage { image: image.into(), reason }));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The journal's entry for a version.
+    pub(super) async fn version_change(&self, member: &Member, version: &Version) -> Option<What> {
+        let template = self.template(member).filter(|_| !version.is_original())?;
+        // The mark has the revision, too, so an entry without it still works.
+        let revision = async { template.earlier_revision(&template.read().await?).await };
+        Some(What::Version {
+            kind: template.kind,
+            name: template.name.into(),
+            revision: revision.await.ok(),
+        })
+    }
+
+    /// Starts a rollout or a rollback, unless the controller has this version.
+    pub(super) async fn request_version(
+        &self,
+        member: &Member,
+        version: &Version,
+    ) -> Result<(), ChangeError> {
+        let shared =
+            self.controller_of(&member.id).and_then(|key| self.controller_changes.get(key));
+        let Some((template, shared)) = self.template(member).zip(shared) else { return Ok(()) };
+        let mut changes = shared.changes().await;
+        if changes.version == *version && !changes.is_version_unknown {
+            return Ok(());
+        }
+        self.siblings(member).for_each(|node| node.is_replaced.store(true, Ordering::Release));
+        changes.is_version_unknown = true; // a failed request may have had an effect
+        if !version.is_original() {
+            let container = self.origins.get(&member.id).map(|origin| origin.container.as_str());
+            template.deploy(container.unwrap_or_default(), &version.combined()).await?;
+        } else if let Rollback::Overtaken(revision) = template.roll_back().await? {
+            let lapse = ChangeError::Overtaken { name: template.name.into(), revision }.to_string();
+            tracing::warn!("{lapse}");
+            self.machine_faults.lapses.add(lapse);
+        }
+        (changes.version, changes.is_version_unknown) = (version.clone(), false);
+        Ok(())
+    }
+
+    fn is_deployed(&self, pod: &PodState) -> bool {
+        pod.version.deployed_by == self.context.options.run
+    }
+
+    /// Waits until all pods of a node's controller have the requested version and are ready.
+    pub(super) async fn await_rollout(&self, member: &Member) -> Result<(), RolloutError> {
+        let Some(template) = self.template(member) else { return Ok(()) };
+        let other = |error| RolloutError::Other(member.failed(error));
+        let is_new = !self.requested_version(member).await.is_original();
+        let labels = selector(&template.read().await.map_err(other)?);
+        let timeout = self.context.options.ready_timeout;
+        let (mut progress, mut changed_at, mut waiting) = (vec![], Instant::now(), BTreeMap::new());
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let status = controller::read_status(&self.cluster, template.kind, template.name).await;
+            let pods = list_pods(&self.cluster, &labels, |pod| !super::pod::has_ended(pod)).await;
+            let limit = timeout + self.pod_termination_timeout();
+            let (status, pods) = match status.and_then(|status| Ok((status, pods?))) {
+                Err(e) if changed_at.elapsed() >= limit => return Err(other(template.failed(e))),
+                Err(_) => continue,
+                Ok((status, pods)) => (
+                    status,
+                    Vec::from_iter(pods.iter().map(|pod| self.context.options.pods.state(pod))),
+                ),
+            };
+            let has_version =
+                |pod: &PodState| pod.uid.is_empty() || self.is_deployed(pod) == is_new;
+            if status.is_complete
+                && pods.iter().all(has_version)
+                && self.siblings(member).all(|node| has_version(&node.current.borrow()))
+            {
+                self.siblings(member)
+                    .for_each(|node| node.is_replaced.store(false, Ordering::Release));
+                return Ok(());
+            }
+            let starting = Vec::from_iter(
+                pods.iter().filter(|pod| has_version(pod) && !pod.ready && !pod.terminating),
+            );
+            for pod in &starting {
+                // The time of a download does not count.
+                let since = *waiting
+                    .entry((pod.uid.clone(), pod.version.digest.is_empty()))
+                    .or_insert_with(Instant::now);
+                if since.elapsed() >= timeout {
+                    self.explain(member, pod, since.elapsed()).await?;
+                }
+            }
+            let current = Vec::from_iter(pods.iter().map(|pod| (pod.uid.clone(), pod.terminating)));
+            if std::mem::replace(&mut progress, current) != progress || !starting.is_empty() {
+                changed_at = Instant::now();
+            } else if changed_at.elapsed() >= limit + status.min_ready {
+                let controller::ControllerStatus { updated, replicas, ready, .. } = status;
+                let name = template.name.into();
+                return Err(other(ChangeError::RolloutTimeout {
+                    name,
+                    timeout: limit,
+                    updated,
+                    replicas,
+                    ready,
+                }));
+            }
+        }
+    }
+
+    /// Says why a new pod is not ready after this time. `Ok`: it still downloads its image.
+    async fn explain(
+        &self,
+        member: &Member,
+        pod: &PodState,
+        waited: Duration,
+    ) -> Result<(), RolloutError> {
+        let (mut reason, is_created) =
+            (pod.container.reason.to_string(), !pod.version.digest.is_empty());
+        let is_starting = !is_created
+            && ["ContainerCreating", "PodInitializing"].iter().any(|word| reason.contains(word));
+        if is_starting {
+            reason =
+                self.last_warning(pod).await.map_or(reason, |warning| format!("waits: {warning}"));
+        }
+        let is_unexplained = is_starting && reason == pod.container.reason.to_string();
+        if is_unexplained && waited < image_probe::PULL_TIMEOUT {
+            return Ok(());
+        }
+        if is_unexplained || IMAGE_PULL_FAILURES.iter().any(|failure| reason.contains(failure)) {
+            return Err(RolloutError::Other(
+                member.failed(ChangeError::NoImage { image: pod.version.image.clone(), reason }),
+            ));
+        }
+        let node = self.siblings(member).find(|node| node.current.borrow().uid == pod.uid);
+        let node = node.map_or_else(|| NodeId::new(pod.pod.clone()), |node| node.id.clone());
+        Err(RolloutError::NotReady(node, self.describe_failure(pod, &reason).await))
+    }
+
+    async fn last_warning(&self, pod: &PodState) -> Option<String> {
+        let params =
+            ListParams::default().fields(&format!("involvedObject.uid={},type=Warning", pod.uid));
+        self.context.events.list(&params).await.ok()?.items.pop()?.message
+    }
+
+    /// The state of a pod's container, and the end of its log.
+    pub(super) async fn describe_failure(&self, pod: &PodState, reason: &str) -> String {
+        let params = LogParams {
+            container: Some(pod.container.name.clone()),
+            tail_lines: Some(LOG_LINES),
+            ..LogParams::default()
+        };
+        let log = self.context.pods.logs(&pod.pod, &params).await.unwrap_or_default();
+        let log: String = log.lines().map(|line| format!("\n  {line}")).collect();
+        let Container { running, restarts, last_exit, .. } = &pod.container;
+        let reason = match last_exit {
+            Some(exit) => format!("was started {} times, and {exit}", restarts + 1),
+            None if *running => "runs, but is not ready within `ready.timeout`".into(),
+            None => reason.into(),
+        };
+        let announcement = if log.is_empty() { "" } else { "; the end of its log:" };
+        format!("its container {}{announcement}{log}", reason.replace('\n', " "))
+    }
+
+    pub(super) async fn version(&self, member: &Member) -> Option<RunningVersion> {
+        let pod =
+            Some(member.current.borrow().clone()).filter(|pod| pod.ready && !pod.terminating)?;
+        let is_deployed = self.is_deployed(&pod);
+        let release =
+            if is_deployed { self.requested_version(member).await } else { Version::default() };
+        let fingerprint = format!("{} {}", short_digest(&pod.version.digest), pod.version.settings);
+        Some(RunningVersion {
+            name: release.combined().label(&pod.version.image),
+            fingerprint,
+            is_deployed,
+        })
+    }
+
+    /// Reads the image of a node, in a drill with deploys.
+    pub(super) async fn prove_version(&self, member: &Member) -> Option<Finding> {
+        let (version, pod) =
+            (self.requested_version(member).await, member.current.borrow().clone());
+        let has_deploys = self.context.options.upcoming.iter().any(|c| !c.version.is_original());
+        if !has_deploys
+            || member.is_replaced.load(Ordering::Acquire)
+            || pod.version.digest.is_empty()
+        {
+            return None;
+        }
+        let (image, digest) = (&pod.version.image, short_digest(&pod.version.digest));
+        let text = format!(
+            "pod {} runs {}",
+            pod.pod,
+            version.combined().label(&format!("{image} ({digest})"))
+        );
+        match self.is_deployed(&pod) == version.is_original() {
+            true => Some(refuted(format!("pod {} does not have the requested version", pod.pod))),
+            false => Some(confirmed(text)),
+        }
+    }
+}

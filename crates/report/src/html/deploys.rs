@@ -1,0 +1,24 @@
+//! The phases and the steps of each deploy.
+
+use serde_json::{Value, json};
+
+use crate::layout::millis;
+use firedrill_judge::deploys::{Deploy, describe_step, phases};
+use firedrill_record::history::run::Run;
+
+/// An entry for each deploy.
+pub(super) fn deploys(run: &Run) -> Vec<Value> {
+    let entry = |deploy: Deploy| {
+        let rows = phases(&deploy).into_iter().map(|phase| {
+            let [p50, p99] = phase.latency_ms.map(|all| all.map(millis)).unwrap_or_default();
+            let length = millis(phase.to.since(phase.from).as_secs_f64() * 1e3);
+            json!([phase.name, length, phase.operations, phase.errors, p50, p99])
+        });
+        let steps = deploy.steps.iter().filter_map(|step| {
+            Some([super::axis::instant(step.from.as_secs_f64()), describe_step(step)?.0])
+        });
+        let (rows, steps) = (Vec::from_iter(rows), Vec::from_iter(steps));
+        json!({"number": deploy.fault.number(), "what": deploy.fault.what, "phases": rows, "steps": steps})
+    };
+    Deploy::all(run).map(entry).collect()
+}

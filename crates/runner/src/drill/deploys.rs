@@ -1,0 +1,331 @@
+//! Injects and heals the fault `deploy`: adds the version to the conditions of its nodes one after the other, and
+//! removes it in the same way.
+//!
+//! The fault counts from the start of its first step, because users feel each one. A controller of Kubernetes gets the
+//! conditions of all nodes together, and decides on the order itself.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use super::Drill;
+use super::commands::Purpose;
+use super::groups::Systems;
+use super::reconcile::Reconciler;
+use crate::error::Abort;
+use firedrill_core::condition::Version;
+use firedrill_core::event::EventKind;
+use firedrill_record::history::deploys::{DeployFact, DeployStep};
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::{Change, Evidence, Time};
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::TargetKind;
+use firedrill_scenario::fault::{Deploy, Effect};
+use firedrill_target::versions::{RolloutError, RunningVersion};
+
+/// How often the nodes are examined during a pause or a controller's rollout.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The parts of a drill's state that only this module changes.
+#[derive(Default)]
+pub(super) struct State {
+    /// Cancelled when the plan has ended. A rollout stops then, and a rollback makes no pauses.
+    pub ending: CancellationToken,
+    active: Mutex<BTreeMap<u32, Rollout>>,
+    /// The deploys that have started, in order. Each has its nodes until it is healed.
+    started: Mutex<Vec<(u32, Vec<NodeId>)>>,
+    /// The last replacement of each node, until another fault starts: its fault, and whether it was a rollback.
+    replaced: Mutex<BTreeMap<NodeId, (u32, bool)>>,
+}
+
+/// A deploy in one direction.
+struct Rollout {
+    id: u32,
+    spec: Deploy,
+    /// It has the conditions of the nodes that have the version now.
+    effect: Effect,
+    is_rollback: bool,
+    /// Whether a step has failed, or the drill has interrupted it.
+    has_stopped: bool,
+    evidence: Vec<Evidence>,
+    unproven: Option<String>,
+}
+
+impl Drill {
+    fn has_controller(&self) -> bool {
+        self.options.plan.target == TargetKind::Kubernetes.to_string()
+    }
+
+    fn record_deploy(&self, rollout: &Rollout, from: Time, fact: DeployFact) {
+        let times = [from, self.clock.now()];
+        self.emit(EventKind::Deploy(DeployStep::new(rollout.id, rollout.is_rollback, times, fact)));
+    }
+
+    /// Whether a deploy has failed, so that it is healed at once.
+    pub(super) fn has_deploy_stopped(&self, id: u32) -> bool {
+        self.deploys.active.lock().get(&id).is_some_and(|rollout| rollout.has_stopped)
+    }
+
+    pub(super) async fn deploy(
+        &self,
+        reconciler: &Reconciler,
+        systems: &Systems,
+        id: u32,
+        spec: Deploy,
+        mut effect: Effect,
+    ) -> Change {
+        let (nodes, mut planned) = (effect.victims.clone(), std::mem::take(&mut effect.conditions));
+        let version = Version([(self.await_turn(id, &nodes).await, spec.release())].into());
+        planned.values_mut().for_each(|condition| condition.version = version.clone());
+        let (issued, batches) = (self.clock.now(), self.batches(&spec, nodes));
+        let (is_rollback, has_stopped, evidence, unproven) = Default::default();
+        let mut rollout =
+            Rollout { id, spec, effect, is_rollback, has_stopped, evidence, unproven };
+        // The drill heals only the faults that the reconciler knows.
+        reconciler.update(id, rollout.effect.clone(), &[], true).await;
+        self.migrate(systems, &mut rollout).await;
+        for (number, batch) in (1..).zip(&batches) {
+            if self.deploys.ending.is_cancelled() && !rollout.has_stopped {
+                rollout.unproven = Some("the drill ended during the rollout".into());
+                rollout.has_stopped = true;
+            }
+            if rollout.has_stopped {
+                break;
+            }
+            rollout.effect.conditions.extend(batch.iter().filter_map(|n| planned.remove_entry(n)));
+            self.replace(reconciler, &mut rollout, batch).await;
+            self.pause(&mut rollout, number < batches.len()).await;
+        }
+        let change = rollout.change([issued, issued, self.clock.now()]);
+        self.deploys.active.lock().insert(id, rollout);
+        change
+    }
+
+    /// Returns the position of a deploy. A controller has only one earlier revision for the journal, so its deploys
+    /// wait for each other.
+    async fn await_turn(&self, id: u32, nodes: &[NodeId]) -> u32 {
+        loop {
+            {
+                let mut started = self.deploys.started.lock();
+                let mut busy = started.iter().flat_map(|(_, others)| others);
+                let waits = self.has_controller() && busy.any(|node| nodes.contains(node));
+                if !waits || self.deploys.ending.is_cancelled() {
+                    started.push((id, nodes.to_vec()));
+                    return started.len() as u32;
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// The nodes that are replaced together, in order.
+    fn batches(&self, spec: &Deploy, nodes: Vec<NodeId>) -> Vec<Vec<NodeId>> {
+        let is_together =
+            spec.at_once || self.has_controller() || self.deploys.ending.is_cancelled();
+        let size = if is_together { nodes.len().max(1) } else { 1 };
+        nodes.chunks(size).map(<[NodeId]>::to_vec).collect()
+    }
+
+    async fn migrate(&self, systems: &Systems, rollout: &mut Rollout) {
+        let (target, nodes) = (self.target.as_ref(), &rollout.effect.victims.clone());
+        let purpose = Purpose { stage: Stage::Migration, target, nodes, are_down: false };
+        for step in rollout.spec.before.clone().into_iter().flat_map(|steps| steps.0) {
+            let (from, end) = (self.clock.now(), self.deploys.ending.cancelled());
+            let Some(result) = self.run_command(&step.command(), purpose, systems, end).await
+            else {
+                rollout.unproven = Some(Abort::Interrupted.to_string());
+                rollout.has_stopped = true;
+                return;
+            };
+            let error = result.err().map(|error| error.to_string());
+            rollout.has_stopped = error.is_some();
+            self.record_deploy(rollout, from, DeployFact::Migration { name: step.name, error });
+            if rollout.has_stopped {
+                return;
+            }
+        }
+    }
+
+    /// Applies the rollout's conditions to these nodes, and waits until they are ready.
+    async fn replace(&self, reconciler: &Reconciler, rollout: &mut Rollout, nodes: &[NodeId]) {
+        self.review_versions(Some(nodes)).await;
+        let before = join_all(nodes.iter().map(|node| self.target.version(node))).await;
+        let mut before = BTreeMap::from_iter(nodes.iter().zip(before));
+        let (from, effect, is_new) =
+            (self.clock.now(), rollout.effect.clone(), !rollout.is_rollback);
+        let mut change = reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
+        if self.has_controller() && change.unproven.is_none() {
+            self.follow_controller(rollout, from, &mut before).await;
+            if !(rollout.has_stopped && is_new) {
+                change = reconciler.update(rollout.id, effect, nodes, is_new).await;
+            }
+        }
+        for (node, before) in before.into_iter().filter(|_| !self.has_controller()) {
+            let is_running = reconciler.is_running(node);
+            let failure = self.target.failure(node).await.filter(|_| change.unproven.is_some());
+            let fact = match (failure, self.target.version(node).await) {
+                (Some(cause), _) => DeployFact::NotReady { node: node.clone(), cause },
+                _ if !is_running => DeployFact::Deferred { node: node.clone() },
+                (None, Some(after)) if change.unproven.is_none() => {
+                    self.note_replaced(rollout, node, before, after)
+                }
+                _ => continue,
+            };
+            if matches!(fact, DeployFact::NotReady { .. }) {
+                // The step has the cause and the log.
+                change.unproven = Some(format!("{node} did not become ready"));
+            }
+            let step = DeployStep::new(rollout.id, !is_new, [from, change.effective], fact);
+            self.emit(EventKind::Deploy(step));
+        }
+        rollout.evidence.extend(change.evidence);
+        rollout.has_stopped |= change.unproven.is_some();
+        rollout.unproven = rollout.unproven.take().or(change.unproven);
+    }
+
+    fn note_replaced(
+        &self,
+        rollout: &Rollout,
+        node: &NodeId,
+        before: Option<RunningVersion>,
+        after: RunningVersion,
+    ) -> DeployFact {
+        self.deploys.replaced.lock().insert(node.clone(), (rollout.id, rollout.is_rollback));
+        self.test_restored(std::slice::from_ref(node));
+        let is_same = before.as_ref().is_some_and(|old| old.fingerprint == after.fingerprint);
+        let (node, before) = (node.clone(), before.map(|old| old.name));
+        DeployFact::Replaced { node, before, after: after.name, is_same }
+    }
+
+    /// Records each node that the controller replaces, until it is done.
+    async fn follow_controller(
+        &self,
+        rollout: &mut Rollout,
+        mut from: Time,
+        waiting: &mut BTreeMap<&NodeId, Option<RunningVersion>>,
+    ) {
+        let (Some(first), is_new) = (waiting.keys().next().copied(), !rollout.is_rollback) else {
+            return;
+        };
+        waiting.retain(|_, before| before.as_ref().is_none_or(|old| old.is_deployed != is_new));
+        let mut end = self.target.await_rollout(first);
+        let result = loop {
+            let result = tokio::select! {
+                biased;
+                result = &mut end => Some(result),
+                () = self.deploys.ending.cancelled(), if is_new => {
+                    rollout.unproven = Some("the drill ended during the rollout".into());
+                    rollout.has_stopped = true;
+                    return;
+                }
+                () = sleep(POLL_INTERVAL) => None,
+            };
+            let count = waiting.len();
+            for node in Vec::from_iter(waiting.keys().copied()) {
+                let after = self.target.version(node).await.filter(|v| v.is_deployed == is_new);
+                let Some(after) = after else { continue };
+                let fact = self.note_replaced(rollout, node, waiting.remove(node).flatten(), after);
+                self.record_deploy(rollout, from, fact);
+            }
+            from = if waiting.len() < count { self.clock.now() } else { from };
+            if let Some(result) = result {
+                break result;
+            }
+        };
+        rollout.has_stopped |= result.is_err();
+        match result {
+            Ok(()) => {}
+            Err(RolloutError::NotReady(node, cause)) => {
+                rollout.unproven = Some(format!("{node} did not become ready"));
+                self.record_deploy(rollout, from, DeployFact::NotReady { node, cause });
+            }
+            Err(RolloutError::Other(error)) => rollout.unproven = Some(error.to_string()),
+        }
+    }
+
+    /// Waits after a replacement. A node that dies meanwhile stops the rollout. `is_mixed`: other nodes follow.
+    async fn pause(&self, rollout: &mut Rollout, is_mixed: bool) {
+        let (from, pause) = (self.clock.now(), rollout.spec.pause());
+        let has_died = || {
+            let dead = self.dead.lock().clone();
+            let own = (rollout.id, rollout.is_rollback);
+            self.deploys.replaced.lock().iter().any(|(node, by)| *by == own && dead.contains(node))
+        };
+        let is_over = || rollout.has_stopped || self.deploys.ending.is_cancelled() || has_died();
+        while self.clock.now() < from + pause && !is_over() {
+            sleep(POLL_INTERVAL.min((from + pause).since(self.clock.now()))).await;
+        }
+        let (has_died, is_complete) = (has_died(), !is_over());
+        rollout.has_stopped |= has_died;
+        if is_mixed && is_complete && !pause.is_zero() {
+            self.record_deploy(rollout, from, DeployFact::Pause);
+        }
+    }
+
+    /// Records the logs of nodes that have died since their replacement. Called before they are replaced again, and for
+    /// all nodes (`None`) before each other fault and after the load, because later ends have other causes.
+    pub(super) async fn review_versions(&self, only: Option<&[NodeId]>) {
+        let is_selected = |node: &NodeId, _: &mut _| only.is_none_or(|only| only.contains(node));
+        let replaced = Vec::from_iter(self.deploys.replaced.lock().extract_if(.., is_selected));
+        for (node, (fault, is_rollback)) in replaced {
+            let is_dead = self.dead.lock().contains(&node);
+            if is_dead && let Some(cause) = self.target.failure(&node).await {
+                let (times, fact) = ([self.clock.now(); 2], DeployFact::Died { node, cause });
+                self.emit(EventKind::Deploy(DeployStep::new(fault, is_rollback, times, fact)));
+            }
+        }
+    }
+
+    /// Heals a fault, if it is a deploy.
+    pub(super) async fn roll_back(&self, reconciler: &Reconciler, id: u32) -> Option<Change> {
+        let mut rollout = self.deploys.active.lock().remove(&id)?;
+        let (issued, has_failed) = (self.clock.now(), rollout.has_stopped);
+        let change = if rollout.spec.rollback || has_failed {
+            (rollout.is_rollback, rollout.has_stopped, rollout.unproven) = (true, false, None);
+            let mut nodes = rollout.effect.victims.clone();
+            nodes.retain(|node| rollout.effect.conditions.contains_key(node));
+            // The node that has failed is down, so it returns first.
+            nodes.rotate_right(usize::from(has_failed).min(rollout.effect.conditions.len()));
+            let batches = self.batches(&rollout.spec, nodes);
+            for (number, batch) in (1..).zip(&batches) {
+                rollout.effect.conditions.retain(|node, _| !batch.contains(node));
+                self.replace(reconciler, &mut rollout, batch).await;
+                // Replacing further nodes would only turn a failure into an outage.
+                if rollout.has_stopped && !has_failed {
+                    break;
+                }
+                if number < batches.len() && !has_failed {
+                    self.pause(&mut rollout, true).await;
+                }
+            }
+            let effective = self.clock.now();
+            if batches.is_empty() {
+                let nodes = &rollout.effect.victims;
+                rollout.evidence =
+                    reconciler.update(id, rollout.effect.clone(), nodes, false).await.evidence;
+            }
+            rollout.change([issued, effective, self.clock.now()])
+        } else {
+            reconciler.update(id, rollout.effect.clone(), &rollout.effect.victims, false).await
+        };
+        reconciler.keep(id);
+        self.deploys
+            .started
+            .lock()
+            .iter_mut()
+            .filter(|(other, _)| *other == id)
+            .for_each(|own| own.1.clear());
+        Some(change)
+    }
+}
+
+impl Rollout {
+    fn change(&mut self, [issued, effective, measured]: [Time; 3]) -> Change {
+        let (evidence, unproven) = (std::mem::take(&mut self.evidence), self.unproven.clone());
+        Change { issued, effective, measured, evidence, unproven }
+    }
+}

@@ -1,0 +1,122 @@
+//! Deploys and recreated containers in the drill's own Compose project.
+
+use rustix::process::Signal;
+
+use crate::recovery::{assert_no_volume, command, home};
+use firedrill_testkit::containers::docker;
+use firedrill_testkit::{Home, RunOutput};
+
+/// Redis with two replicas of its service, an anonymous volume and two networks. It logs what its image sets.
+const COMPOSE: &str = r#"services:
+  db:
+    image: firedrill/redis
+    scale: 2
+    entrypoint: [sh, -c, 'echo "release $$RELEASE"; exec redis-server --protected-mode no $$FLAGS']
+    volumes: [/var/lib/redis]
+    networks: [a, b]
+    restart: always
+networks: {a: {}, b: {}}
+"#;
+
+/// Writes `s.yaml`, whose clients use `db-1`.
+fn redis(faults: &str) -> Option<Home> {
+    let home = home()?;
+    home.write("compose.yaml", COMPOSE);
+    let scenario = format!(
+        "name: deploy
+target: {{docker: {{compose: compose.yaml, ports: {{client: 6379}}, groups: {{used: [db-1]}}}}}}
+workload: {{group: used, client: redis, model: set, rate: 30/s, keys: 2}}
+steady_state: {{window: 1s, success: 50%, rate: 30%}}
+faults: [{faults}]
+checks: [lost-writes]
+recover: 4s
+"
+    );
+    home.write("s.yaml", &scenario);
+    Some(home)
+}
+
+fn run(home: &Home, settings: &[&str]) -> RunOutput {
+    let volumes = || docker("volume ls --quiet --filter dangling=true");
+    let before = volumes();
+    let output = home.run_until_conclusive(|| command(home, "s.yaml", settings));
+    assert_no_volume(home);
+    firedrill_testkit::eventually("no volume is left", || {
+        let after = volumes();
+        after.lines().find(|name| !before.contains(name)).map_or(Ok(()), |name| Err(name.into()))
+    });
+    output
+}
+
+fn read(home: &Home, file: &str) -> String {
+    std::fs::read_to_string(home.runs().pop().unwrap().join(file)).unwrap()
+}
+
+#[test]
+fn one_replica_gets_another_image_and_keeps_its_data() {
+    let faults = "{at: 2s, for: 5s, inject: {deploy: {nodes: db-1, image: 'firedrill/redis-of-tests:2'}}}, \
+                  {at: 16s, for: 1s, inject: {restart: {nodes: db-1, recreate: true}}}";
+    let Some(home) = redis(faults) else { return };
+    let base = docker("create --env RELEASE=2 firedrill/redis");
+    docker(&format!("commit {} firedrill/redis-of-tests:2", base.trim()));
+    docker(&format!("rm {}", base.trim()));
+    run(&home, &[]).expect(0, &["runs firedrill/redis-of-tests:2", "ok    lost-writes"]);
+    let releases = |node: &str| {
+        let log = read(&home, &format!("nodes/{node}.log"));
+        Vec::from_iter(
+            log.lines().filter_map(|line| Some(line.split_once("Z release")?.1.trim().to_string())),
+        )
+    };
+    assert_eq!(
+        (releases("db-1"), releases("db-2").len()),
+        (["", "2", "", ""].map(String::from).into(), 1)
+    );
+    assert!(read(&home, "report.json").contains("its new container has moved from"));
+}
+
+#[test]
+fn crash_loop_fails_with_its_log_and_a_missing_image_injects_nothing() {
+    let Some(home) = redis("{at: 2s, for: 10m, inject: {deploy: {env: {FLAGS: --unknown}}}}")
+    else {
+        return;
+    };
+    run(&home, &["target.docker.ready.timeout=8s"]).expect(
+        1,
+        &["the new version does not start on db-1", "Bad directive", "db-1 was rolled back"],
+    );
+    let image = "faults.0.inject.deploy={image: 'localhost:1/missing'}";
+    let output = home.start_command(command(&home, "s.yaml", &[image])).end();
+    let output = output.expect(3, &["cannot find image localhost:1/missing"]);
+    assert!(!output.out.contains("load begins"), "{}", output.out);
+}
+
+#[test]
+fn nothing_remains_after_sigkill_during_a_rollout() {
+    let Some(home) =
+        redis("{at: 2s, for: 10m, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")
+    else {
+        return;
+    };
+    let mut drill = home.start_command(command(&home, "s.yaml", &[]));
+    drill.wait_for("db-1 was replaced");
+    drill.signal(Signal::KILL);
+    assert_no_volume(&home);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn new_format_of_the_chat_fails_only_while_both_versions_run() {
+        let Some(home) = home() else { return };
+        let output =
+            home.run_until_conclusive(|| command(&home, "scenarios/chat-api/new-format.yaml", &[]));
+        let output =
+            output.expect(1, &["FAIL  availability", "in phase mixed", "ok    lost-writes"]);
+        assert!(
+            !output.out.contains("in phase new") && !output.out.contains("in phase old"),
+            "{}",
+            output.out
+        );
+    }
+}
