@@ -7,13 +7,15 @@ POST /rooms/ROOM/messages   stores {"text": "..."}, and answers 201 after the co
 GET  /rooms/ROOM/messages   answers {"messages": [{"id": 1, "text": "..."}]}
 GET  /health                answers 200
 
-With FORMAT=2, it is a second version that stores each text in an envelope, and reads both formats.
+With FORMAT=2, it is a second version. That stores each text in an envelope, which the first version cannot read.
+With DRAIN_SECONDS, it fails its health check for that long after SIGTERM, and ends only then.
 """
 
 import contextlib
 import json
 import os
 import re
+import signal
 import sys
 import threading
 import time
@@ -28,7 +30,9 @@ SCHEMA = """
 """
 INSERT = "INSERT INTO messages (room, text) VALUES (%s, %s) RETURNING id"
 SELECT = "SELECT id, text FROM messages WHERE room = %s ORDER BY id"
-ENVELOPE = "v2:" if os.environ.get("FORMAT") == "2" else ""
+ENVELOPE = "v2:"
+HAS_ENVELOPES = os.environ.get("FORMAT") == "2"
+draining = threading.Event()
 
 
 class Database:
@@ -113,18 +117,26 @@ class Handler(BaseHTTPRequestHandler):
     def route(self) -> tuple[int, object]:
         body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
         if self.path == "/health":
-            return 200, {}
+            return 503 if draining.is_set() else 200, {}
         room = re.fullmatch("/rooms/([^/]+)/messages", self.path)
         if not room:
             return 404, {"error": "not found"}
         if self.command == "POST":
-            rows = self.database.query(INSERT, room[1], ENVELOPE + str(json.loads(body)["text"]))
+            text = str(json.loads(body)["text"])
+            rows = self.database.query(INSERT, room[1], ENVELOPE + text if HAS_ENVELOPES else text)
             return 201, {"id": rows[0][0]}
         rows = self.database.query(SELECT, room[1])
+        if not HAS_ENVELOPES and any(text.startswith(ENVELOPE) for _, text in rows):
+            return 500, {"error": "unknown format of a message"}
         return 200, {"messages": [{"id": number, "text": text.removeprefix(ENVELOPE)} for number, text in rows]}
 
     def log_request(self, code: int | str = "-", size: int | str = "-") -> None:
         pass
+
+
+def drain(*_: object) -> None:
+    draining.set()
+    threading.Timer(float(os.environ["DRAIN_SECONDS"]), os._exit, [0]).start()
 
 
 def main(listen: str, databases: str) -> None:
@@ -136,6 +148,8 @@ def main(listen: str, databases: str) -> None:
         except psycopg2.Error as error:
             print("waiting for the database:", error, file=sys.stderr)
             time.sleep(1)
+    if "DRAIN_SECONDS" in os.environ:
+        signal.signal(signal.SIGTERM, drain)
     host, port = listen.rsplit(":", 1)
     ThreadingHTTPServer.request_queue_size = 1000
     ThreadingHTTPServer((host, int(port)), Handler).serve_forever()

@@ -2,6 +2,7 @@
 #
 # THIS DRILL FAILS, as intended: the second version of the chat API stores messages in a format that the first one
 # cannot read. Each version works alone, so only the phase `mixed` has errors.
+# With the same format, it passes: --set faults.0.inject.deploy.env.FORMAT=1
 #
 # Needs Docker:
 #
@@ -12,7 +13,7 @@ description: Users can read their messages during a release.
 labels: {expected: fail}
 target:
   docker:
-    compose: compose.yaml
+    compose: [compose.yaml, compose-draining.yaml]
     ports: {client: {lb: 80, api1: 8080, api2: 8080}}
     groups: {lb: [lb], api: [api1, api2]}
 workload:
@@ -29,4 +30,4 @@ faults:
   - {at: 10s, inject: {deploy: {group: api, env: {FORMAT: "2"}, pause: 10s, rollback: false}}}
 checks:
   - lost-writes
-  - availability: {at_least: 99%, when: faulted}
+  - availability: {at_least: 99.5%, when: faulted}

@@ -109,14 +109,19 @@ mod long {
     #[test]
     fn new_format_of_the_chat_fails_only_while_both_versions_run() {
         let Some(home) = home() else { return };
-        let output =
-            home.run_until_conclusive(|| command(&home, "scenarios/chat-api/new-format.yaml", &[]));
-        let output =
-            output.expect(1, &["FAIL  availability", "in phase mixed", "ok    lost-writes"]);
-        assert!(
-            !output.out.contains("in phase new") && !output.out.contains("in phase old"),
+        let run = |settings| {
+            home.run_until_conclusive(|| {
+                command(&home, "scenarios/chat-api/new-format.yaml", settings)
+            })
+        };
+        let output = run(&[])
+            .expect(1, &["FAIL  availability", "status 500", "phase mixed", "ok    lost-writes"]);
+        assert_eq!(
+            output.out.matches("phase mixed").count() + output.out.matches("phase new").count(),
+            1,
             "{}",
             output.out
         );
+        run(&["faults.0.inject.deploy.env.FORMAT=1"]).expect(0, &[]);
     }
 }

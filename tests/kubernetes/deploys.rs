@@ -150,6 +150,9 @@ mod long {
             "s.yaml",
             &scenario.replace("at_least: 30%", "at_least: 100%").replace("20/s", "100/s"),
         );
+        let grace = r#"{"spec":{"template":{"spec":{"terminationGracePeriodSeconds":8}}}}"#;
+        members.kubectl(&format!("patch deployment web -p {grace}"));
+        members.kubectl("rollout status deployment/web");
         run(&members).expect(0, &[]);
         let exits =
             r#"["/busybox","sh","-c","trap exit TERM; /busybox httpd -f -p 8080 -h /www & wait"]"#;

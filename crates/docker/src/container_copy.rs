@@ -108,7 +108,10 @@ impl Original {
         let endpoint = |(name, old): (&String, &Value)| {
             let aliases =
                 Vec::from_iter(items(&old["Aliases"]).filter(|alias| !self.is_own_id(alias)));
-            let settings = json!({"Aliases": aliases, "IPAMConfig": old["IPAMConfig"], "Links": old["Links"], "DriverOpts": old["DriverOpts"]});
+            let mut settings = json!({"Aliases": aliases});
+            for key in ["IPAMConfig", "Links", "DriverOpts"] {
+                settings[key] = old[key].clone();
+            }
             (name.clone(), settings)
         };
         let mut all = Vec::from_iter(all.map(endpoint));

@@ -26,7 +26,7 @@ use super::route::Route;
 use crate::error::{Error, NodeError, describe};
 
 use super::resource_agents::ResourceAgents;
-use super::{Options, crash, network_agent};
+use super::{Options, network_agent};
 use firedrill_agent::control::{self, Agent, NodeNetwork, ProcessFaults};
 use firedrill_core::condition::Life;
 use firedrill_record::history::NodeEventKind;
@@ -66,6 +66,8 @@ pub(super) struct Member {
     container: parking_lot::Mutex<String>,
     /// The IDs of the containers that the drill itself has replaced or created.
     pub own_containers: parking_lot::Mutex<Vec<String>>,
+    /// The ports at which it has had traffic.
+    pub served_ports: parking_lot::Mutex<std::collections::BTreeSet<u16>>,
     /// The output of its earlier containers.
     pub log: parking_lot::Mutex<Option<NodeLog>>,
 }
@@ -220,6 +222,7 @@ impl Member {
             exit_reported,
             container,
             own_containers: Default::default(),
+            served_ports: Default::default(),
             log: Default::default(),
         }
     }
@@ -406,26 +409,7 @@ impl Member {
         self.wait_until(context, state, "end", |observed| !observed.running).await
     }
 
-    /// Kills the process, and leaves the restart to the container's restart policy.
-    async fn crash(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
-        self.refresh(context, state).await?;
-        if !state.observed.running {
-            return Err(self.error(NodeError::NotRunning));
-        }
-        self.expects_exit.store(true, Ordering::Release);
-        let pid = state.observed.pid;
-        state.crashed = Some(pid);
-        state.ready = false;
-        let killed = crash::kill(&context.api, self.agent_spec(context), pid).await;
-        killed.map_err(|e| self.error(e))?;
-        state.forget_agents();
-        self.wait_until(context, state, "crash", |observed| {
-            !observed.running || observed.pid != pid
-        })
-        .await
-    }
-
-    async fn wait_until(
+    pub async fn wait_until(
         &self,
         context: &Context,
         state: &mut NodeState,

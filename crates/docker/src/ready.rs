@@ -121,6 +121,24 @@ impl Member {
         }
     }
 
+    /// A new container of a node without a ready port has to listen where the old one had callers.
+    async fn check_served_ports(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), NotReady> {
+        let (ports, mut result) = (self.served_ports.lock().clone(), Ok(()));
+        for port in ports {
+            let agent =
+                self.agent(context, state).await.map_err(|e| NotReady::NoAgent(e.into()))?;
+            match accepted_inside(&agent, &state.observed, port).await {
+                PortState::Open(_) => return Ok(()),
+                PortState::Closed(address) => result = Err(NotReady::PortClosed { address }),
+            }
+        }
+        result
+    }
+
     /// Tries to connect to the ready port. The inner error: not ready yet. The outer error: the node will never be
     /// ready, because it cannot have an agent, or because clients cannot reach it.
     async fn check_ready_port(
@@ -130,10 +148,10 @@ impl Member {
     ) -> Result<Result<(), NotReady>, TargetError> {
         let Some(port) = self.ready_port(context) else {
             let unhealthy = || NotReady::Unhealthy { container: state.observed.name.clone() };
-            return Ok(if state.observed.healthy == Some(false) {
-                Err(unhealthy())
-            } else {
-                Ok(())
+            return Ok(match state.observed.healthy {
+                Some(false) => Err(unhealthy()),
+                _ if state.replacement.is_on_trial => self.check_served_ports(context, state).await,
+                _ => Ok(()),
             });
         };
         let pid = state.observed.pid;
@@ -180,8 +198,8 @@ pub(super) enum PortState {
     Closed(String),
 }
 
-/// Connects to a port inside the node's network, then from this machine.
-pub(super) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
+/// Connects to a port inside the node's network.
+async fn accepted_inside(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
     let internal: Vec<IpAddr> = match observed.addresses.is_empty() {
         true => vec![Ipv4Addr::LOCALHOST.into()], // it shares the network of another container
         false => observed.addresses.iter().copied().collect(),
@@ -194,10 +212,15 @@ pub(super) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16
     let check_ready_port = join_all(attempts).await.contains(&true);
     let internal = internal.first().map(|address| SocketAddr::new(*address, port).to_string());
     let internal = internal.unwrap_or_default();
-    if !check_ready_port {
-        return PortState::Closed(internal);
-    }
-    let Some(outside) = observed.endpoint(port) else { return PortState::Open(internal) };
+    if check_ready_port { PortState::Open(internal) } else { PortState::Closed(internal) }
+}
+
+/// Connects to a port inside the node's network, then from this machine.
+pub(super) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
+    let inside = accepted_inside(agent, observed, port).await;
+    let (PortState::Open(_), Some(outside)) = (&inside, observed.endpoint(port)) else {
+        return inside;
+    };
     let attempt = timeout(CONNECT_TIMEOUT, TcpStream::connect(&outside)).await;
     match mysql::is_accepted(attempt, port).await {
         true => PortState::Open(outside),

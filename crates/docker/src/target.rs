@@ -278,7 +278,12 @@ impl Target for Docker {
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async {
             let target = self.handle.up().ok()?;
-            Some(target.traffic.read(&*target).await)
+            let reading = target.traffic.read(&*target).await;
+            for (route, _) in reading.flows.iter().filter(|(_, volume)| volume.received > 0) {
+                let server = route.server.node().and_then(|node| target.members.get(node));
+                server.into_iter().for_each(|node| _ = node.served_ports.lock().insert(route.port));
+            }
+            Some(reading)
         }
         .boxed()
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bollard::query_parameters::{
     CreateContainerOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
@@ -21,12 +22,16 @@ use crate::{discover, engine, events, logs, network_agent};
 use firedrill_agent::control::Agent;
 use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Condition, Life, Version};
+use firedrill_core::secret::is_secret;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 use firedrill_target::versions::{RunningVersion, fingerprint, short_digest};
 
 /// The number of lines from the end of a log that a failure shows.
 const LOG_LINES: &str = "8";
+const LOG_LINES_OF_CHECK: usize = 3;
+/// Shorter values are switches, and would hide parts of other words.
+const SECRET_LENGTH_MIN: usize = 4;
 
 /// What a node's replacements have changed.
 #[derive(Debug, Default, Clone)]
@@ -286,20 +291,79 @@ impl RunningTarget {
     pub(super) async fn failure(&self, member: &Member) -> Option<String> {
         let (context, mut state) = (&self.context, member.state.lock().await);
         member.refresh(context, &mut state).await.ok()?;
-        if state.life != Life::Running || state.ready || state.replacement.is_incomplete {
+        let is_unhealthy = state.observed.running
+            && state.observed.healthy == Some(false)
+            && state.replacement.original.is_some();
+        let is_removed = !state.observed.running
+            && !state.replacement.is_on_trial
+            && member.expects_exit.load(Ordering::Acquire);
+        if state.life != Life::Running
+            || state.ready && !is_unhealthy
+            || state.replacement.is_incomplete
+            || is_removed
+        {
             return None;
         }
         let exit_code = (!state.observed.running).then_some(state.observed.exit_code);
         let options = LogsOptionsBuilder::default().stdout(true).stderr(true).tail(LOG_LINES);
         let log = context.api.logs(&member.container(), Some(options.build()));
         let log: Vec<_> = log.try_collect().await.unwrap_or_default();
-        // The engine says why it could not start the process.
-        let error = inspect(context, &member.container()).await.ok()?["State"]["Error"]
-            .as_str()
-            .map(String::from);
-        let lines =
-            log.iter().map(ToString::to_string).chain(error.filter(|text| !text.is_empty()));
-        let log = lines.map(|line| format!("\n  {}", line.trim_end())).collect();
-        Some(NodeError::Down { exit_code, log }.to_string())
+        let container = inspect(context, &member.container()).await.ok()?;
+        // The engine says why it could not start the process, and what the health check has printed.
+        let checks = container["State"]["Health"]["Log"].as_array().filter(|_| is_unhealthy);
+        let remarks = [
+            Some(&container["State"]["Error"]),
+            checks.and_then(|all| Some(&all.last()?["Output"])),
+        ];
+        let remarks = remarks
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .flat_map(str::lines)
+            .take(LOG_LINES_OF_CHECK);
+        let lines = log.iter().map(ToString::to_string).chain(remarks.map(String::from));
+        let log = without_secrets(
+            lines.map(|line| format!("\n  {}", line.trim_end())).collect(),
+            &container,
+        );
+        Some(match is_unhealthy {
+            true => NodeError::Unhealthy { log }.to_string(),
+            false => NodeError::Down { exit_code, log }.to_string(),
+        })
+    }
+}
+
+/// The scenario does not know the secrets of a Compose file, and a server that cannot start often prints its settings.
+fn without_secrets(log: String, container: &Value) -> String {
+    let variables = container["Config"]["Env"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|entry| entry.as_str()?.split_once('='));
+    let secrets = variables.filter_map(|(name, value)| match is_secret(name) {
+        true => Some(value),
+        false => value
+            .split_once("://")?
+            .1
+            .rsplit_once('@')?
+            .0
+            .split_once(':')
+            .map(|(_, password)| password),
+    });
+    secrets
+        .filter(|secret| secret.len() >= SECRET_LENGTH_MIN)
+        .fold(log, |log, secret| log.replace(secret, "<redacted>"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_log_has_no_password_of_the_container() {
+        let env = ["DB_PASSWORD=hunter2", "URL=redis://u:sesame@db", "MODE=strict", "USE_TOKEN=1"];
+        let log =
+            without_secrets("hunter2 sesame strict 1".into(), &json!({"Config": {"Env": env}}));
+        assert_eq!(log, "<redacted> <redacted> strict 1");
     }
 }

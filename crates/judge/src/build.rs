@@ -11,7 +11,7 @@ use super::protection::restores;
 use super::requirement::{Average, Drill, Part, RequiredReads, Requirement, Subject};
 use super::timeline::Timeline;
 use super::{Budget, Check, Code, Finding, Names, Scope, ScopedCheck, Spec, spec};
-use super::{alert, evidence, exec, node_deaths, probe, recovery, redundancy};
+use super::{alert, deploys, evidence, exec, node_deaths, probe, recovery, redundancy};
 use firedrill_record::history::Record;
 use firedrill_record::inventory::Inventory;
 
@@ -99,7 +99,11 @@ impl Requirement for ScopedCheck {
         // In its own phases, a rare kind of operation would count as faulted until its first operations after the heal,
         // and pass with them.
         let is_part = matches!(self.scope, Scope::Operation(_));
-        let whole = is_part.then(|| Load::from_record(&run.record)).flatten();
+        let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
+        let extended =
+            (is_part && is_faulted).then(|| deploys::without_end(run, &run.record)).flatten();
+        let whole =
+            is_part.then(|| Load::from_record(extended.as_ref().unwrap_or(&run.record))).flatten();
         let phases = whole.as_ref().map(Timeline::from_load);
         match self.spec.clone() {
             Spec::Availability(spec) => Availability(spec).check_in(record, phases.as_ref()),
@@ -143,9 +147,11 @@ impl Requirement for ScopedCheck {
         let record = self.scope.select(reduced.as_ref().unwrap_or(run))?;
         let mut record = record.or(reduced.map(|run| run.record));
         if let Spec::Recovery(rule) = &self.spec {
-            record =
-                crate::deploys::in_steps(run, record.as_ref().unwrap_or(&run.record), rule.from)
-                    .or(record);
+            record = deploys::in_steps(run, record.as_ref().unwrap_or(&run.record), rule.from)
+                .or(record);
+        }
+        if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
+            record = deploys::without_end(run, record.as_ref().unwrap_or(&run.record)).or(record);
         }
         let refusing = run.refusing_nodes();
         if self.spec == Spec::Convergence && !refusing.is_empty() {

@@ -80,6 +80,7 @@ mod pod_agents;
 mod pod_counts;
 mod pod_identity;
 mod pod_resources;
+mod pod_version;
 mod pod_watch;
 mod ports;
 mod prove;

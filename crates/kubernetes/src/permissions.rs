@@ -283,10 +283,12 @@ fn deploy_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let jobs = ["create", "delete"]
         .map(|verb| Permission::new(verb, "batch", "jobs", "to test the image of a deploy first"));
     let jobs = jobs.into_iter().filter(|_| releases().any(|release| release.image.is_some()));
-    let events = releases()
-        .next()
-        .map(|_| Permission::new("list", "", "events", "to say why a new pod does not start"));
-    jobs.chain(events)
+    let causes = [("list", "events"), ("get", "pods/log")]
+        .into_iter()
+        .filter(|_| releases().next().is_some());
+    let causes = causes
+        .map(|(verb, path)| Permission::new(verb, "", path, "to say why a new pod does not start"));
+    jobs.chain(causes)
         .map(|permission| Permission { optional: true, advised: true, ..permission })
         .collect()
 }

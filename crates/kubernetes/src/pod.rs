@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::container_status::StatusReason;
 use super::error::NodeError;
 use super::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
-use firedrill_target::versions::fingerprint;
+use super::pod_version::PodVersion;
 
 /// The API's default grace period, for a pod that does not set one.
 pub(super) const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -16,22 +16,6 @@ pub(super) const IMAGE_PULL_FAILURES: &[&str] =
     &["ErrImagePull", "ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"];
 /// The label that holds the name of a pod's Job.
 pub(super) const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
-
-/// The annotation of a template and its pods that names the run whose deploy they have.
-pub(super) const DEPLOYED_BY: &str = "firedrill.deployed-by";
-
-/// What the container of a node's process runs.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct PodVersion {
-    pub image: String,
-    pub pull_policy: Option<String>,
-    /// Empty until the container is created.
-    pub digest: String,
-    /// A hash of its command and its environment.
-    pub settings: String,
-    /// See [`DEPLOYED_BY`].
-    pub deployed_by: String,
-}
 
 /// The current state of a node's pod. The default stands for a node without a pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -257,27 +241,8 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
     let secrets = spec.image_pull_secrets.into_iter().flatten();
     let owners = pod.metadata.owner_references.iter().flatten();
     let agent_specs = spec.ephemeral_containers.unwrap_or_default();
-    let own = spec
-        .containers
-        .iter()
-        .find(|container| container.name == name)
-        .cloned()
-        .unwrap_or_default();
-    let version = PodVersion {
-        settings: fingerprint(format!("{} {} {}", own.command, own.args, own.env).as_bytes()),
-        image: own.image,
-        pull_policy: own.image_pull_policy,
-        digest: found.map(|status| status.image_id.clone()).unwrap_or_default(),
-        deployed_by: pod
-            .metadata
-            .annotations
-            .as_ref()
-            .and_then(|all| all.get(DEPLOYED_BY))
-            .cloned()
-            .unwrap_or_default(),
-    };
     PodState {
-        version,
+        version: PodVersion::read(pod, &name),
         is_draining: pod.metadata.deletion_grace_period_seconds > Some(0),
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),

@@ -17,7 +17,8 @@ use super::controller::{self, Kind, PATCH_ATTEMPTS, RESTARTED_AT};
 use super::discover::list_pods;
 use super::error::{ChangeError, Subject};
 use super::ownership::{Deployed, Mark};
-use super::pod::{DEPLOYED_BY, read_state};
+use super::pod::read_state;
+use super::pod_version::DEPLOYED_BY;
 use firedrill_core::condition::Release;
 use firedrill_target::versions::fingerprint;
 
@@ -241,7 +242,8 @@ impl Template<'_> {
 }
 
 fn template_patch(containers: Value, run: Option<&str>) -> Value {
-    json!({"template": {"metadata": {"annotations": {DEPLOYED_BY: run}}, "spec": {"containers": containers}}})
+    let metadata = json!({"annotations": {DEPLOYED_BY: run}});
+    json!({"template": {"metadata": metadata, "spec": {"containers": containers}}})
 }
 
 #[cfg(test)]

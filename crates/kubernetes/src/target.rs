@@ -327,7 +327,7 @@ impl Target for Kubernetes {
         Box::pin(async {
             let target = self.handle.up().ok()?;
             let pod = Some(target.member(node).ok()?.current.borrow().clone())
-                .filter(|pod| !pod.ready)?;
+                .filter(|pod| !pod.ready && !pod.terminating && !pod.uid.is_empty())?;
             Some(target.describe_failure(&pod, &pod.container.reason.to_string()).await)
         })
     }

@@ -223,7 +223,7 @@ impl RunningTarget {
         let Container { running, restarts, last_exit, .. } = &pod.container;
         let reason = match last_exit {
             Some(exit) => format!("was started {} times, and {exit}", restarts + 1),
-            None if *running => "runs, but is not ready within `ready.timeout`".into(),
+            None if *running => "runs, but fails its readiness probe".into(),
             None => reason.into(),
         };
         let announcement = if log.is_empty() { "" } else { "; the end of its log:" };

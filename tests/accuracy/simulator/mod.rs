@@ -143,7 +143,7 @@ mod sample {
 
     #[test]
     fn laws_hold_for_deploys() {
-        laws_hold::<deploys::Setup>(0..60);
+        laws_hold::<deploys::Setup>(0..90);
     }
 
     #[test]

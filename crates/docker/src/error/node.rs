@@ -30,6 +30,8 @@ pub(crate) enum NodeError {
             {code})"))
     )]
     Down { exit_code: Option<i64>, log: String },
+    #[error("its health check does not pass; the end of its log:{log}")]
+    Unhealthy { log: String },
     #[error(
         "container {container} was started with `--rm`: when its process ends, the engine removes \
          it and its anonymous volumes; start it without `--rm`"

@@ -16,6 +16,7 @@ use firedrill_record::history::{FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
 pub use phases::{Phase, phases};
 pub use steps::in_steps;
+pub(crate) use steps::without_end;
 pub use text::describe_step;
 pub(crate) use usage::unmeasured_nodes;
 
@@ -58,6 +59,17 @@ impl<'a> Deploy<'a> {
         all.filter(move |step| step.is_rollback == is_rollback && step.node().is_some())
     }
 
+    /// When its rollout or its rollback ended.
+    fn end(&self, is_rollback: bool) -> Option<Time> {
+        let settled = self
+            .steps
+            .iter()
+            .copied()
+            .filter(|step| step.is_rollback == is_rollback && step.fact == DeployFact::Settled);
+        let last = self.replacements(is_rollback).last()?;
+        Some(settled.last().unwrap_or(last).to)
+    }
+
     /// Whether each node that it has replaced runs the same as before.
     pub(crate) fn is_same_version(&self) -> bool {
         let all = self.replacements(false).filter_map(|step| match step.fact {
@@ -85,19 +97,34 @@ impl<'a> Deploy<'a> {
 
     /// The death of a node after this step has replaced it, and before any other fault could have caused that.
     fn death(&self, step: &'a DeployStep) -> Option<Failure<'a>> {
-        let DeployFact::Replaced { node, .. } = &step.fact else { return None };
+        let (DeployFact::Replaced { node, .. } | DeployFact::Deferred { node }) = &step.fact else {
+            return None;
+        };
         let starts = self.other_faults().map(|other| other.injected.issued);
         let next = starts.filter(|at| *at >= step.to).fold(until(self.run, step), Time::min);
-        self.run.record.nodes.iter().find_map(|event| match &event.kind {
+        let failure = |summary, at| Failure {
+            node: Some(node),
+            is_rollback: step.is_rollback,
+            time: [step.from, at],
+            summary,
+        };
+        let ended = self.run.record.nodes.iter().find_map(|event| match &event.kind {
             NodeEventKind::Died(how)
                 if event.node == *node && (step.from..next).contains(&event.at) =>
             {
-                let summary = text::died(node, step.is_rollback, how, event.at.since(step.to));
-                let time = [step.from, event.at];
-                Some(Failure { node: Some(node), is_rollback: step.is_rollback, time, summary })
+                Some(failure(text::died(node, step, how, event.at.since(step.to)), event.at))
             }
             _ => None,
-        })
+        });
+        // Its process may run, and fail its health check.
+        ended.or(self.steps.iter().find_map(|later| match &later.fact {
+            DeployFact::Died { node: other, cause }
+                if other == node && later.is_rollback == step.is_rollback =>
+            {
+                Some(failure(text::not_running(node, step.is_rollback, cause), later.to))
+            }
+            _ => None,
+        }))
     }
 
     /// The faults that can keep a correct version from running. Another deploy and a surge are normal operation.

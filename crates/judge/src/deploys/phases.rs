@@ -45,11 +45,11 @@ pub fn phases(deploy: &Deploy) -> Vec<Phase> {
             .map(|step| (if is_mixed { "mixed" } else { "replacement" }, step.from)),
     );
     let replaced = rollout.filter(|step| !matches!(step.fact, DeployFact::NotReady { .. }));
-    if !is_part && replaced.clone().count() >= deploy.fault.nodes.len() {
-        starts.extend(replaced.last().map(|step| ("new", step.to)));
+    if !is_part && replaced.count() >= deploy.fault.nodes.len() {
+        starts.extend(deploy.end(false).map(|at| ("new", at)));
     }
     starts.extend(deploy.replacements(true).next().map(|step| ("rollback", step.from)));
-    starts.extend(deploy.replacements(true).last().map(|step| ("rolled back", step.to)));
+    starts.extend(deploy.end(true).map(|at| ("rolled back", at)));
     let healed = Window::of(record, deploy.fault).map_or(load.ended_at, |window| window.end());
     let end = next_injection(record, healed).unwrap_or(load.ended_at);
     let ends = starts.iter().skip(1).map(|(_, at)| *at).chain([end]);

@@ -1,14 +1,14 @@
-//! Lets the recovery time count from each replacement of a deploy. From the first one, it would include all pauses.
+//! Adapts the faults of a record to the steps of deploys, for the checks that know only injections and heals.
 
-use super::Deploy;
+use super::{Deploy, text};
 use crate::spec::Since;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 
-/// Returns a record in which each further replacement is a fault with the number of its deploy. The start of the
-/// rollback is the heal of those of the rollout. `record` is that of the run, or a part of it. `None`: it needs no
-/// change.
+/// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
+/// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
+/// part of it. `None`: it needs no change.
 pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
     let mut faults = record.faults.clone();
     for deploy in Deploy::all(run).filter(|_| since == Since::Injection) {
@@ -17,25 +17,44 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
         let healed = deploy.fault.healed.clone();
         let healed = healed
             .map(|heal| Change { effective: first.map_or(heal.effective, |step| step.to), ..heal });
-        let span = |at: Time, healed: Option<Change>| {
+        let span = |steps: &[&DeployStep], at: Time, healed: Option<Change>| {
             let injected = Some(Change { issued: at, effective: at, ..injected.clone() });
-            FaultSpan { injected, healed, ..deploy.fault.clone() }
+            let what = text::replacement(&deploy.fault.what, steps);
+            FaultSpan { what, injected, healed, ..deploy.fault.clone() }
         };
-        let starts = |is_rollback| {
-            let mut all =
-                Vec::from_iter(deploy.replacements(is_rollback).map(|step: &DeployStep| step.from));
-            all.dedup();
-            all
-        };
-        let mut rollout = starts(false);
-        match deploy.steps.first().is_some_and(|step| step.node().is_none()) || rollout.is_empty() {
-            true => rollout.insert(0, injected.issued), // a migration
-            false => rollout[0] = injected.issued,
-        }
-        faults.retain(|fault| fault.id != deploy.fault.id);
-        faults.extend(rollout.into_iter().map(|at| span(at, healed.clone())));
-        faults.extend(starts(true).into_iter().skip(1).map(|at| span(at, None)));
+        let [rollout, rollback] =
+            [false, true].map(|back| Vec::from_iter(deploy.replacements(back)));
+        let together = |a: &&DeployStep, b: &&DeployStep| a.from == b.from;
+        // The deploy itself stands for its first step, which may be a migration.
+        faults
+            .iter_mut()
+            .filter(|own| own.id == deploy.fault.id)
+            .for_each(|own| own.healed.clone_from(&healed));
+        let later =
+            rollout.chunk_by(together).filter(|steps| deploy.steps[0].from != steps[0].from);
+        faults.extend(later.map(|steps| span(steps, steps[0].from, healed.clone())));
+        faults.extend(
+            rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)),
+        );
     }
     faults.sort_by_key(|fault| fault.id);
     (faults.len() > record.faults.len()).then(|| Record { faults, ..record.clone() })
+}
+
+/// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.
+/// `None`: it needs no change.
+pub(crate) fn without_end(run: &Run, record: &Record) -> Option<Record> {
+    let is_kept = |deploy: &Deploy| deploy.end(false).is_some() && deploy.end(true).is_none();
+    let kept = Vec::from_iter(Deploy::all(run).filter(is_kept).map(|deploy| deploy.fault.id));
+    let end = record.load.filter(|_| !kept.is_empty())?.ended?;
+    let mut record = record.clone();
+    for heal in record
+        .faults
+        .iter_mut()
+        .filter(|fault| kept.contains(&fault.id))
+        .flat_map(|fault| &mut fault.healed)
+    {
+        heal.effective = heal.effective.max(end);
+    }
+    Some(record)
 }

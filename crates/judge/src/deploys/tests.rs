@@ -82,6 +82,7 @@ pub(crate) fn all() -> Vec<Finding> {
             0,
             DeployFact::Migration { name: "schema".into(), error: Some("no table".into()) },
         ),
+        run(|index| if index < 60 { ["n1", "n2"][index % 2] } else { "n2" }),
         with_step(0, not_ready()),
         with_step(3, not_ready()),
         with_death(5e3),
@@ -96,10 +97,11 @@ fn each_outcome_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
     ok: replaced 2 nodes in 2.100 s, rolled back in 100 ms; errors: 1 in phase mixed
-    version-unused: the new version got no traffic while both ran; raise `pause`, or let the clients use all nodes
-    version-unused: the new version got no traffic; raise `for`, or let the clients reach its nodes
-    version-unused: the nodes got no traffic after their rollback; raise `recover`, or let the clients reach them
+    version-unused: the new version got no traffic while both ran; look for a failing health check, or raise `pause` if the callers need more time
+    version-unused: the new version got no traffic; look for a failing health check, or raise `for` if the callers need more time
+    version-unused: the nodes got no traffic after their rollback; look for a failing health check, or raise `recover` if the callers need more time
     deploy-failed: step `schema` failed, so no node was replaced: no table
+    version-unused: n1 had traffic before the deploy, and none at the end of its rollback; look for a failing health check, or raise `recover` if the callers need more time
     deploy-failed: the new version does not start on n1: it ended (exit code 1)
     rollback-failed: after the rollback, the old version does not start on n1: it ended (exit code 1)
     deploy-failed: the new version ended on n1 (exit code 1), 2.900 s after it was ready

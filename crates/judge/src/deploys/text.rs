@@ -33,8 +33,16 @@ pub fn not_ready(node: &NodeId, is_rollback: bool, text: &str) -> String {
     format!("{} does not start on {node}: {}", version(is_rollback), cause(text))
 }
 
-pub fn died(node: &NodeId, is_rollback: bool, how: &str, after: Duration) -> String {
-    format!("{} ended on {node} ({how}), {} after it was ready", version(is_rollback), span(after))
+pub fn died(node: &NodeId, step: &DeployStep, how: &str, after: Duration) -> String {
+    let text = format!("{} ended on {node} ({how})", version(step.is_rollback));
+    match step.fact {
+        DeployFact::Replaced { .. } => format!("{text}, {} after it was ready", span(after)),
+        _ => text,
+    }
+}
+
+pub fn not_running(node: &NodeId, is_rollback: bool, text: &str) -> String {
+    format!("{} no longer works on {node}: {}", version(is_rollback), cause(text))
 }
 
 pub fn during(summary: &str, other: &FaultSpan) -> String {
@@ -45,28 +53,56 @@ pub fn during(summary: &str, other: &FaultSpan) -> String {
 }
 
 pub fn unused(requirement: Requirement) -> String {
-    match requirement {
-        Requirement::Old => "the replaced nodes had no traffic in the old version; let the \
-            workload use them"
-            .into(),
-        Requirement::New => "the new version got no traffic; raise `for`, or let the clients \
-            reach its nodes"
-            .into(),
-        Requirement::Mixed { is_new } => format!(
-            "the {} version got no traffic while both ran; raise `pause`, or let the clients use \
-             all nodes",
-            if is_new { "new" } else { "old" }
+    let (what, field) = match requirement {
+        Requirement::Old => {
+            return "the replaced nodes had no traffic even in the old version, \
+            so nothing would show that they are broken; deploy nodes that the workload uses"
+                .into();
+        }
+        Requirement::New => ("the new version got no traffic".into(), "for"),
+        Requirement::Mixed { is_new } => (
+            format!(
+                "the {} version got no traffic while both ran",
+                if is_new { "new" } else { "old" }
+            ),
+            "pause",
         ),
-        Requirement::RolledBack => "the nodes got no traffic after their rollback; raise \
-            `recover`, or let the clients reach them"
-            .into(),
-    }
+        Requirement::RolledBack => (
+            "the nodes got no traffic after their \
+            rollback"
+                .into(),
+            "recover",
+        ),
+        Requirement::Node { node, is_rollback: true } => (
+            format!(
+                "{node} had traffic before the \
+            deploy, and none at the end of its rollback"
+            ),
+            "recover",
+        ),
+        Requirement::Node { node, .. } => (
+            format!(
+                "{node} had traffic before the deploy, and \
+            none at the end of its time in the new version"
+            ),
+            "for",
+        ),
+    };
+    format!(
+        "{what}; look for a failing health check, or raise `{field}` if the callers need more time"
+    )
+}
+
+pub fn replacement(deploy: &str, steps: &[&DeployStep]) -> String {
+    let nodes =
+        Vec::from_iter(steps.iter().filter_map(|step| Some(step.node()?.as_str()))).join(", ");
+    let is_rollback = steps.iter().any(|step| step.is_rollback);
+    format!("{deploy}: {} of {nodes}", if is_rollback { "rollback" } else { "replacement" })
 }
 
 pub fn done(deploy: &Deploy) -> String {
     let time = |is_rollback| {
-        let all = deploy.replacements(is_rollback);
-        Some(span(all.clone().last()?.to.since(all.clone().next()?.from)))
+        Some(span(deploy.end(is_rollback)?.since(deploy.replacements(is_rollback).next()?.from)))
     };
     let nodes = count(deploy.replacements(false).count(), "node");
     let rollout =
@@ -100,7 +136,7 @@ pub fn log(step: &DeployStep) -> Vec<String> {
     cause.lines().skip(1).map(|line| format!("{node}: {}", line.trim())).collect()
 }
 
-/// Describes a step, and says whether it has failed. `None`: it is only a pause.
+/// Describes a step, and says whether it has failed. `None`: it is only a wait.
 pub fn describe_step(step: &DeployStep) -> Option<(String, bool)> {
     let (took, verb) =
         (span(step.to.since(step.from)), if step.is_rollback { "rolled back" } else { "replaced" });
@@ -118,9 +154,7 @@ pub fn describe_step(step: &DeployStep) -> Option<(String, bool)> {
             (format!("{node} has another fault, and is {verb} when that ends"), false)
         }
         DeployFact::NotReady { node, cause } => (not_ready(node, step.is_rollback, cause), true),
-        DeployFact::Died { node, cause: text } => {
-            (format!("{} does not run on {node}: {}", version(step.is_rollback), cause(text)), true)
-        }
+        DeployFact::Died { node, cause } => (not_running(node, step.is_rollback, cause), true),
         _ => return None,
     })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::time::Duration;
 
 use super::{Deploy, text, until};
 use crate::traffic::busy_at_times;
@@ -9,6 +10,9 @@ use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{NodeEventKind, Stage, Time};
 use firedrill_record::inventory::NodeId;
+
+/// The last part of a node's time in one version, in which it must still be in use.
+const LAST_PART: Duration = Duration::from_secs(5);
 
 /// What the record shows of the use of a node, from the least to the most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +25,7 @@ enum Use {
 
 /// A time in which some nodes had to be in use.
 #[derive(Debug, Clone, Copy)]
-pub enum Requirement {
+pub enum Requirement<'a> {
     Old,
     New,
     /// One version, while both ran.
@@ -29,6 +33,11 @@ pub enum Requirement {
         is_new: bool,
     },
     RolledBack,
+    /// One node, at the end of its time in a version.
+    Node {
+        node: &'a NodeId,
+        is_rollback: bool,
+    },
 }
 
 /// A node, and the time in which it ran one version.
@@ -65,7 +74,7 @@ fn term<'a>(run: &Run, step: &'a DeployStep) -> Option<Term<'a>> {
     Some((node, from..until(run, step)))
 }
 
-fn uses(deploy: &Deploy) -> Vec<(Requirement, Use)> {
+fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     let (run, rollout) = (deploy.run, deploy.replacements(false));
     let old = Vec::from_iter(
         rollout.clone().filter_map(|step| Some((step.node()?, Time::ZERO..step.from))),
@@ -83,11 +92,11 @@ fn uses(deploy: &Deploy) -> Vec<(Requirement, Use)> {
             .unwrap_or(Use::None)
     };
     let always = Time::ZERO..Time(u64::MAX);
-    let mut all = vec![(Requirement::New, within(&new, &always))];
-    // A standby gets traffic only when another node is replaced, and a canary's peers run the old version, too.
-    if deploy.replacements(false).count() > 1 || run.record.header.inventory.nodes().len() == 1 {
-        all.push((Requirement::Old, within(&old, &always)));
-    }
+    let (was_used, is_used) = (within(&old, &always), within(&new, &always));
+    // A standby may have had no traffic before, and the peers of a canary run the old version, too.
+    let needs_old = old.len() > 1 || is_used == Use::None;
+    let mut all = Vec::from_iter(needs_old.then_some((Requirement::Old, was_used)));
+    all.push((Requirement::New, is_used));
     let pauses =
         deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
     if let Some((first, last)) = pauses.clone().next().zip(pauses.last()) {
@@ -96,7 +105,29 @@ fn uses(deploy: &Deploy) -> Vec<(Requirement, Use)> {
         }
     }
     all.extend((!back.is_empty()).then(|| (Requirement::RolledBack, within(&back, &always))));
+    all.extend(last_uses(deploy));
     all
+}
+
+/// If all nodes shared the load, each must do so again: a load balancer hides a node whose health check fails. On
+/// Kubernetes, the cluster reports that, and a Service does not move connections to a new pod.
+fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
+    let (run, start) = (deploy.run, deploy.steps.first().map_or(Time::ZERO, |step| step.from));
+    let was_used = |node| use_of(run, &(node, start - LAST_PART..start)) == Use::Some;
+    if run.record.header.target == "kubernetes" || !deploy.fault.nodes.iter().all(was_used) {
+        return vec![];
+    }
+    let ended_at = run.record.load.and_then(|load| load.ended).unwrap_or(Time::ZERO);
+    let last_use = |step: &&'a DeployStep| {
+        let (node, time) = term(run, step)?;
+        let others = deploy.other_faults().filter(|other| other.end() > time.start);
+        let end = others.map(|other| other.injected.issued).fold(time.end.min(ended_at), Time::min);
+        let is_cut_short = end < time.end.min(ended_at) && end.since(time.start) < LAST_PART;
+        let used =
+            (!is_cut_short).then(|| use_of(run, &(node, time.start.max(end - LAST_PART)..end)))?;
+        Some((Requirement::Node { node, is_rollback: step.is_rollback }, used))
+    };
+    deploy.steps.iter().filter_map(last_use).collect()
 }
 
 /// Says which version got no traffic. A deploy that has ended early has other cases for that.

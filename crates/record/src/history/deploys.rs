@@ -33,7 +33,7 @@ impl DeployStep {
             DeployFact::Replaced { node, .. }
             | DeployFact::Deferred { node }
             | DeployFact::NotReady { node, .. } => Some(node),
-            DeployFact::Migration { .. } | DeployFact::Died { .. } | DeployFact::Pause => None,
+            _ => None,
         }
     }
 }
@@ -52,8 +52,10 @@ pub enum DeployFact {
     Deferred { node: NodeId },
     /// The `node` did not become ready. `cause` ends with its log.
     NotReady { node: NodeId, cause: String },
-    /// The `node` was ready, and has ended by itself. `cause` ends with its log.
+    /// The `node` was ready, and has ended by itself or fails its health check. `cause` ends with its log.
     Died { node: NodeId, cause: String },
+    /// A controller has ended its rollout: the last of the replaced pods is gone.
+    Settled,
     /// The drill has waited between two replacements, so that clients use both versions.
     Pause,
 }

@@ -18,7 +18,8 @@ pub(super) fn deploys(run: &Run) -> Vec<Value> {
             Some([super::axis::instant(step.from.as_secs_f64()), describe_step(step)?.0])
         });
         let (rows, steps) = (Vec::from_iter(rows), Vec::from_iter(steps));
-        json!({"number": deploy.fault.number(), "what": deploy.fault.what, "phases": rows, "steps": steps})
+        let fault = deploy.fault;
+        json!({"number": fault.number(), "what": fault.what, "phases": rows, "steps": steps})
     };
     Deploy::all(run).map(entry).collect()
 }

@@ -33,7 +33,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The parts of a drill's state that only this module changes.
 #[derive(Default)]
 pub(super) struct State {
-    /// Cancelled when the plan has ended. A rollout stops then, and a rollback makes no pauses.
+    /// Cancelled when the plan has ended. A rollout stops then.
     pub ending: CancellationToken,
     active: Mutex<BTreeMap<u32, Rollout>>,
     /// The deploys that have started, in order. Each has its nodes until it is healed.
@@ -124,8 +124,7 @@ impl Drill {
 
     /// The nodes that are replaced together, in order.
     fn batches(&self, spec: &Deploy, nodes: Vec<NodeId>) -> Vec<Vec<NodeId>> {
-        let is_together =
-            spec.at_once || self.has_controller() || self.deploys.ending.is_cancelled();
+        let is_together = spec.at_once || self.has_controller();
         let size = if is_together { nodes.len().max(1) } else { 1 };
         nodes.chunks(size).map(<[NodeId]>::to_vec).collect()
     }
@@ -238,7 +237,7 @@ impl Drill {
         };
         rollout.has_stopped |= result.is_err();
         match result {
-            Ok(()) => {}
+            Ok(()) => self.record_deploy(rollout, from, DeployFact::Settled),
             Err(RolloutError::NotReady(node, cause)) => {
                 rollout.unproven = Some(format!("{node} did not become ready"));
                 self.record_deploy(rollout, from, DeployFact::NotReady { node, cause });
@@ -250,6 +249,7 @@ impl Drill {
     /// Waits after a replacement. A node that dies meanwhile stops the rollout. `is_mixed`: other nodes follow.
     async fn pause(&self, rollout: &mut Rollout, is_mixed: bool) {
         let (from, pause) = (self.clock.now(), rollout.spec.pause());
+        self.end_traffic_sample().await;
         let has_died = || {
             let dead = self.dead.lock().clone();
             let own = (rollout.id, rollout.is_rollback);
@@ -262,18 +262,18 @@ impl Drill {
         let (has_died, is_complete) = (has_died(), !is_over());
         rollout.has_stopped |= has_died;
         if is_mixed && is_complete && !pause.is_zero() {
+            self.end_traffic_sample().await;
             self.record_deploy(rollout, from, DeployFact::Pause);
         }
     }
 
-    /// Records the logs of nodes that have died since their replacement. Called before they are replaced again, and for
+    /// Records the nodes that have failed since their replacement. Called before they are replaced again, and for
     /// all nodes (`None`) before each other fault and after the load, because later ends have other causes.
     pub(super) async fn review_versions(&self, only: Option<&[NodeId]>) {
         let is_selected = |node: &NodeId, _: &mut _| only.is_none_or(|only| only.contains(node));
         let replaced = Vec::from_iter(self.deploys.replaced.lock().extract_if(.., is_selected));
         for (node, (fault, is_rollback)) in replaced {
-            let is_dead = self.dead.lock().contains(&node);
-            if is_dead && let Some(cause) = self.target.failure(&node).await {
+            if let Some(cause) = self.target.failure(&node).await {
                 let (times, fact) = ([self.clock.now(); 2], DeployFact::Died { node, cause });
                 self.emit(EventKind::Deploy(DeployStep::new(fault, is_rollback, times, fact)));
             }
@@ -284,34 +284,36 @@ impl Drill {
     pub(super) async fn roll_back(&self, reconciler: &Reconciler, id: u32) -> Option<Change> {
         let mut rollout = self.deploys.active.lock().remove(&id)?;
         let (issued, has_failed) = (self.clock.now(), rollout.has_stopped);
-        let change = if rollout.spec.rollback || has_failed {
-            (rollout.is_rollback, rollout.has_stopped, rollout.unproven) = (true, false, None);
-            let mut nodes = rollout.effect.victims.clone();
-            nodes.retain(|node| rollout.effect.conditions.contains_key(node));
-            // The node that has failed is down, so it returns first.
-            nodes.rotate_right(usize::from(has_failed).min(rollout.effect.conditions.len()));
-            let batches = self.batches(&rollout.spec, nodes);
-            for (number, batch) in (1..).zip(&batches) {
-                rollout.effect.conditions.retain(|node, _| !batch.contains(node));
-                self.replace(reconciler, &mut rollout, batch).await;
-                // Replacing further nodes would only turn a failure into an outage.
-                if rollout.has_stopped && !has_failed {
-                    break;
-                }
-                if number < batches.len() && !has_failed {
-                    self.pause(&mut rollout, true).await;
-                }
+        (rollout.is_rollback, rollout.has_stopped, rollout.unproven) = (true, false, None);
+        let mut nodes = rollout.effect.victims.clone();
+        nodes.retain(|node| {
+            (rollout.spec.rollback || has_failed) && rollout.effect.conditions.contains_key(node)
+        });
+        // Nodes that are down return first, so that others keep serving.
+        nodes.rotate_right(usize::from(has_failed && !rollout.effect.conditions.is_empty()));
+        nodes.sort_by_key(|node| !self.dead.lock().contains(node));
+        let batches = self.batches(&rollout.spec, nodes);
+        for (number, batch) in (1..).zip(&batches) {
+            // After a failure, replacing further nodes would only cause an outage. After the end of the plan, a system
+            // that the drill has started is removed anyway.
+            if rollout.has_stopped && !has_failed
+                || self.deploys.ending.is_cancelled() && !self.has_controller()
+            {
+                break;
             }
-            let effective = self.clock.now();
-            if batches.is_empty() {
-                let nodes = &rollout.effect.victims;
-                rollout.evidence =
-                    reconciler.update(id, rollout.effect.clone(), nodes, false).await.evidence;
+            rollout.effect.conditions.retain(|node, _| !batch.contains(node));
+            self.replace(reconciler, &mut rollout, batch).await;
+            if number < batches.len() && !has_failed {
+                self.pause(&mut rollout, true).await;
             }
-            rollout.change([issued, effective, self.clock.now()])
-        } else {
-            reconciler.update(id, rollout.effect.clone(), &rollout.effect.victims, false).await
-        };
+        }
+        let effective = self.clock.now();
+        if rollout.evidence.is_empty() && rollout.unproven.is_none() {
+            let proof =
+                reconciler.update(id, rollout.effect.clone(), &rollout.effect.victims, false).await;
+            (rollout.evidence, rollout.unproven) = (proof.evidence, proof.unproven);
+        }
+        let change = rollout.change([issued, effective, self.clock.now()]);
         reconciler.keep(id);
         self.deploys
             .started

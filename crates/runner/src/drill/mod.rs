@@ -237,6 +237,7 @@ pub async fn run(
         protection: Default::default(),
         disks: Default::default(),
         deploys: Default::default(),
+        traffic_sample: Default::default(),
         reserve: Arc::default(),
         pace: Default::default(),
         scaling: Default::default(),
@@ -294,6 +295,8 @@ struct Drill {
     protection: protection::State,
     disks: disks::State,
     deploys: deploys::State,
+    /// The start of the current sample of the traffic. `None`: it is not measured.
+    traffic_sample: tokio::sync::Mutex<Option<Time>>,
     reserve: Arc<engine::Reserve>,
     pace: pace::State,
     scaling: scaling::State,

@@ -142,10 +142,20 @@ impl Drill {
 
     /// Records the traffic until `end`, if it is measured.
     pub(super) async fn follow_traffic(&self, is_measured: bool, end: &CancellationToken) {
-        let mut from = self.clock.now();
-        while is_measured && !end.is_cancelled() {
+        let start = async || *self.traffic_sample.lock().await;
+        *self.traffic_sample.lock().await = is_measured.then(|| self.clock.now());
+        while let Some(from) = start().await.filter(|_| !end.is_cancelled()) {
             end.run_until_cancelled(sleep((from + PERIOD).since(self.clock.now()))).await;
-            from = self.record_traffic(from, TrafficObservation::Sample).await;
+            if end.is_cancelled() || start().await == Some(from) {
+                self.end_traffic_sample().await;
+            }
+        }
+    }
+
+    /// Starts a new sample, so that none has traffic from both before and after this time.
+    pub(super) async fn end_traffic_sample(&self) {
+        if let Some(from) = self.traffic_sample.lock().await.as_mut() {
+            *from = self.record_traffic(*from, TrafficObservation::Sample).await;
         }
     }
 

@@ -26,6 +26,10 @@ pub enum Defect {
     NoWayBack,
     /// The new version does not start.
     DoesNotStart,
+    /// After its rollback, one server fails its health check, and the others take its load.
+    OneStaysOut,
+    /// The new version fails only after the planned end of a deploy that has no rollback.
+    FailsLater,
 }
 
 /// The defects that cause errors.
@@ -102,6 +106,9 @@ impl Behavior for Service {
         {
             up.retain(|server| server.replacements == 0);
         }
+        if self.0.defect == Some(Defect::OneStaysOut) && up.len() > 1 && up[0].replacements == 2 {
+            up.remove(0);
+        }
         state.turn += 1;
         let index =
             if self.0.balancer == Balancer::Standby { up.len() - 1 } else { state.turn % up.len() };
@@ -112,6 +119,7 @@ impl Behavior for Service {
             && match self.0.defect {
                 Some(Defect::NewVersionFails) => !server.is_new,
                 Some(Defect::MixedFormats) => server.is_new || !follows_new,
+                Some(Defect::FailsLater) => !server.is_new || now < 50_000.0,
                 Some(Defect::NoWayBack) => server.replacements < 2,
                 _ => true,
             }
@@ -134,10 +142,13 @@ impl Simulation for Setup {
         let dice = &mut Dice::new(seed);
         Setup {
             seed,
-            defect: [DEFECTS.as_slice(), &[Defect::DoesNotStart]]
-                .concat()
-                .get(dice.index(7))
-                .copied(),
+            defect: [
+                DEFECTS.as_slice(),
+                &[Defect::DoesNotStart, Defect::OneStaysOut, Defect::FailsLater],
+            ]
+            .concat()
+            .get(dice.index(10))
+            .copied(),
             balancer: dice.pick(&[
                 Balancer::RoundRobin,
                 Balancer::RoundRobin,
@@ -156,11 +167,13 @@ impl Simulation for Setup {
         let Setup { seed, rate, pause, .. } = self;
         let (nodes, share) =
             (if self.is_canary { "n1" } else { "all" }, if self.outage > 0.0 { 90 } else { 100 });
+        let rollback = self.defect != Some(Defect::FailsLater);
         format!(
             "name: simulated\nseed: {seed}\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n\
              workload: {{client: store, model: register, rate: {rate}/s, keys: 3}}\nrecover: 8s\n\
-             faults: [{{at: 6s, for: 40s, inject: {{deploy: {{nodes: {nodes}, env: {{V: '2'}}, pause: {pause}ms}}}}}}]\n\
-             checks: [{{availability: {{at_least: {share}%}}}}, {{recovery: {{within: 2s}}}}]\n"
+             faults: [{{at: 6s, for: 40s, inject: {{deploy: {{nodes: {nodes}, env: {{V: '2'}}, \
+             pause: {pause}ms, rollback: {rollback}}}}}}}]\n\
+             checks: [{{availability: {{at_least: {share}%, when: faulted}}}}, {{recovery: {{within: 2s}}}}]\n"
         )
     }
 
@@ -177,10 +190,13 @@ impl Simulation for Setup {
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
         // The deploy should expose each defect, unless the limit allows its errors.
+        let is_hidden =
+            self.defect == Some(Defect::OneStaysOut) && self.balancer != Balancer::RoundRobin;
         let defects = self.defect.iter().len();
-        let exposed =
-            defects * usize::from(self.outage == 0.0 || self.defect == Some(Defect::DoesNotStart));
-        let outages = defects * usize::from(self.defect != Some(Defect::MixedFormats));
+        let is_quiet = matches!(self.defect, Some(Defect::DoesNotStart | Defect::OneStaysOut));
+        let exposed = defects * usize::from((self.outage == 0.0 || is_quiet) && !is_hidden);
+        let is_brief = matches!(self.defect, Some(Defect::MixedFormats | Defect::FailsLater));
+        let outages = defects * usize::from(!is_brief && !is_hidden);
         let truths = vec![
             ("availability", Truth::of_count(exposed, defects, 0)),
             ("recovery", Truth::of_count(outages, defects, 0)),
