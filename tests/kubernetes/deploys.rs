@@ -111,6 +111,20 @@ fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
 }
 
 #[test]
+fn change_by_a_colleague_is_kept_and_is_no_failure_of_the_version() {
+    let Some(members) = web("deployment") else { return };
+    write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
+    let mut drill = members.home.start_command(members.command("run s.yaml"));
+    drill.wait_for("injected in");
+    members.kubectl("set env deployment/web OTHER=1");
+    drill.wait_for("DIED");
+    let output =
+        drill.interrupt().expect(4, &["did not roll it back", "still run the drill's version"]);
+    assert!(!output.out.contains("FAIL"), "{}", output.out);
+    assert!(state(&members, "deployment")[0].to_string().contains("OTHER"));
+}
+
+#[test]
 fn pods_that_a_command_replaces_have_not_died() {
     let Some(members) = web("deployment") else { return };
     write_scenario(&members, "deployment", ("1s", "env: {A: b}"));

@@ -22,16 +22,13 @@ use crate::{discover, engine, events, logs, network_agent};
 use firedrill_agent::control::Agent;
 use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Condition, Life, Version};
-use firedrill_core::secret::is_secret;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
-use firedrill_target::versions::{RunningVersion, fingerprint, short_digest};
+use firedrill_target::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
 
 /// The number of lines from the end of a log that a failure shows.
 const LOG_LINES: &str = "8";
 const LOG_LINES_OF_CHECK: usize = 3;
-/// Shorter values are switches, and would hide parts of other words.
-const SECRET_LENGTH_MIN: usize = 4;
 
 /// What a node's replacements have changed.
 #[derive(Debug, Default, Clone)]
@@ -322,48 +319,15 @@ impl RunningTarget {
             .flat_map(str::lines)
             .take(LOG_LINES_OF_CHECK);
         let lines = log.iter().map(ToString::to_string).chain(remarks.map(String::from));
+        let variables = container["Config"]["Env"].as_array().into_iter().flatten();
+        let variables = variables.filter_map(|entry| entry.as_str()?.split_once('='));
         let log = without_secrets(
             lines.map(|line| format!("\n  {}", line.trim_end())).collect(),
-            &container,
+            variables,
         );
         Some(match is_unhealthy {
             true => NodeError::Unhealthy { log }.to_string(),
             false => NodeError::Down { exit_code, log }.to_string(),
         })
-    }
-}
-
-/// The scenario does not know the secrets of a Compose file, and a server that cannot start often prints its settings.
-fn without_secrets(log: String, container: &Value) -> String {
-    let variables = container["Config"]["Env"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|entry| entry.as_str()?.split_once('='));
-    let secrets = variables.filter_map(|(name, value)| match is_secret(name) {
-        true => Some(value),
-        false => value
-            .split_once("://")?
-            .1
-            .rsplit_once('@')?
-            .0
-            .split_once(':')
-            .map(|(_, password)| password),
-    });
-    secrets
-        .filter(|secret| secret.len() >= SECRET_LENGTH_MIN)
-        .fold(log, |log, secret| log.replace(secret, "<redacted>"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quoted_log_has_no_password_of_the_container() {
-        let env = ["DB_PASSWORD=hunter2", "URL=redis://u:sesame@db", "MODE=strict", "USE_TOKEN=1"];
-        let log =
-            without_secrets("hunter2 sesame strict 1".into(), &json!({"Config": {"Env": env}}));
-        assert_eq!(log, "<redacted> <redacted> strict 1");
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct Cluster {
     client: Client,
     /// A client that returns a "too many requests" error. The other client retries after one.
     client_without_retries: Client,
-    namespace: String,
+    pub namespace: String,
     /// The API server's release: 1.N, or 0 if it is unknown.
     pub release: u32,
 }

@@ -67,6 +67,8 @@ pub(super) struct ControllerChanges {
     pub version: Version,
     /// Whether the last request to change that has failed.
     pub is_version_unknown: bool,
+    /// The containers of its template before the deploy.
+    pub containers: Option<Value>,
 }
 
 impl ControllerChanges {

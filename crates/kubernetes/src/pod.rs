@@ -8,6 +8,7 @@ use super::container_status::StatusReason;
 use super::error::NodeError;
 use super::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
 use super::pod_version::PodVersion;
+use firedrill_target::Exit;
 
 /// The API's default grace period, for a pod that does not set one.
 pub(super) const DEFAULT_GRACE_PERIOD: Duration = Duration::from_secs(30);
@@ -51,6 +52,8 @@ pub(super) struct PodState {
     pub container: Container,
     /// The other containers that run, including init containers.
     pub sidecars: Vec<Container>,
+    /// Another container that the cluster had to restart.
+    pub restarted: Option<Container>,
     /// The agents in the pod, by container name.
     pub agents: Vec<(String, AgentContainer)>,
 }
@@ -233,6 +236,8 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
     let others = statuses.iter().chain(status.init_container_statuses.iter().flatten());
     let others = others.filter(|other| other.name != name);
     let others = others.map(|other| read_container(&other.name, other));
+    let is_done = |other: &Container| !other.running && other.reason.exit() == Some(Exit::Code(0));
+    let restarted = others.clone().find(|other| other.restarts > 0 && !is_done(other));
     let sidecars = others.filter(|other| other.running).collect();
     let ips = status.pod_ips.unwrap_or_default().into_iter().map(|ip| ip.ip);
     let host_ips = status.host_ips.into_iter().flatten().map(|ip| ip.ip).chain(status.host_ip);
@@ -280,6 +285,7 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
             })
         },
         sidecars,
+        restarted,
         agents: agents
             .iter()
             .map(|found| (found.name.clone(), read_agent(found, &agent_specs)))

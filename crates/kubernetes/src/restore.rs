@@ -78,9 +78,9 @@ pub(super) async fn revert(
             }))
         }
         What::Version { kind, name, .. } => {
-            Ok(match (Template { cluster, kind: *kind, name, run }).roll_back().await? {
+            Ok(match (Template { cluster, kind: *kind, name, run }).roll_back(None).await? {
                 Rollback::NotNeeded => None,
-                Rollback::Started => Some(format!("rolled {name} back")),
+                Rollback::Started => Some(format!("rolled {name} in {} back", cluster.namespace)),
                 Rollback::Overtaken(revision) => {
                     Some(ChangeError::Overtaken { name: name.clone(), revision }.to_string())
                 }

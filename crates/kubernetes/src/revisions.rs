@@ -19,6 +19,7 @@ use super::error::{ChangeError, Subject};
 use super::ownership::{Deployed, Mark};
 use super::pod::read_state;
 use super::pod_version::DEPLOYED_BY;
+use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::Release;
 use firedrill_target::versions::fingerprint;
 
@@ -132,6 +133,15 @@ impl Template<'_> {
         Ok(all.map_err(|e| self.failed(e))?.into_iter().filter_map(revision).collect())
     }
 
+    /// Why the controller creates no pods, if it says so.
+    pub async fn obstacle(&self) -> Option<String> {
+        let data = self.read().await.ok()?.data;
+        let mut conditions = data["status"]["conditions"].as_array()?.iter();
+        let found = conditions
+            .find(|one| one["type"] == "ReplicaFailure" || one["reason"] == "DeploymentPaused");
+        found?["message"].as_str().map(String::from)
+    }
+
     /// The revision to which a rollback returns.
     pub async fn earlier_revision(&self, controller: &DynamicObject) -> Result<i64, ChangeError> {
         if let Some(deployed) = self.mark(controller)?.deployed {
@@ -155,13 +165,18 @@ impl Template<'_> {
     }
 
     /// Starts the rollout of a release for this container. The annotation makes it replace the pods in any case.
-    pub async fn deploy(&self, container: &str, release: &Release) -> Result<(), ChangeError> {
+    /// Returns the earlier containers, unless it has a release of this run already.
+    pub async fn deploy(
+        &self,
+        container: &str,
+        release: &Release,
+    ) -> Result<Option<Value>, ChangeError> {
         for _ in 0..PATCH_ATTEMPTS {
             let controller = self.read().await?;
             let (mut mark, version) =
                 (self.mark(&controller)?, controller.metadata.resource_version.as_deref());
             if mark.deployed.is_some() {
-                return Ok(());
+                return Ok(None);
             }
             let revision = self.earlier_revision(&controller).await?;
             let mut containers = controller.data["spec"]["template"]["spec"]["containers"].clone();
@@ -177,20 +192,27 @@ impl Template<'_> {
                 .await?
                 .is_some()
             {
-                return Ok(());
+                return Ok(Some(controller.data["spec"]["template"]["spec"]["containers"].clone()));
             }
         }
         Err(ChangeError::Conflict(self.subject()))
     }
 
-    /// Starts the rollback, and removes the run's mark of it.
-    pub async fn roll_back(&self) -> Result<Rollback, ChangeError> {
+    /// Starts the rollback, and removes the run's mark of it. `known` has the earlier containers, in case the history
+    /// has lost them.
+    pub async fn roll_back(&self, known: Option<&Value>) -> Result<Rollback, ChangeError> {
         for _ in 0..PATCH_ATTEMPTS {
             let found = self.api().get_opt(self.name).await.map_err(|e| self.failed(e))?;
             let marked =
                 found.and_then(|controller| Some((self.mark(&controller).ok()?, controller)));
             let Some((mut mark, controller)) = marked else { return Ok(Rollback::NotNeeded) };
             let Some(Deployed { revision, template }) = mark.deployed.take() else {
+                // `kubectl rollout undo` replaces the annotations, and leaves the label.
+                let label = controller.metadata.labels.as_ref().and_then(|all| all.get(RUN_LABEL));
+                if mark.replicas.is_none() && label.is_some_and(|label| self.run.ends_with(label)) {
+                    let version = controller.metadata.resource_version.as_deref();
+                    self.patch(json!({"metadata": mark.metadata(version)}), false).await?;
+                }
                 return Ok(Rollback::NotNeeded);
             };
             let mut patch =
@@ -202,7 +224,8 @@ impl Template<'_> {
                     .await?
                     .into_iter()
                     .find(|(number, _)| *number == revision);
-                let (_, containers) =
+                let earlier = earlier.map(|(_, containers)| containers).or(known.cloned());
+                let containers =
                     earlier.ok_or_else(|| ChangeError::NoRevision(self.name.into()))?;
                 patch["spec"] = template_patch(containers, None);
             }

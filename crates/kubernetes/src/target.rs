@@ -230,6 +230,7 @@ impl Kubernetes {
             .chain(added_leftovers)
             .flatten()
             .chain(unready_machines)
+            .chain(target.remaining_versions())
             .collect();
         logs::save(&target).await;
         let event_queue = target.event_queue.lock().take();
@@ -326,8 +327,9 @@ impl Target for Kubernetes {
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         Box::pin(async {
             let target = self.handle.up().ok()?;
-            let pod = Some(target.member(node).ok()?.current.borrow().clone())
-                .filter(|pod| !pod.ready && !pod.terminating && !pod.uid.is_empty())?;
+            let pod = Some(target.member(node).ok()?.current.borrow().clone()).filter(|pod| {
+                (!pod.ready || pod.restarted.is_some()) && !pod.terminating && !pod.uid.is_empty()
+            })?;
             Some(target.describe_failure(&pod, &pod.container.reason.to_string()).await)
         })
     }

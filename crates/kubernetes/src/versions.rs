@@ -3,7 +3,7 @@
 //! Invariant: a pod may end without a fault only while its controller replaces the pods. A crash of the new version is
 //! a death.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use firedrill_core::condition::finding::{Finding, confirmed, refuted};
 use firedrill_core::condition::{Condition, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
-use firedrill_target::versions::{RolloutError, RunningVersion, short_digest};
+use firedrill_target::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of lines from the end of a log that a failure shows.
@@ -102,14 +102,39 @@ impl RunningTarget {
         changes.is_version_unknown = true; // a failed request may have had an effect
         if !version.is_original() {
             let container = self.origins.get(&member.id).map(|origin| origin.container.as_str());
-            template.deploy(container.unwrap_or_default(), &version.combined()).await?;
-        } else if let Rollback::Overtaken(revision) = template.roll_back().await? {
+            let containers =
+                template.deploy(container.unwrap_or_default(), &version.combined()).await?;
+            changes.containers = containers.or(changes.containers.take());
+        } else if let Rollback::Overtaken(revision) =
+            template.roll_back(changes.containers.as_ref()).await?
+        {
             let lapse = ChangeError::Overtaken { name: template.name.into(), revision }.to_string();
             tracing::warn!("{lapse}");
             self.machine_faults.lapses.add(lapse);
         }
         (changes.version, changes.is_version_unknown) = (version.clone(), false);
         Ok(())
+    }
+
+    /// Names the controllers whose pods still run a version of this drill at its end.
+    pub(super) fn remaining_versions(&self) -> Vec<String> {
+        let has_version = |member: &&Member| {
+            let pod = member.current.borrow();
+            self.is_deployed(&pod) && !pod.terminating
+        };
+        let all = self
+            .members
+            .values()
+            .filter(has_version)
+            .filter_map(|member| self.controller_of(&member.id));
+        let describe = |(kind, name): &(controller::Kind, String)| {
+            let (resource, namespace) = (kind.plural(), &self.pinned.namespace);
+            format!(
+                "pods of {name} still run the drill's version; see kubectl --namespace \
+                 {namespace} rollout history {resource}/{name}"
+            )
+        };
+        BTreeSet::from_iter(all).into_iter().map(describe).collect()
     }
 
     fn is_deployed(&self, pod: &PodState) -> bool {
@@ -143,8 +168,12 @@ impl RunningTarget {
                 && pods.iter().all(has_version)
                 && self.siblings(member).all(|node| has_version(&node.current.borrow()))
             {
-                self.siblings(member)
-                    .for_each(|node| node.is_replaced.store(false, Ordering::Release));
+                // The controller has all its pods, so a node without one was scaled down.
+                for node in self.siblings(member) {
+                    let pod = node.current.borrow();
+                    node.is_replaced
+                        .store(pod.uid.is_empty() || pod.terminating, Ordering::Release);
+                }
                 return Ok(());
             }
             let starting = Vec::from_iter(
@@ -165,13 +194,12 @@ impl RunningTarget {
             } else if changed_at.elapsed() >= limit + status.min_ready {
                 let controller::ControllerStatus { updated, replicas, ready, .. } = status;
                 let name = template.name.into();
-                return Err(other(ChangeError::RolloutTimeout {
-                    name,
-                    timeout: limit,
-                    updated,
-                    replicas,
-                    ready,
-                }));
+                let timeout =
+                    ChangeError::RolloutTimeout { name, timeout: limit, updated, replicas, ready };
+                let obstacle = template.obstacle().await.map(|text| format!("; {text}"));
+                return Err(RolloutError::Other(
+                    member.failed(format!("{timeout}{}", obstacle.unwrap_or_default())),
+                ));
             }
         }
     }
@@ -213,21 +241,38 @@ impl RunningTarget {
 
     /// The state of a pod's container, and the end of its log.
     pub(super) async fn describe_failure(&self, pod: &PodState, reason: &str) -> String {
+        let container = pod
+            .restarted
+            .as_ref()
+            .filter(|_| pod.container.restarts == 0)
+            .unwrap_or(&pod.container);
+        let (name, previous) = (&container.name, container.running && container.restarts > 0);
         let params = LogParams {
-            container: Some(pod.container.name.clone()),
+            container: Some(name.clone()),
             tail_lines: Some(LOG_LINES),
+            previous,
             ..LogParams::default()
         };
         let log = self.context.pods.logs(&pod.pod, &params).await.unwrap_or_default();
-        let log: String = log.lines().map(|line| format!("\n  {line}")).collect();
-        let Container { running, restarts, last_exit, .. } = &pod.container;
+        let same = list_pods(&self.cluster, &self.label_selector, |other| {
+            other.metadata.uid.as_ref() == Some(&pod.uid)
+        })
+        .await;
+        let specs =
+            same.iter().flatten().flat_map(|pod| &pod.spec).flat_map(|spec| &spec.containers);
+        let variables = specs.flat_map(|spec| spec.env.as_array()).flatten();
+        let variables =
+            variables.filter_map(|entry| entry["name"].as_str().zip(entry["value"].as_str()));
+        let log =
+            without_secrets(log.lines().map(|line| format!("\n  {line}")).collect(), variables);
+        let Container { running, restarts, last_exit, .. } = container;
         let reason = match last_exit {
             Some(exit) => format!("was started {} times, and {exit}", restarts + 1),
             None if *running => "runs, but fails its readiness probe".into(),
             None => reason.into(),
         };
         let announcement = if log.is_empty() { "" } else { "; the end of its log:" };
-        format!("its container {}{announcement}{log}", reason.replace('\n', " "))
+        format!("its container {name} {}{announcement}{log}", reason.replace('\n', " "))
     }
 
     pub(super) async fn version(&self, member: &Member) -> Option<RunningVersion> {

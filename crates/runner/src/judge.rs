@@ -33,7 +33,7 @@ pub(crate) fn after_drill(
             let checks = assemble::checks(&prepared.scenario);
             let judgement = check::judge_all(run, &checks, Budget::default(), &|_| None);
             let report = RunReport::from_run(run, &judgement, Some(display_path(&paths.folder)))
-                .with_key_figures(&run, &checks, &judgement)
+                .with_key_figures(run, &checks, &judgement)
                 .with_not_tested(
                     not_tested::list(run, &checks, &judgement),
                     &prepared.scenario.accept,
@@ -148,7 +148,7 @@ pub(crate) fn judge(
     let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
     report
         .with_not_tested(not_tested::list(run, &checks, &judgement), accepted)
-        .with_key_figures(&run, &checks, &judgement)
+        .with_key_figures(run, &checks, &judgement)
         .with_set(&folder::overrides(folder))
 }
 

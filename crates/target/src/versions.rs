@@ -3,7 +3,11 @@
 use sha2::{Digest, Sha256};
 
 use crate::TargetError;
+use firedrill_core::secret::is_secret;
 use firedrill_record::inventory::NodeId;
+
+/// Shorter values are switches, and would hide parts of other words.
+const SECRET_LENGTH_MIN: usize = 4;
 
 /// The version that a node runs now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,4 +41,36 @@ pub fn fingerprint(mut content: impl std::io::Read) -> String {
 /// The start of a digest such as `registry/app@sha256:HEX`, as the tools of containers show it.
 pub fn short_digest(digest: &str) -> String {
     digest.rsplit(':').next().unwrap_or_default().chars().take(12).collect()
+}
+
+/// Hides the passwords among the variables of a container in a quote from its log. The scenario does not know them, and
+/// a server that cannot start often prints its settings.
+pub fn without_secrets<'a>(
+    log: String,
+    variables: impl Iterator<Item = (&'a str, &'a str)>,
+) -> String {
+    let secrets = variables.filter_map(|(name, value)| match is_secret(name) {
+        true => Some(value),
+        false => Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1),
+    });
+    secrets
+        .filter(|secret| secret.len() >= SECRET_LENGTH_MIN)
+        .fold(log, |log, secret| log.replace(secret, "<redacted>"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn quoted_log_has_no_password_of_the_container() {
+        let env = [
+            ("DB_PASSWORD", "hunter2"),
+            ("URL", "redis://u:sesame@db"),
+            ("MODE", "strict"),
+            ("TOKEN", "1"),
+        ];
+        let log = without_secrets("hunter2 sesame strict 1".into(), env.into_iter());
+        assert_eq!(log, "<redacted> <redacted> strict 1");
+    }
 }

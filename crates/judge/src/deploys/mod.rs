@@ -61,13 +61,11 @@ impl<'a> Deploy<'a> {
 
     /// When its rollout or its rollback ended.
     fn end(&self, is_rollback: bool) -> Option<Time> {
-        let settled = self
-            .steps
-            .iter()
-            .copied()
-            .filter(|step| step.is_rollback == is_rollback && step.fact == DeployFact::Settled);
         let last = self.replacements(is_rollback).last()?;
-        Some(settled.last().unwrap_or(last).to)
+        let is_end = |step: &&&DeployStep| {
+            step.is_rollback == is_rollback && step.fact == DeployFact::Settled
+        };
+        Some(self.steps.iter().find(is_end).map_or(last.to, |step| step.to))
     }
 
     /// Whether each node that it has replaced runs the same as before.
@@ -90,13 +88,12 @@ impl<'a> Deploy<'a> {
             };
             Some(Failure { node: step.node(), is_rollback, time, summary })
         });
-        let deaths =
-            self.steps.iter().filter(|_| counts_deaths).filter_map(|step| self.death(step));
+        let deaths = self.steps.iter().filter_map(|step| self.death(step, counts_deaths));
         of_steps.chain(deaths).min_by_key(|failure| failure.time[1])
     }
 
     /// The death of a node after this step has replaced it, and before any other fault could have caused that.
-    fn death(&self, step: &'a DeployStep) -> Option<Failure<'a>> {
+    fn death(&self, step: &'a DeployStep, counts_deaths: bool) -> Option<Failure<'a>> {
         let (DeployFact::Replaced { node, .. } | DeployFact::Deferred { node }) = &step.fact else {
             return None;
         };
@@ -108,6 +105,13 @@ impl<'a> Deploy<'a> {
             time: [step.from, at],
             summary,
         };
+        let deleted = DeployFact::Deleted { node: node.clone() };
+        let next = self
+            .steps
+            .iter()
+            .filter(|later| later.fact == deleted && later.from >= step.from)
+            .map(|later| later.from)
+            .fold(next, Time::min);
         let ended = self.run.record.nodes.iter().find_map(|event| match &event.kind {
             NodeEventKind::Died(how)
                 if event.node == *node && (step.from..next).contains(&event.at) =>
@@ -116,15 +120,18 @@ impl<'a> Deploy<'a> {
             }
             _ => None,
         });
+        if ended.is_some() {
+            return ended.filter(|_| counts_deaths);
+        }
         // Its process may run, and fail its health check.
-        ended.or(self.steps.iter().find_map(|later| match &later.fact {
+        self.steps.iter().find_map(|later| match &later.fact {
             DeployFact::Died { node: other, cause }
                 if other == node && later.is_rollback == step.is_rollback =>
             {
                 Some(failure(text::not_running(node, step.is_rollback, cause), later.to))
             }
             _ => None,
-        }))
+        })
     }
 
     /// The faults that can keep a correct version from running. Another deploy and a surge are normal operation.

@@ -52,6 +52,8 @@ pub fn phases(deploy: &Deploy) -> Vec<Phase> {
     starts.extend(deploy.end(true).map(|at| ("rolled back", at)));
     let healed = Window::of(record, deploy.fault).map_or(load.ended_at, |window| window.end());
     let end = next_injection(record, healed).unwrap_or(load.ended_at);
+    let last = deploy.steps.last().filter(|_| deploy.end(false).is_none());
+    let end = last.map_or(end, |step| step.to);
     let ends = starts.iter().skip(1).map(|(_, at)| *at).chain([end]);
     starts.iter().zip(ends).map(|(&(name, from), to)| measure(&load, name, from, to)).collect()
 }
@@ -63,7 +65,9 @@ fn is_part_of_group(Deploy { run, fault, .. }: &Deploy) -> bool {
         run.groups.iter().filter(|group| fault.nodes.iter().all(|n| group.nodes.contains(n)));
     let all =
         (run.groups.is_empty() && header.target == "local").then(|| header.inventory.nodes().len());
-    groups.map(|group| group.nodes.len()).min().or(all) > Some(fault.nodes.len())
+    // Each Compose service is also a group.
+    groups.map(|group| group.nodes.len()).filter(|size| *size > 1).min().or(all)
+        > Some(fault.nodes.len())
 }
 
 fn measure(load: &Load, name: &'static str, from: Time, to: Time) -> Phase {

@@ -97,11 +97,11 @@ fn each_outcome_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
     ok: replaced 2 nodes in 2.100 s, rolled back in 100 ms; errors: 1 in phase mixed
-    version-unused: the new version got no traffic while both ran; look for a failing health check, or raise `pause` if the callers need more time
-    version-unused: the new version got no traffic; look for a failing health check, or raise `for` if the callers need more time
-    version-unused: the nodes got no traffic after their rollback; look for a failing health check, or raise `recover` if the callers need more time
+    version-unused: the new version got no traffic while both ran; look for errors or a failing health check, or raise `pause` if the callers need more time
+    version-unused: the new version got no traffic; look for errors or a failing health check, or raise `for` if the callers need more time
+    version-unused: the nodes got no traffic after their rollback; look for errors or a failing health check, or raise `recover` if the callers need more time
     deploy-failed: step `schema` failed, so no node was replaced: no table
-    version-unused: n1 had traffic before the deploy, and none at the end of its rollback; look for a failing health check, or raise `recover` if the callers need more time
+    version-unused: n1 had traffic before the deploy, and none at the end of its rollback; look for errors or a failing health check, or raise `recover` if the callers need more time
     deploy-failed: the new version does not start on n1: it ended (exit code 1)
     rollback-failed: after the rollback, the old version does not start on n1: it ended (exit code 1)
     deploy-failed: the new version ended on n1 (exit code 1), 2.900 s after it was ready
@@ -141,4 +141,23 @@ fn version_is_the_same_only_if_no_node_has_changed() {
     assert!(!Deploy::all(&run).any(|deploy| deploy.is_same_version()));
     run.deploys[2].fact = replaced("n2", true);
     assert!(Deploy::all(&run).all(|deploy| deploy.is_same_version()));
+}
+
+#[test]
+fn node_that_answers_only_with_errors_is_not_in_use() {
+    let mut run = balanced();
+    for operation in run.record.operations[21..60].iter_mut() {
+        operation.outcome = Outcome::Fail("500".into());
+    }
+    assert_eq!(cases(&run, true, false)[0].finding.code, Code::VersionUnused);
+}
+
+#[test]
+fn pod_that_others_delete_is_no_failure_but_one_that_is_not_ready_is() {
+    let step = |fact| DeployStep::new(0, false, [ms(5e3); 2], fact);
+    let mut run = with_death(5e3);
+    run.deploys.push(step(DeployFact::Deleted { node: "n1".into() }));
+    assert_eq!(cases(&run, true, false)[0].finding.code, Code::Ok);
+    run.deploys.push(step(DeployFact::Died { node: "n2".into(), cause: "not ready".into() }));
+    assert_eq!(cases(&run, true, true)[0].finding.code, Code::DeployFailed);
 }

@@ -5,9 +5,13 @@ use std::time::Duration;
 use super::usage::Requirement;
 use super::{Deploy, Phase, phases};
 use crate::describe::{self, count, millis};
+use crate::window::Window;
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::inventory::NodeId;
+
+const NEVER_USED: &str = "the replaced nodes had no traffic even in the old version, so nothing \
+    would show that they are broken; deploy nodes that the workload uses";
 
 fn span(time: Duration) -> String {
     millis(time.as_secs_f64() * 1e3)
@@ -54,19 +58,12 @@ pub fn during(summary: &str, other: &FaultSpan) -> String {
 
 pub fn unused(requirement: Requirement) -> String {
     let (what, field) = match requirement {
-        Requirement::Old => {
-            return "the replaced nodes had no traffic even in the old version, \
-            so nothing would show that they are broken; deploy nodes that the workload uses"
-                .into();
-        }
+        Requirement::Old => return NEVER_USED.into(),
         Requirement::New => ("the new version got no traffic".into(), "for"),
-        Requirement::Mixed { is_new } => (
-            format!(
-                "the {} version got no traffic while both ran",
-                if is_new { "new" } else { "old" }
-            ),
-            "pause",
-        ),
+        Requirement::Mixed { is_new } => {
+            let version = if is_new { "new" } else { "old" };
+            (format!("the {version} version got no traffic while both ran"), "pause")
+        }
         Requirement::RolledBack => (
             "the nodes got no traffic after their \
             rollback"
@@ -89,7 +86,8 @@ pub fn unused(requirement: Requirement) -> String {
         ),
     };
     format!(
-        "{what}; look for a failing health check, or raise `{field}` if the callers need more time"
+        "{what}; look for errors or a failing health check, or raise `{field}` if the callers \
+         need more time"
     )
 }
 
@@ -113,7 +111,17 @@ pub fn done(deploy: &Deploy) -> String {
         Vec::from_iter(failed.map(|phase| format!("{} in phase {}", phase.errors, phase.name)));
     let errors =
         if failed.is_empty() { String::new() } else { format!("; errors: {}", failed.join(", ")) };
-    format!("{rollout}{rollback}{errors}")
+    let own = Window::of(&deploy.run.record, deploy.fault).filter(|_| !failed.is_empty());
+    let overlaps = |other: &Window| {
+        own.is_some_and(|own| {
+            other.injected.issued < own.end() && own.injected.issued < other.end()
+        })
+    };
+    let other = deploy
+        .other_faults()
+        .find(overlaps)
+        .map(|other| format!("; it overlaps {}", describe::fault(other.fault)));
+    format!("{rollout}{rollback}{errors}{}", other.unwrap_or_default())
 }
 
 pub fn phase(Phase { name, from, to, operations, errors, latency_ms }: &Phase) -> String {

@@ -8,7 +8,8 @@ use super::{Deploy, text, until};
 use crate::traffic::busy_at_times;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{NodeEventKind, Stage, Time};
+use firedrill_record::history::traffic::{Party, Route};
+use firedrill_record::history::{NodeEventKind, Operation, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The last part of a node's time in one version, in which it must still be in use.
@@ -49,8 +50,15 @@ fn use_of(run: &Run, (node, time): &Term) -> Use {
     let mut sent =
         later.iter().take_while(|o| o.invoked < time.end).filter(|o| o.stage == Stage::Load);
     let period = run.traffic.within(time.start, time.end);
-    let is_busy = || busy_at_times(run, period).iter().any(|route| route.peer_of(node).is_some());
-    match sent.clone().any(|o| o.node.as_ref() == Some(node)) || is_busy() {
+    let is_own = |o: &Operation| o.node.as_ref() == Some(node);
+    // Clients that choose the node themselves send health checks to one that has failed.
+    let is_direct = operations.iter().any(|o| o.stage == Stage::Load && is_own(o));
+    let is_load = |route: &&Route| {
+        route.peer_of(node).is_some_and(|peer| !is_direct || *peer != Party::Clients)
+    };
+    let is_busy = || busy_at_times(run, period).iter().any(is_load);
+    match sent.clone().any(|o| is_own(o) && o.outcome.is_ok()) || is_busy() {
+        false if is_direct => Use::None,
         true => Use::Some,
         // A time without a whole sample is too short, if the node is measured otherwise.
         false
@@ -99,7 +107,7 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     all.push((Requirement::New, is_used));
     let pauses =
         deploy.steps.iter().filter(|step| !step.is_rollback && step.fact == DeployFact::Pause);
-    if let Some((first, last)) = pauses.clone().next().zip(pauses.last()) {
+    if let Some((first, last)) = pauses.clone().next().zip(pauses.clone().next_back()) {
         for (is_new, terms) in [(true, &new), (false, &old)] {
             all.push((Requirement::Mixed { is_new }, within(terms, &(first.from..last.to))));
         }
@@ -137,7 +145,7 @@ pub(super) fn unused(deploy: &Deploy) -> Option<String> {
     Some(text::unused(requirement))
 }
 
-/// The replaced nodes of which the record does not show whether the load has used them.
+/// The replaced nodes whose use the record does not show.
 pub(crate) fn unmeasured_nodes(run: &Run) -> BTreeSet<&NodeId> {
     let unknown = Deploy::all(run)
         .filter(|deploy| uses(deploy).iter().any(|(_, used)| *used == Use::Unknown));

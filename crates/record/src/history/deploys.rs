@@ -54,6 +54,8 @@ pub enum DeployFact {
     NotReady { node: NodeId, cause: String },
     /// The `node` was ready, and has ended by itself or fails its health check. `cause` ends with its log.
     Died { node: NodeId, cause: String },
+    /// Something other than the drill has deleted the pod of the `node`.
+    Deleted { node: NodeId },
     /// A controller has ended its rollout: the last of the replaced pods is gone.
     Settled,
     /// The drill has waited between two replacements, so that clients use both versions.

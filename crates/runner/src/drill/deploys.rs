@@ -5,6 +5,7 @@
 //! conditions of all nodes together, and decides on the order itself.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -38,8 +39,24 @@ pub(super) struct State {
     active: Mutex<BTreeMap<u32, Rollout>>,
     /// The deploys that have started, in order. Each has its nodes until it is healed.
     started: Mutex<Vec<(u32, Vec<NodeId>)>>,
-    /// The last replacement of each node, until another fault starts: its fault, and whether it was a rollback.
-    replaced: Mutex<BTreeMap<NodeId, (u32, bool)>>,
+    /// The last replacement of each node.
+    pub replaced: Arc<Mutex<BTreeMap<NodeId, Replacement>>>,
+}
+
+/// The step that has given a node its version.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Replacement {
+    fault: u32,
+    is_rollback: bool,
+    /// Whether another fault has started since.
+    is_disturbed: bool,
+}
+
+impl Replacement {
+    /// A later fact about its node.
+    pub fn event(self, at: Time, fact: DeployFact) -> EventKind {
+        EventKind::Deploy(DeployStep::new(self.fault, self.is_rollback, [at; 2], fact))
+    }
 }
 
 /// A deploy in one direction.
@@ -151,7 +168,8 @@ impl Drill {
 
     /// Applies the rollout's conditions to these nodes, and waits until they are ready.
     async fn replace(&self, reconciler: &Reconciler, rollout: &mut Rollout, nodes: &[NodeId]) {
-        self.review_versions(Some(nodes)).await;
+        self.review_versions(reconciler, Some(nodes)).await;
+        self.deploys.replaced.lock().retain(|node, _| !nodes.contains(node));
         let before = join_all(nodes.iter().map(|node| self.target.version(node))).await;
         let mut before = BTreeMap::from_iter(nodes.iter().zip(before));
         let (from, effect, is_new) =
@@ -193,7 +211,7 @@ impl Drill {
         before: Option<RunningVersion>,
         after: RunningVersion,
     ) -> DeployFact {
-        self.deploys.replaced.lock().insert(node.clone(), (rollout.id, rollout.is_rollback));
+        self.deploys.replaced.lock().insert(node.clone(), rollout.replacement());
         self.test_restored(std::slice::from_ref(node));
         let is_same = before.as_ref().is_some_and(|old| old.fingerprint == after.fingerprint);
         let (node, before) = (node.clone(), before.map(|old| old.name));
@@ -252,7 +270,7 @@ impl Drill {
         self.end_traffic_sample().await;
         let has_died = || {
             let dead = self.dead.lock().clone();
-            let own = (rollout.id, rollout.is_rollback);
+            let own = rollout.replacement();
             self.deploys.replaced.lock().iter().any(|(node, by)| *by == own && dead.contains(node))
         };
         let is_over = || rollout.has_stopped || self.deploys.ending.is_cancelled() || has_died();
@@ -267,17 +285,30 @@ impl Drill {
         }
     }
 
-    /// Records the nodes that have failed since their replacement. Called before they are replaced again, and for
-    /// all nodes (`None`) before each other fault and after the load, because later ends have other causes.
-    pub(super) async fn review_versions(&self, only: Option<&[NodeId]>) {
-        let is_selected = |node: &NodeId, _: &mut _| only.is_none_or(|only| only.contains(node));
-        let replaced = Vec::from_iter(self.deploys.replaced.lock().extract_if(.., is_selected));
-        for (node, (fault, is_rollback)) in replaced {
+    /// Records the nodes that have failed since their replacement. Called before they are replaced again, and for all
+    /// nodes (`None`) before each other fault and after the load.
+    pub(super) async fn review_versions(&self, reconciler: &Reconciler, only: Option<&[NodeId]>) {
+        let deploys = Vec::from_iter(self.deploys.started.lock().iter().map(|(id, _)| *id));
+        let is_calm = reconciler.active_faults().iter().all(|id| deploys.contains(id));
+        let mut all = self.deploys.replaced.lock().clone();
+        all.retain(|node, _| only.is_none_or(|only| only.contains(node)));
+        for (node, by) in all {
+            // Other cases judge a node that another fault may have ended.
+            let is_excused = self.disks.excused.lock().iter().any(|(other, _)| *other == node);
+            if by.is_disturbed && (!is_calm || is_excused || self.dead.lock().contains(&node)) {
+                continue;
+            }
             if let Some(cause) = self.target.failure(&node).await {
-                let (times, fact) = ([self.clock.now(); 2], DeployFact::Died { node, cause });
-                self.emit(EventKind::Deploy(DeployStep::new(fault, is_rollback, times, fact)));
+                self.deploys.replaced.lock().remove(&node);
+                self.emit(by.event(self.clock.now(), DeployFact::Died { node, cause }));
             }
         }
+    }
+
+    /// Notes that a fault starts which may disturb the replaced nodes.
+    pub(super) async fn disturb_versions(&self, reconciler: &Reconciler) {
+        self.review_versions(reconciler, None).await;
+        self.deploys.replaced.lock().values_mut().for_each(|by| by.is_disturbed = true);
     }
 
     /// Heals a fault, if it is a deploy.
@@ -326,6 +357,10 @@ impl Drill {
 }
 
 impl Rollout {
+    fn replacement(&self) -> Replacement {
+        Replacement { fault: self.id, is_rollback: self.is_rollback, is_disturbed: false }
+    }
+
     fn change(&mut self, [issued, effective, measured]: [Time; 3]) -> Change {
         let (evidence, unproven) = (std::mem::take(&mut self.evidence), self.unproven.clone());
         Change { issued, effective, measured, evidence, unproven }

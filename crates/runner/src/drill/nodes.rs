@@ -8,6 +8,7 @@ use super::Drill;
 use super::groups::System;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::{ClientNotice, Exit};
@@ -28,7 +29,7 @@ impl Drill {
         let mut notices = self.target.notices();
         let (bus, clock) = (self.bus.clone(), self.clock);
         let (dead, command_targets) = (self.dead.clone(), self.command_targets.clone());
-        let excused = self.disks.excused.clone();
+        let (excused, replaced) = (self.disks.excused.clone(), self.deploys.replaced.clone());
         let is_requested = move |node: &NodeId, exit: Exit| {
             let command_targets = command_targets.lock();
             let by = |nodes: &Vec<NodeId>| {
@@ -56,6 +57,11 @@ impl Drill {
                     && excused.lock().iter().any(|(node, _)| *node == notice.node)
                 {
                     notice.kind = NodeEventKind::Ended(how.clone());
+                }
+                if matches!(notice.exit, Some(Exit::Deleted | Exit::Drained))
+                    && let Some(by) = replaced.lock().remove(&notice.node)
+                {
+                    bus.emit(by.event(at, DeployFact::Deleted { node: notice.node.clone() }));
                 }
                 let event = NodeEvent { at, node: notice.node, kind: notice.kind };
                 bus.emit_at(event.at, EventKind::Node(event));

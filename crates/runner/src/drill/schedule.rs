@@ -349,8 +349,8 @@ impl Drill {
     ) -> CompletedChange {
         let id = fault.id;
         self.review_restarts(reconciler).await;
-        if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_))) {
-            self.review_versions(None).await;
+        if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_) | Spec::Surge(_))) {
+            self.disturb_versions(reconciler).await;
         }
         let issued = self.clock.now();
         let mut leaders = find_leaders(systems, &fault).await;

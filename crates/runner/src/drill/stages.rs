@@ -252,7 +252,7 @@ impl Drill {
                 ended: Some(clock.now()),
             }));
             self.review_restarts(&reconciler).await;
-            self.review_versions(None).await;
+            self.review_versions(&reconciler, None).await;
             scheduled
         };
         let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
