@@ -14,10 +14,9 @@ labels: {expected: fail}
 target:
   docker:
     compose: [compose.yaml, compose-draining.yaml]
-    ports: {client: {lb: 80, api1: 8080, api2: 8080}}
-    groups: {lb: [lb], api: [api1, api2]}
+    ports: {client: {lb: 80}}
+    groups: {api: [api1, api2]}
 workload:
-  group: lb
   model: set
   rate: 50/s
   keys: 5

@@ -63,6 +63,7 @@ mod provider;
 mod ready;
 pub mod registry;
 mod removal;
+mod replacement;
 mod resource_agents;
 mod resource_faults;
 pub mod restore;

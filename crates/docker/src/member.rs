@@ -103,7 +103,7 @@ pub(super) struct NodeState {
     pub is_stalled: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
     pub has_completed: bool,
-    pub replacement: super::versions::Replacement,
+    pub replacement: super::replacement::Replacement,
 }
 
 impl NodeState {

@@ -17,6 +17,7 @@ use serde_json::{Value, from_value, json};
 use crate::container_copy::Original;
 use crate::error::{Error, NodeError};
 use crate::member::{Context, Member, NodeState};
+use crate::replacement::Replacement;
 use crate::running::RunningTarget;
 use crate::{discover, engine, events, logs, network_agent};
 use firedrill_agent::control::Agent;
@@ -29,36 +30,6 @@ use firedrill_target::versions::{RunningVersion, fingerprint, short_digest, with
 /// The number of lines from the end of a log that a failure shows.
 const LOG_LINES: &str = "8";
 const LOG_LINES_OF_CHECK: usize = 3;
-
-/// What a node's replacements have changed.
-#[derive(Debug, Default, Clone)]
-pub(super) struct Replacement {
-    /// `None`: the node has its first container.
-    original: Option<Arc<Original>>,
-    /// The version of its container.
-    version: Version,
-    /// Whether a replacement has begun and has not reached the new container.
-    is_incomplete: bool,
-    /// Whether its container is new, and has never been ready.
-    pub is_on_trial: bool,
-    /// The state of the container that a `restart` has stopped in order to recreate it.
-    recreated: Option<discover::ContainerState>,
-}
-
-impl Replacement {
-    /// Notes a request for a new container, and returns whether the node needs one now.
-    pub fn is_due(&mut self, condition: &Condition, observed: &discover::ContainerState) -> bool {
-        if condition.recreate && observed.running {
-            self.recreated = Some(observed.clone());
-        }
-        // After a restart, a container may have any address.
-        self.recreated
-            .take_if(|old| old.container != observed.container && !condition.life.has_process());
-        let is_requested =
-            self.recreated.as_ref().is_some_and(|old| old.container == observed.container);
-        condition.life == Life::Running && (is_requested || self.version != condition.version)
-    }
-}
 
 async fn inspect(context: &Context, container: &str) -> Result<Value, Error> {
     Ok(json!(engine::inspect(&context.api, container).await?))

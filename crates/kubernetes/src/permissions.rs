@@ -214,12 +214,7 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     }
     if let Some(purpose) = purpose_of(&|condition| !condition.version.is_original()) {
         for kind in BTreeSet::from_iter(facts.changed_controllers.iter().map(|(kind, _)| *kind)) {
-            permissions.push(Permission::new(
-                "list",
-                "apps",
-                super::revisions::history_of(kind).1,
-                &purpose,
-            ));
+            permissions.push(Permission::new("list", "apps", kind.history().1, &purpose));
             if kind == Kind::StatefulSet && purpose_of(&deletes_pod).is_none() {
                 permissions.push(Permission::new("delete", "", "pods", &purpose).named(names));
             }

@@ -45,14 +45,6 @@ pub(super) struct Template<'a> {
     pub run: &'a str,
 }
 
-/// The kind and the resource of the objects in which a controller keeps its history.
-pub(super) fn history_of(kind: Kind) -> (&'static str, &'static str) {
-    match kind {
-        Kind::Deployment => ("ReplicaSet", "replicasets"),
-        Kind::StatefulSet => ("ControllerRevision", "controllerrevisions"),
-    }
-}
-
 /// The label selector of a controller's pods.
 pub(super) fn selector(controller: &DynamicObject) -> String {
     let labels =
@@ -113,7 +105,7 @@ impl Template<'_> {
 
     /// Its revisions, each with the containers of its template.
     async fn history(&self, controller: &DynamicObject) -> Result<Vec<(i64, Value)>, ChangeError> {
-        let (kind, resource) = history_of(self.kind);
+        let (kind, resource) = self.kind.history();
         let params = ListParams::default().labels(&selector(controller));
         let all = self.cluster.dynamic_api("apps/v1", kind, resource).list(&params).await;
         let revision = |DynamicObject { metadata, data, .. }| {

@@ -87,6 +87,14 @@ impl Kind {
         }
     }
 
+    /// The kind and the resource of the objects in which it keeps its revisions.
+    pub fn history(self) -> (&'static str, &'static str) {
+        match self {
+            Kind::StatefulSet => ("ControllerRevision", "controllerrevisions"),
+            Kind::Deployment => ("ReplicaSet", "replicasets"),
+        }
+    }
+
     /// The resource name in roles and kubectl commands.
     pub fn plural(self) -> &'static str {
         match self {

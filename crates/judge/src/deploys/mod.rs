@@ -33,6 +33,23 @@ pub struct Deploy<'a> {
     pub steps: Vec<&'a DeployStep>,
 }
 
+/// A time in which some nodes had to be in use.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Requirement<'a> {
+    Old,
+    New,
+    /// One version, while both ran.
+    Mixed {
+        is_new: bool,
+    },
+    RolledBack,
+    /// One node, at the end of its time in a version.
+    Node {
+        node: &'a NodeId,
+        is_rollback: bool,
+    },
+}
+
 /// Why a deploy has failed.
 struct Failure<'a> {
     /// `None`: a migration.

@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use super::usage::Requirement;
-use super::{Deploy, Phase, phases};
+use super::{Deploy, Phase, Requirement, phases};
 use crate::describe::{self, count, millis};
 use crate::window::Window;
 use firedrill_record::history::FaultSpan;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Deploy, text, until};
+use super::{Deploy, Requirement, text, until};
 use crate::traffic::busy_at_times;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
@@ -22,23 +22,6 @@ enum Use {
     /// Its traffic was not measured, and the clients do not know which node has answered.
     Unknown,
     Some,
-}
-
-/// A time in which some nodes had to be in use.
-#[derive(Debug, Clone, Copy)]
-pub enum Requirement<'a> {
-    Old,
-    New,
-    /// One version, while both ran.
-    Mixed {
-        is_new: bool,
-    },
-    RolledBack,
-    /// One node, at the end of its time in a version.
-    Node {
-        node: &'a NodeId,
-        is_rollback: bool,
-    },
 }
 
 /// A node, and the time in which it ran one version.
