@@ -137,8 +137,12 @@ pub fn warn(scenario: &Scenario) {
         true => String::new(),
         false => format!(" (also: {})", others.join(", ")),
     };
+    let remedy = match first.path.contains("deploy.env.") {
+        true => "set it in the target instead",
+        false => "write {env: NAME} or {file: PATH} instead",
+    };
     tracing::warn!(
-        "{}: {} is a secret in clear text{others}; write {{env: NAME}} or {{file: PATH}} instead",
+        "{}: {} is a secret in clear text{others}; {remedy}",
         place(first.place),
         first.path
     );

@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 
 use crate::TargetError;
-use firedrill_core::secret::is_secret;
+use firedrill_core::secret::{is_secret, remember};
 use firedrill_record::inventory::NodeId;
 
 /// Shorter values are switches, and would hide parts of other words.
@@ -53,9 +53,13 @@ pub fn without_secrets<'a>(
         true => Some(value),
         false => Some(value.split_once("://")?.1.rsplit_once('@')?.0.split_once(':')?.1),
     });
+    let secrets = Vec::from_iter(secrets.filter(|secret| secret.len() >= SECRET_LENGTH_MIN));
+    // The saved logs have the same lines. A plain word, such as `postgres`, would be hidden in all texts.
     secrets
-        .filter(|secret| secret.len() >= SECRET_LENGTH_MIN)
-        .fold(log, |log, secret| log.replace(secret, "<redacted>"))
+        .iter()
+        .filter(|secret| !secret.chars().all(char::is_alphabetic))
+        .for_each(|secret| remember(secret));
+    secrets.iter().fold(log, |log, secret| log.replace(secret, "<redacted>"))
 }
 
 #[cfg(test)]

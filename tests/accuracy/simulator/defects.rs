@@ -3,7 +3,9 @@
 use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
-use super::services::{application, autoscaler, backups, broker, deploys, disks, monitoring};
+use super::services::{
+    application, autoscaler, backups, broker, deploys, disks, gateways, monitoring,
+};
 use super::store;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +18,7 @@ pub enum Defect {
     Backups(backups::Defect),
     Disks(disks::Defect),
     Deploys(deploys::Defect),
+    Gateways(gateways::Defect),
     SlowerRelease,
 }
 
@@ -56,7 +59,8 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             defects.iter().copied().map(Defect::Backups).collect()
         }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
-            broker::DELIVERY_DEFECTS.map(Defect::Broker).into()
+            let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);
+            [&of_brokers[..], &[Defect::Gateways(gateways::Defect::Silent)]].concat()
         }
         RunCheck::Messages(MessageCheck::Reconnect(_), _) => {
             broker::RECONNECT_DEFECTS.map(Defect::Broker).into()

@@ -73,7 +73,7 @@ mod sample {
     use std::ops::Range;
 
     use super::services::{
-        application, autoscaler, backups, broker, deploys, disks, monitoring, releases,
+        application, autoscaler, backups, broker, deploys, disks, gateways, monitoring, releases,
     };
     use super::{Simulation, store};
 
@@ -147,6 +147,11 @@ mod sample {
     }
 
     #[test]
+    fn laws_hold_for_gateways() {
+        laws_hold::<gateways::Setup>(0..30);
+    }
+
+    #[test]
     fn laws_hold_for_releases() {
         laws_hold::<releases::Setup>(0..60);
     }
@@ -157,7 +162,7 @@ mod long {
     use std::ops::Range;
 
     use super::services::{
-        application, autoscaler, backups, broker, deploys, disks, monitoring, releases,
+        application, autoscaler, backups, broker, deploys, disks, gateways, monitoring, releases,
     };
     use super::store;
 
@@ -216,6 +221,11 @@ mod long {
     #[test]
     fn laws_hold_for_new_deploys() {
         super::simulate::<deploys::Setup>(seeds()).assert_laws_hold();
+    }
+
+    #[test]
+    fn laws_hold_for_new_gateways() {
+        super::simulate::<gateways::Setup>(seeds()).assert_laws_hold();
     }
 
     #[test]

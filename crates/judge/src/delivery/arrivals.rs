@@ -174,8 +174,10 @@ impl Inspection<'_> {
                     injections.find(|c| (c.issued..=c.effective + UNINTERRUPTED).contains(&end));
                 // A newcomer also leaves at a heal, which may coincide with the next injection.
                 let cause = cause.filter(|_| !self.connections.is_newcomer);
-                let broken =
-                    cause.map_or_else(|| self.first_disturbance(acknowledged), |c| c.issued);
+                let mut steps = self.facts.replacements.iter();
+                let step = steps.find(|[from, to]| (*from..=*to + UNINTERRUPTED).contains(&end));
+                let broken = cause.map(|cause| cause.issued).or(step.map(|[from, _]| *from));
+                let broken = broken.unwrap_or_else(|| self.first_disturbance(acknowledged));
                 broken.min(end).since(acknowledged) + subscribed(end, at)
             }
             _ => subscribed(acknowledged, at),
@@ -187,10 +189,17 @@ impl Inspection<'_> {
         let deliveries = &self.subscriber.deliveries;
         let last = deliveries[..deliveries.partition_point(|delivery| delivery.at <= at)].last();
         let last = last.map_or(self.judged_from(), |delivery| delivery.at);
-        let faults = self.facts.record.faults.iter();
+        // Between its steps, a deploy disturbs nothing.
+        let steps =
+            self.facts.replacements.iter().filter(|[_, to]| *to >= last).map(|[from, _]| *from);
+        let faults = self.facts.record.faults.iter().filter(|fault| fault.fault != "deploy");
         let faults =
             faults.filter(|f| f.healed.as_ref().is_none_or(|healed| healed.effective >= last));
-        faults.filter_map(|f| Some(f.injected.as_ref()?.issued)).min().unwrap_or(Time(u64::MAX))
+        faults
+            .filter_map(|f| Some(f.injected.as_ref()?.issued))
+            .chain(steps)
+            .min()
+            .unwrap_or(Time(u64::MAX))
     }
 
     /// Reports the messages that have not arrived. `received`: when any subscriber first had each message.

@@ -47,6 +47,7 @@ use super::requirement::{Drill, Requirement};
 use super::spec::Since;
 use super::{Code, Finding};
 use firedrill_record::history::deliveries::{Subscriber, Subscriptions};
+use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Record, Time};
 use firedrill_record::quantity::{Rate, Span};
@@ -167,7 +168,7 @@ impl MessageCheck {
         else {
             return Finding::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
         };
-        let facts = Facts::new(record, subscriptions);
+        let facts = Facts::new(run, record, subscriptions);
         let finding = match self {
             MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
             MessageCheck::Reconnect(spec) => {
@@ -194,6 +195,8 @@ impl Requirement for MessageCheck {
 
 /// The parts of a run that both checks use.
 struct Facts<'a> {
+    /// The steps of deploys that can end a connection, each with its start and its end.
+    replacements: Vec<[Time; 2]>,
     record: &'a Record,
     subscriptions: &'a Subscriptions,
     publications: Publications<'a>,
@@ -210,11 +213,17 @@ pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
         .subscriptions
         .iter()
         .filter(|all| all.additional.iter().any(|one| one.server.is_some()));
-    all.flat_map(|all| newcomers::untested(&Facts::new(&run.record, all)).into_keys()).collect()
+    all.flat_map(|all| newcomers::untested(&Facts::new(run, &run.record, all)).into_keys())
+        .collect()
 }
 
 impl<'a> Facts<'a> {
-    fn new(record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
+    fn new(run: &Run, record: &'a Record, subscriptions: &'a Subscriptions) -> Facts<'a> {
+        let steps = run
+            .deploys
+            .iter()
+            .filter(|step| step.node().is_some() || step.fact == DeployFact::Settled);
+        let replacements = steps.map(|step| [step.from, step.to]).collect();
         let delays = record.delays(DelaySource::Client);
         let delays = delays.filter(|delay| delay.length >= CLIENT_STALL);
         let mut all: Vec<_> = delays.map(|delay| (delay.from, delay.to)).collect();
@@ -227,7 +236,13 @@ impl<'a> Facts<'a> {
                 _ => stalls.push((from, to)),
             }
         }
-        Facts { record, subscriptions, publications: Publications::new(record), stalls }
+        Facts {
+            replacements,
+            record,
+            subscriptions,
+            publications: Publications::new(record),
+            stalls,
+        }
     }
 
     /// All subscribers with their numbers, including the additional ones.

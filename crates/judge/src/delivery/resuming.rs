@@ -39,7 +39,7 @@ pub(super) fn is_untested(facts: &Facts) -> bool {
 /// The faults at whose start no message waited for an offline subscriber.
 pub(crate) fn faults_without_backlog(run: &Run) -> Vec<&FaultSpan> {
     let Some(subscriptions) = &run.subscriptions else { return vec![] };
-    let facts = Facts::new(&run.record, subscriptions);
+    let facts = Facts::new(run, &run.record, subscriptions);
     let offline = subscriptions.additional.iter().filter(|one| one.role == Role::Offline);
     let all = Vec::from_iter(
         offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))),

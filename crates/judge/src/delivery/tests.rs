@@ -11,7 +11,8 @@ use super::*;
 use crate::Verdict;
 use crate::fixtures::{add, cases, done, kill, ms, record, unknown, whole};
 use firedrill_record::history::deliveries::{Delivery, Entry, Subscriber, SubscriberEvent};
-use firedrill_record::history::{Call, Message, Operation, Outcome};
+use firedrill_record::history::deploys::DeployStep;
+use firedrill_record::history::{Call, FaultSpan, Message, Operation, Outcome};
 
 const LOAD_MS: f64 = 8000.0;
 
@@ -276,4 +277,32 @@ fn newcomer_must_receive_only_while_it_is_subscribed() {
     let refused = with_newcomer(0.0..0.0, Some(3100.0), checks[0].clone());
     assert_eq!(refused.verdict, pass);
     assert!(refused.summary.ends_with("new subscribers: n1 (last error: closed)"), "{refused:?}");
+}
+
+#[test]
+fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it() {
+    // A subscriber gets nothing from 400 ms on, and the rollback closes its connection at 2005 ms.
+    for (rollback, expected) in [(2000.0, Verdict::Fail), (350.0, Verdict::Pass)] {
+        let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
+        run.record.faults[0] =
+            FaultSpan { fault: "deploy".into(), ..kill(0, ms(300.0), ms(2000.0)) };
+        let replaced = || DeployFact::Replaced {
+            node: "n1".into(),
+            before: None,
+            after: "2".into(),
+            is_same: false,
+        };
+        run.deploys = vec![
+            DeployStep::new(0, false, [300.0, 310.0].map(ms), replaced()),
+            DeployStep::new(0, true, [rollback, 2010.0].map(ms), replaced()),
+        ];
+        let subscriber = &mut run.subscriptions.as_mut().unwrap().subscribers[0];
+        let back = subscriber.events[2].0;
+        let silent =
+            subscriber.deliveries.iter_mut().filter(|one| (ms(400.0)..back).contains(&one.at));
+        silent.for_each(|delivery| delivery.at = back);
+        let spec = DeliveryCheck { within: Span::secs(1), ..DeliveryCheck::default() };
+        let finding = MessageCheck::Delivery(spec).check(&run);
+        assert_eq!(finding.verdict, expected, "{finding:?}");
+    }
 }

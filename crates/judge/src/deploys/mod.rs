@@ -43,6 +43,10 @@ pub(crate) enum Requirement<'a> {
         is_new: bool,
     },
     RolledBack,
+    /// The nodes had subscribers, so each version must accept some.
+    Subscribers {
+        is_rollback: bool,
+    },
     /// One node, at the end of its time in a version.
     Node {
         node: &'a NodeId,
@@ -83,6 +87,11 @@ impl<'a> Deploy<'a> {
             step.is_rollback == is_rollback && step.fact == DeployFact::Settled
         };
         Some(self.steps.iter().find(is_end).map_or(last.to, |step| step.to))
+    }
+
+    /// Whether its nodes have kept the new version.
+    fn is_kept(&self) -> bool {
+        self.end(false).is_some() && self.end(true).is_none()
     }
 
     /// Whether each node that it has replaced runs the same as before.

@@ -14,7 +14,7 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
     for deploy in Deploy::all(run).filter(|_| since == Since::Injection) {
         let Some(injected) = &deploy.fault.injected else { continue };
         let first = deploy.replacements(true).next();
-        let healed = deploy.fault.healed.clone();
+        let healed = deploy.fault.healed.clone().filter(|_| !deploy.is_kept());
         let healed = healed
             .map(|heal| Change { effective: first.map_or(heal.effective, |step| step.to), ..heal });
         let span = |steps: &[&DeployStep], at: Time, healed: Option<Change>| {
@@ -38,14 +38,14 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
         );
     }
     faults.sort_by_key(|fault| fault.id);
-    (faults.len() > record.faults.len()).then(|| Record { faults, ..record.clone() })
+    (faults != record.faults).then(|| Record { faults, ..record.clone() })
 }
 
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.
 /// `None`: it needs no change.
 pub(crate) fn without_end(run: &Run, record: &Record) -> Option<Record> {
-    let is_kept = |deploy: &Deploy| deploy.end(false).is_some() && deploy.end(true).is_none();
-    let kept = Vec::from_iter(Deploy::all(run).filter(is_kept).map(|deploy| deploy.fault.id));
+    let kept =
+        Vec::from_iter(Deploy::all(run).filter(Deploy::is_kept).map(|deploy| deploy.fault.id));
     let end = record.load.filter(|_| !kept.is_empty())?.ended?;
     let mut record = record.clone();
     for heal in record

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
+use firedrill_record::history::deliveries::{Entry, SubscriberEvent, Subscriptions};
 use firedrill_record::history::traffic::TrafficSample;
 use firedrill_record::history::{Call, NodeEvent, Outcome};
 
@@ -97,7 +98,7 @@ fn each_outcome_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
     ok: replaced 2 nodes in 2.100 s, rolled back in 100 ms; errors: 1 in phase mixed
-    version-unused: the new version got no traffic while both ran; look for errors or a failing health check, or raise `pause` if the callers need more time
+    version-unused: the new version got no traffic while both ran; look for errors or a failing health check, raise `pause` if the callers need more time, or set it to 0s if only one node is ever active
     version-unused: the new version got no traffic; look for errors or a failing health check, or raise `for` if the callers need more time
     version-unused: the nodes got no traffic after their rollback; look for errors or a failing health check, or raise `recover` if the callers need more time
     deploy-failed: step `schema` failed, so no node was replaced: no table
@@ -160,4 +161,16 @@ fn pod_that_others_delete_is_no_failure_but_one_that_is_not_ready_is() {
     assert_eq!(cases(&run, true, false)[0].finding.code, Code::Ok);
     run.deploys.push(step(DeployFact::Died { node: "n2".into(), cause: "not ready".into() }));
     assert_eq!(cases(&run, true, true)[0].finding.code, Code::DeployFailed);
+}
+
+#[test]
+fn version_that_accepts_no_subscriber_is_not_tested_by_publishers() {
+    let (mut run, mut all) = (balanced(), Subscriptions::default());
+    all.add(Entry::Subscribers { keys: 1, each: 1 });
+    let subscribed = |at| (ms(at), SubscriberEvent::Subscribed { node: Some("n1".into()) });
+    for (times, code) in [([0.0, 7e3, 8e3], Code::VersionUnused), ([0.0, 3e3, 8e3], Code::Ok)] {
+        all.subscribers[0].events = times.map(subscribed).into();
+        run.subscriptions = Some(all.clone());
+        assert_eq!(cases(&run, true, false)[0].finding.code, code);
+    }
 }

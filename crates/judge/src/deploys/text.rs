@@ -61,7 +61,17 @@ pub fn unused(requirement: Requirement) -> String {
         Requirement::New => ("the new version got no traffic".into(), "for"),
         Requirement::Mixed { is_new } => {
             let version = if is_new { "new" } else { "old" };
-            (format!("the {version} version got no traffic while both ran"), "pause")
+            let what = format!("the {version} version got no traffic while both ran");
+            return format!(
+                "{what}; look for errors or a failing health check, raise `pause` if the callers \
+                 need more time, or set it to 0s if only one node is ever active"
+            );
+        }
+        Requirement::Subscribers { is_rollback } => {
+            return format!(
+                "{} accepted no subscriber, although its nodes had some before",
+                version(is_rollback)
+            );
         }
         Requirement::RolledBack => (
             "the nodes got no traffic after their \
@@ -110,17 +120,17 @@ pub fn done(deploy: &Deploy) -> String {
         Vec::from_iter(failed.map(|phase| format!("{} in phase {}", phase.errors, phase.name)));
     let errors =
         if failed.is_empty() { String::new() } else { format!("; errors: {}", failed.join(", ")) };
-    let own = Window::of(&deploy.run.record, deploy.fault).filter(|_| !failed.is_empty());
-    let overlaps = |other: &Window| {
-        own.is_some_and(|own| {
-            other.injected.issued < own.end() && own.injected.issued < other.end()
-        })
-    };
+    let other = if failed.is_empty() { String::new() } else { overlap(deploy) };
+    format!("{rollout}{rollback}{errors}{other}")
+}
+
+/// Names another fault at the same time, if there is one.
+pub fn overlap(deploy: &Deploy) -> String {
+    let Some(own) = Window::of(&deploy.run.record, deploy.fault) else { return String::new() };
     let other = deploy
         .other_faults()
-        .find(overlaps)
-        .map(|other| format!("; it overlaps {}", describe::fault(other.fault)));
-    format!("{rollout}{rollback}{errors}{}", other.unwrap_or_default())
+        .find(|other| other.injected.issued < own.end() && own.injected.issued < other.end());
+    other.map(|other| format!("; it overlaps {}", describe::fault(other.fault))).unwrap_or_default()
 }
 
 pub fn phase(Phase { name, from, to, operations, errors, latency_ms }: &Phase) -> String {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Deploy, Requirement, text, until};
 use crate::traffic::busy_at_times;
+use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Route};
@@ -14,6 +15,9 @@ use firedrill_record::inventory::NodeId;
 
 /// The last part of a node's time in one version, in which it must still be in use.
 const LAST_PART: Duration = Duration::from_secs(5);
+
+/// How late the drill may notice that a node is ready.
+const READY_DELAY: Duration = Duration::from_millis(100);
 
 /// What the record shows of the use of a node, from the least to the most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,7 +101,24 @@ fn uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
     }
     all.extend((!back.is_empty()).then(|| (Requirement::RolledBack, within(&back, &always))));
     all.extend(last_uses(deploy));
+    for (is_rollback, terms) in [(false, &new), (true, &back)] {
+        if has_subscription(run, &old) && !terms.is_empty() && !has_subscription(run, terms) {
+            all.push((Requirement::Subscribers { is_rollback }, Use::None));
+        }
+    }
     all
+}
+
+/// Whether one of these nodes has accepted a subscriber in its time. That may be just before it counts as ready.
+fn has_subscription(run: &Run, terms: &[Term]) -> bool {
+    let subscribers =
+        run.subscriptions.iter().flat_map(|all| all.subscribers.iter().chain(&all.additional));
+    subscribers.flat_map(|subscriber| &subscriber.events).any(|(at, event)| {
+        let SubscriberEvent::Subscribed { node: Some(name) } = event else { return false };
+        terms.iter().any(|(node, time)| {
+            node.as_str() == name && (time.start - READY_DELAY..time.end).contains(at)
+        })
+    })
 }
 
 /// If all nodes shared the load, each must do so again: a load balancer hides a node whose health check fails. On
@@ -125,7 +146,7 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 pub(super) fn unused(deploy: &Deploy) -> Option<String> {
     deploy.fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
     let (requirement, _) = uses(deploy).into_iter().find(|(_, used)| *used == Use::None)?;
-    Some(text::unused(requirement))
+    Some(text::unused(requirement) + &text::overlap(deploy))
 }
 
 /// The replaced nodes whose use the record does not show.

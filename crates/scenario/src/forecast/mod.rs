@@ -107,6 +107,7 @@ fn heal_before_limit(name: &str, rule: &Recovery, plan: &Plan) -> Option<String>
         rule.from == Since::Injection
             && fault.length <= rule.within.0
             && !ends_by_itself(&fault.fault, &plan.target)
+            && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
             // Whether a restart policy brings a container back shows only in the drill.
             && !(fault.fault == "crash" && plan.target == "docker")
     });

@@ -1,5 +1,5 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! deploys, and releases. They share their platform. Most also share their faults, which never overlap.
+//! deploys, gateways, and releases. They share their platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -7,6 +7,7 @@ pub mod backups;
 pub mod broker;
 pub mod deploys;
 pub mod disks;
+pub mod gateways;
 pub mod monitoring;
 mod platform;
 pub mod releases;
