@@ -6,12 +6,13 @@ use crate::recovery::{assert_no_volume, command, home};
 use firedrill_testkit::containers::docker;
 use firedrill_testkit::{Home, RunOutput};
 
-/// Redis with two replicas of its service, an anonymous volume and two networks. It logs what its image sets.
+/// Redis with two replicas of its service, an anonymous volume and two networks. It logs that volume, and what
+/// its image sets.
 const COMPOSE: &str = r#"services:
   db:
     image: firedrill/redis
     scale: 2
-    entrypoint: [sh, -c, 'echo "release $$RELEASE"; exec redis-server --protected-mode no $$FLAGS']
+    entrypoint: [sh, -c, 'grep -o "volumes/[0-9a-f]*/_data" /proc/self/mountinfo; echo "release $$RELEASE"; exec redis-server --protected-mode no $$FLAGS']
     volumes: [/var/lib/redis]
     networks: [a, b]
     restart: always
@@ -36,15 +37,13 @@ recover: 4s
     Some(home)
 }
 
+/// Runs the drill, and asserts that its volumes are gone. Those of other tests may come and go meanwhile.
 fn run(home: &Home, settings: &[&str]) -> RunOutput {
-    let volumes = || docker("volume ls --quiet --filter dangling=true");
-    let before = volumes();
     let output = home.run_until_conclusive(|| command(home, "s.yaml", settings));
     assert_no_volume(home);
-    firedrill_testkit::eventually("no volume is left", || {
-        let after = volumes();
-        after.lines().find(|name| !before.contains(name)).map_or(Ok(()), |name| Err(name.into()))
-    });
+    let (log, volumes) = (read(home, "nodes/db-1.log"), docker("volume ls --quiet"));
+    assert!(log.contains("/_data"), "{log}");
+    assert_eq!(volumes.lines().find(|name| log.contains(&format!("volumes/{name}/"))), None);
     output
 }
 
