@@ -65,17 +65,9 @@ pub fn declined(prepared: &Prepared) -> RunReport {
 
 /// Shows which faults will affect targets that are not local, and asks for confirmation if a user can answer. Calls
 /// `declined` before asking, so that the reports are correct even if the program is killed at the prompt.
+///
+/// `until`: what ends the drills, if their plans do not.
 pub fn to_drill(
-    drills: &[&Prepared],
-    yes: bool,
-    verbosity: Verbosity,
-    declined: impl FnOnce() -> Result<(), CliError>,
-) -> Result<bool, CliError> {
-    to_drill_until(drills, None, yes, verbosity, declined)
-}
-
-/// Like [`to_drill`]. `until`: what ends the drills, if their plans do not.
-pub fn to_drill_until(
     drills: &[&Prepared],
     until: Option<&str>,
     yes: bool,

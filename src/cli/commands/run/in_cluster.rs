@@ -119,7 +119,7 @@ fn run_job(
     }
     let outputs = output::Outputs::new(args.junit.clone(), args.json.clone());
     let declined = || outputs.write(&[confirm::declined(&prepared)], Exit::Invalid);
-    if !confirm::to_drill(&[&prepared], args.yes, verbosity, declined)? {
+    if !confirm::to_drill(&[&prepared], None, args.yes, verbosity, declined)? {
         return Ok(Exit::Invalid);
     }
     fs::create_dir_all(&args.out).map_err(|e| CliError::write(&args.out, e))?;

@@ -73,7 +73,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let is_open_ended = args.ui.is_some()
         && drills.iter().all(|d| d.plan.faults.is_empty() && d.scenario.duration.is_none());
     let until = is_open_ended.then_some("somebody finishes it");
-    if !confirm::to_drill_until(&possible, until, args.yes, verbosity, write_declined)
+    if !confirm::to_drill(&possible, until, args.yes, verbosity, write_declined)
         .map_err(report_all)?
     {
         return Ok(Exit::Invalid);

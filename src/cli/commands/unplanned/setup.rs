@@ -111,7 +111,7 @@ impl Drill<'_> {
             drill.scenario.max_hold
         );
         drill.notes.extend(listen.map(|_| any));
-        if !confirm::to_drill_until(&[&drill], until, args.yes, verbosity, || Ok(()))? {
+        if !confirm::to_drill(&[&drill], until, args.yes, verbosity, || Ok(()))? {
             return Ok(None);
         }
         let (runtime, (controller, mut commands)) =
