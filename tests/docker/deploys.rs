@@ -120,24 +120,49 @@ fn nothing_remains_after_sigkill_during_a_rollout() {
 }
 
 mod long {
+    use firedrill::history::Time;
+    use firedrill::history::run::{Run, find_history};
+    use firedrill_testkit::witness::Witness;
+
     use super::*;
 
     #[test]
     fn new_format_of_the_chat_fails_only_while_both_versions_run() {
-        let Some(home) = home() else { return };
-        let run = |settings| {
-            home.run_until_conclusive(|| {
-                command(&home, "scenarios/chat-api/new-format.yaml", settings)
-            })
-        };
-        let output = run(&[])
-            .expect(1, &["FAIL  availability", "status 500", "phase mixed", "ok    lost-writes"]);
-        assert_eq!(
-            output.out.matches("phase mixed").count() + output.out.matches("phase new").count(),
-            1,
-            "{}",
-            output.out
-        );
-        run(&["faults.0.inject.deploy.env.FORMAT=1"]).expect(0, &[]);
+        for format in [2, 1] {
+            let Some(home) = home() else { return };
+            let announce =
+                "initialize=[{run: [sh, -c, 'echo {nodes.lb.client} >new; mv new address']}]";
+            let settings = [announce, &format!("faults.0.inject.deploy.env.FORMAT={format}")];
+            let witness = Witness::start_writer(&home, "chat");
+            let output = home
+                .start_command(command(&home, "scenarios/chat-api/new-format.yaml", &settings))
+                .end();
+            let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
+            let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
+            let seen = witness.end_writer(origin.as_duration().as_secs_f64());
+            let [start, end] = [run.deploys[0].from, run.deploys.last().unwrap().to]
+                .map(|at| at.since(Time::ZERO));
+            assert!(
+                seen.missing == 0
+                    && seen.successes[0] < start
+                    && seen.successes.last() > Some(&end),
+                "{seen:?}"
+            );
+            let unreadable = Vec::from_iter(
+                seen.errors.iter().filter(|(_, error)| error.contains("status 500")),
+            );
+            assert!(unreadable.iter().all(|(at, _)| (start..end).contains(at)), "{seen:?}");
+            assert_eq!(unreadable.is_empty(), format == 1, "{seen:?}");
+            if format == 1 {
+                output.expect(0, &[]);
+                continue;
+            }
+            let output = output.expect(
+                1,
+                &["FAIL  availability", "status 500", "phase mixed", "ok    lost-writes"],
+            );
+            let count = |phase| output.out.matches(phase).count();
+            assert_eq!([count("phase mixed"), count("phase new")], [1, 0], "{}", output.out);
+        }
     }
 }

@@ -82,6 +82,18 @@ fn crash_loop_of_a_stateful_set_fails_and_is_rolled_back() {
 }
 
 #[test]
+fn missing_config_map_is_named_as_the_cause() {
+    let Some(members) = web("deployment") else { return };
+    let before = state(&members, "deployment");
+    // The running pods keep its files.
+    members.kubectl("delete configmap web");
+    write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
+    run(&members).expect(1, &["the new version does not start on", r#"configmap "web" not found"#]);
+    assert_eq!(state(&members, "deployment"), before);
+    members.await_ready("deployments/web");
+}
+
+#[test]
 fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
     let Some(members) = web("deployment") else { return };
     let before = state(&members, "deployment");

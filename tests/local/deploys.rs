@@ -92,6 +92,14 @@ fn missing_program_and_failed_migration_replace_no_node() {
 }
 
 mod long {
+    use std::time::Duration;
+
+    use firedrill::history::Time;
+    use firedrill::history::deploys::DeployStep;
+    use firedrill::history::run::{Run, find_history};
+    use firedrill_testkit::RunOutput;
+    use firedrill_testkit::witness::{ObservedWrites, Witness};
+
     use super::*;
 
     /// A home in which the shipped scenarios find this folder of `target`, which `.ci/run long` installs.
@@ -105,21 +113,58 @@ mod long {
         is_installed.then_some(home)
     }
 
+    /// Runs a drill next to an independent client of these nodes. Also returns the times of the deploy's steps.
+    fn witnessed(
+        home: &Home,
+        (protocol, nodes): (&str, &[&str]),
+        setting: &str,
+    ) -> (RunOutput, ObservedWrites, Vec<[Duration; 2]>) {
+        let addresses = Vec::from_iter(nodes.iter().map(|node| format!("{{nodes.{node}.client}}")));
+        let announce = format!(
+            "initialize=[{{run: [sh, -c, 'echo {} >new; mv new address']}}]",
+            addresses.join(",")
+        );
+        let (file, witness) =
+            (format!("scenarios/deploy/{protocol}.yaml"), Witness::start_writer(home, protocol));
+        let output = home.start_command(command(home, &file, &[&announce, setting])).end();
+        let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
+        let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
+        let times = |step: &DeployStep| [step.from, step.to].map(|at| at.since(Time::ZERO));
+        (
+            output,
+            witness.end_writer(origin.as_duration().as_secs_f64()),
+            run.deploys.iter().map(times).collect(),
+        )
+    }
+
     #[test]
     fn redis_is_upgraded_and_cannot_be_rolled_back() {
-        let Some(home) = with_program("new-redis") else { return };
-        let file = "scenarios/deploy/redis.yaml";
-        run(&home, file, &["faults.0.inject.deploy.rollback=false"])
-            .expect(0, &["ok    lost-writes"]);
-        run(&home, file, &[]).expect(1, &[]);
-        assert_case(&home, VERSIONS, "rollback-failed", "Can't handle RDB format version");
+        for has_rollback in [false, true] {
+            let Some(home) = with_program("new-redis") else { return };
+            let setting = format!("faults.0.inject.deploy.rollback={has_rollback}");
+            let (output, seen, steps) = witnessed(&home, ("redis", &["db"]), &setting);
+            let is_served_after = |step: &[Duration; 2]| seen.successes.last() > Some(&step[1]);
+            assert!(
+                seen.missing == 0 && seen.successes[0] < steps[0][0] && is_served_after(&steps[0]),
+                "{seen:?}"
+            );
+            assert_eq!(steps.last().is_some_and(is_served_after), !has_rollback, "{seen:?}");
+            if has_rollback {
+                output.expect(1, &[]);
+                assert_case(&home, VERSIONS, "rollback-failed", "Can't handle RDB format version");
+            } else {
+                output.expect(0, &["ok    lost-writes"]);
+            }
+        }
     }
 
     #[test]
     fn etcd_is_upgraded_without_a_lost_write() {
         let Some(home) = with_program("new-etcd") else { return };
-        run(&home, "scenarios/deploy/etcd.yaml", &[])
-            .expect(0, &["replaced 3 nodes", "ok    lost-writes"]);
+        let (output, seen, steps) = witnessed(&home, ("etcd", &["n1", "n2", "n3"]), "recover=5s");
+        output.expect(0, &["replaced 3 nodes", "ok    lost-writes"]);
+        assert!(seen.missing == 0 && seen.successes[0] < steps[0][0], "{seen:?}");
+        assert!(seen.successes.last() > steps.last().map(|step| &step[1]), "{seen:?}");
         let log = std::fs::read_to_string(home.runs().pop().unwrap().join("nodes/n3.log")).unwrap();
         assert!(
             log.contains("etcd Version: 3.4") && log.contains(r#""etcd-version":"3.5"#),

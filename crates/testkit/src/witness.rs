@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -15,6 +16,15 @@ pub struct ObservedOutage {
     pub max_ms: f64,
     /// From its start to the last error, also if other requests succeeded in between.
     pub errors_for: f64,
+}
+
+/// What a writer saw, with times since the start of the drill.
+#[derive(Debug)]
+pub struct ObservedWrites {
+    /// How many acknowledged writes a later read lacked.
+    pub missing: u64,
+    pub successes: Vec<Duration>,
+    pub errors: Vec<(Duration, String)>,
 }
 
 #[derive(Debug)]
@@ -33,7 +43,21 @@ impl Witness {
     /// that runs the witness, such as one that enters a network namespace.
     pub fn start(wrapper: &[&str], protocol: &str, address: &str) -> Witness {
         let script = file("observer.py").display().to_string();
-        let all = [wrapper, &["python3", &script, protocol, address]].concat();
+        Witness::spawn(&[wrapper, &["python3", &script, protocol, address]].concat())
+    }
+
+    /// Starts to write numbers, and to read them back, at the addresses that the file `address` will contain.
+    pub fn start_writer(home: &Home, protocol: &str) -> Witness {
+        let [script, address] = [file("writer.py"), home.path("address")];
+        Witness::spawn(&[
+            "python3",
+            &script.to_string_lossy(),
+            protocol,
+            &format!("@{}", address.display()),
+        ])
+    }
+
+    fn spawn(all: &[&str]) -> Witness {
         let mut command = Command::new(all[0]);
         let piped = command.args(&all[1..]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = piped.spawn().unwrap();
@@ -42,12 +66,29 @@ impl Witness {
         Witness { process, output }
     }
 
-    pub fn end(mut self) -> ObservedOutage {
+    fn result(mut self) -> Value {
         drop(self.process.stdin.take());
         let mut output = String::new();
         self.output.read_to_string(&mut output).unwrap();
         self.process.wait().unwrap();
-        let observed: Value = serde_json::from_str(&output).unwrap();
+        serde_json::from_str(&output).unwrap()
+    }
+
+    /// Ends a writer. `origin`: the start of the drill, in seconds since 1970.
+    pub fn end_writer(self, origin: f64) -> ObservedWrites {
+        let observed = self.result();
+        let time = |value: &Value| Duration::from_secs_f64(value.as_f64().unwrap() - origin);
+        let [successes, errors] =
+            ["successes", "errors"].map(|name| observed[name].as_array().unwrap().iter());
+        ObservedWrites {
+            missing: observed["missing"].as_u64().unwrap(),
+            successes: successes.map(time).collect(),
+            errors: errors.map(|error| (time(&error[0]), error[1].to_string())).collect(),
+        }
+    }
+
+    pub fn end(self) -> ObservedOutage {
+        let observed = self.result();
         let [min_ms, max_ms, errors_for] =
             ["least", "most", "errors_for"].map(|name| observed[name].as_f64().unwrap());
         ObservedOutage { min_ms, max_ms, errors_for }
