@@ -275,6 +275,8 @@ codes! {
         NoSuccess "no-success",
         /// The nodes made no sync while their disks stalled.
         NoSyncs "no-syncs",
+        /// The nodes sync in a way that a power loss cannot hold back.
+        SyncsNotHeld "syncs-not-held",
         /// One version of a deploy got no traffic.
         VersionUnused "version-unused",
         /// A fault cut off a whole group, which had no traffic on any link of that fault.

@@ -35,6 +35,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                     disks::Defect::SyncsLater,
                     disks::Defect::SyncsAfterAnswer,
                     disks::Defect::SkipsLastSync,
+                    disks::Defect::SkipsFlush,
                 ];
                 [of_store(store::found_by(spec)), late.map(Defect::Disks).into()].concat()
             }

@@ -107,6 +107,29 @@ fn file_that_is_rewritten_in_place_is_lost() {
     run(&home, "s.yaml", &["workload.rate=10/s"]).expect(1, &["FAIL  lost-writes"]);
 }
 
+#[test]
+fn cache_of_the_disk_and_unsynced_renames_are_lost() {
+    for mode in ["unflushed", "range", "rename"] {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, (mode, "{data}"), CUT);
+        let settings = ["workload.rate=10/s", "workload.timeout=10s"];
+        run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
+    }
+}
+
+#[test]
+fn syncs_through_aio_need_a_stall() {
+    let stalled = format!("{{at: 3s, for: 3s, inject: {{disk-stall: {{nodes: all}}}}}}, {CUT}");
+    for (mode, faults, code) in [("aio", CUT, 3), ("aio", &stalled, 0), ("aio-late", &stalled, 1)] {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, (mode, "{data}"), faults);
+        home.start_command(command(&home, "s.yaml", &[])).end().expect(code, &[]);
+        if faults == CUT {
+            assert_case(&home, DISKS, "syncs-not-held", "during a `disk-stall`");
+        }
+    }
+}
+
 mod long {
     use super::*;
 

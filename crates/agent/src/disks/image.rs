@@ -1,18 +1,20 @@
-//! An ext4 file system on a loop device. The device's file has what the file system has written, and nothing of its
-//! page cache. So a copy of that file is what a loss of power leaves.
+//! An ext4 file system on two loop devices, one on top of the other. The page cache of the lower device keeps writes
+//! until the file system asks for a flush, as the cache of a disk does. So a copy of that device's file is what a loss
+//! of power leaves.
 //!
-//! The file has no name once it is mounted, and `mount` marks the device for removal. Both vanish with the mount.
+//! The file has no name once it is mounted, and both devices are marked for removal. All three vanish with the mount.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use rustix::fs::{SeekFrom, major, minor, seek};
 use rustix::io::Errno;
 
-use super::mounts::IMAGE_PREFIX;
+use super::mounts::{IMAGE_PREFIX, lower_device};
 use super::requirements::find_program;
 use crate::error::DriveError;
 
@@ -20,6 +22,10 @@ use crate::error::DriveError;
 const SIZE: u64 = 32 << 30;
 /// By default, ext4 would sync a file that replaces another, which other file systems do not.
 const MOUNT_OPTIONS: &str = "loop,noauto_da_alloc,noinit_itable,nodev,nosuid";
+/// `losetup --detach` only marks a device that is open for removal. The arguments are `losetup`, the image, and the
+/// command that mounts the device.
+const MOUNT_SCRIPT: &str = r#"device=$("$0" --find --show "$1") && exec 3<"$device" &&
+    "$0" --detach "$device" && shift && exec "$@" --source "$device""#;
 
 /// The file of a file system that is not mounted.
 #[derive(Debug)]
@@ -32,7 +38,7 @@ pub(super) struct Image {
 #[derive(Debug)]
 pub(super) struct Device {
     file: File,
-    /// Its folder in `/sys`.
+    /// The folder of its lower device in `/sys`.
     counters: PathBuf,
 }
 
@@ -54,7 +60,7 @@ impl Image {
         let options = "-q -F -b 4096 -m 0 -J size=32 -O ^resize_inode,sparse_super2 \
                        -E nodiscard,lazy_itable_init=1,lazy_journal_init=1 -d";
         let arguments = options.split(' ').map(Path::new).chain([folder, &image.path]);
-        run("mkfs.ext4", "e2fsprogs", arguments)?;
+        run("mkfs.ext4", Command::new(locate("mkfs.ext4", "e2fsprogs")?).args(arguments))?;
         let device = image.mount(folder)?;
         // Databases want an empty folder.
         fs::remove_dir(folder.join("lost+found"))?;
@@ -65,10 +71,14 @@ impl Image {
 
     /// Mounts it, which replays its journal.
     pub fn mount(self, folder: &Path) -> Result<Device, DriveError> {
-        let options = ["-n", "-t", "ext4", "-o", MOUNT_OPTIONS].map(Path::new);
-        run("mount", "util-linux", options.into_iter().chain([&self.path, folder]))?;
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", MOUNT_SCRIPT]).arg(locate("losetup", "util-linux")?).arg(&self.path);
+        command.arg(locate("mount", "util-linux")?);
+        command.args(["-n", "-t", "ext4", "-o", MOUNT_OPTIONS, "--target"]).arg(folder);
+        // If it were killed with the agent, a device without the mark could remain.
+        run("mount", command.process_group(0))?;
         let number = folder.metadata()?.dev();
-        let counters = PathBuf::from(format!("/sys/dev/block/{}:{}", major(number), minor(number)));
+        let counters = lower_device(&format!("{}:{}", major(number), minor(number)))?;
         let queue = counters.join("queue");
         if fs::read_to_string(queue.join("iostats"))?.trim() != "1" {
             return Err(DriveError::NoCounters(queue.display().to_string()));
@@ -84,7 +94,7 @@ impl Drop for Image {
 }
 
 impl Device {
-    /// The number of completed writes, and whether requests are in flight.
+    /// The number of writes that have left its cache, and whether requests are in flight.
     pub fn writes(&self) -> io::Result<(u64, bool)> {
         let text = fs::read_to_string(self.counters.join("stat"))?;
         let field = |index| text.split_whitespace().nth(index)?.parse::<u64>().ok();
@@ -108,13 +118,12 @@ impl Device {
     }
 }
 
-fn run<'a>(
-    program: &'static str,
-    package: &'static str,
-    arguments: impl Iterator<Item = &'a Path>,
-) -> Result<(), DriveError> {
-    let path = find_program(program, package).map_err(io::Error::other)?;
-    let output = Command::new(path).args(arguments).stdin(Stdio::null()).output()?;
+fn locate(program: &'static str, package: &'static str) -> io::Result<PathBuf> {
+    find_program(program, package).map_err(io::Error::other)
+}
+
+fn run(program: &'static str, command: &mut Command) -> Result<(), DriveError> {
+    let output = command.stdin(Stdio::null()).output()?;
     if output.status.success() {
         return Ok(());
     }

@@ -6,7 +6,7 @@
 //! | [`mounts`] | finds and removes its mounts, also after its death |
 //! | `requirements` | what a machine lacks |
 //! | `disk` | the layers of one data folder |
-//! | `image` | ext4 on a loop device, whose copy is what a power loss leaves |
+//! | `image` | ext4 on loop devices, whose copy is what a power loss leaves |
 //! | `tracer` | holds back syncs before that copy, and stops the nodes during it |
 //! | `syncs` | a FUSE layer that stalls syncs |
 //! | `files`, `usage`, `damage` | compare, find and change files |

@@ -33,10 +33,17 @@ impl Mount {
     }
 
     fn is_own(&self) -> bool {
-        let image = || fs::read(format!("/sys/dev/block/{}/loop/backing_file", self.device));
+        let image = || fs::read(lower_device(&self.device)?.join("loop/backing_file"));
         let is_image = |path: Vec<u8>| String::from_utf8_lossy(&path).contains(IMAGE_PREFIX);
         self.kind == FUSE_TYPE || self.kind == "ext4" && image().is_ok_and(is_image)
     }
+}
+
+/// The folder in `/sys` of the block device below the loop device `MAJOR:MINOR`.
+pub(super) fn lower_device(upper: &str) -> io::Result<PathBuf> {
+    let path = fs::read_to_string(format!("/sys/dev/block/{upper}/loop/backing_file"))?;
+    let (_, name) = path.trim_end().rsplit_once("/dev/").ok_or(io::ErrorKind::NotFound)?;
+    Ok(Path::new("/sys/class/block").join(name))
 }
 
 /// Decodes the octal escapes of white space and backslashes.

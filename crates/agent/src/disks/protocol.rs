@@ -78,8 +78,8 @@ pub enum Order {
     Trace(Vec<(NodeId, Processes)>),
     /// Lets the waiting syncs of these nodes continue, and further ones wait. Returns [`Done::Released`].
     HoldSyncs(Vec<NodeId>, Hold),
-    /// Stops them, and copies their disks.
-    Cut(Vec<NodeId>),
+    /// Stops them, and copies their disks. With a count of [`Done::Writes`], it does so only if that is still right.
+    Cut(Vec<NodeId>, Option<u64>),
     /// Lets them continue, unless they were cut.
     Release(Vec<NodeId>),
     /// Replaces the disks of a node that was cut and has ended by their copies. Returns [`Done::Replaced`].
@@ -100,9 +100,9 @@ pub enum Done {
     Writes(u64),
     /// Whether any sync was waiting.
     Released(bool),
-    /// The processes were stopped this long `after` the order. `holds_all_syncs`: they had no other way to sync.
-    Cut { after: Duration, holds_all_syncs: bool },
-    /// The kernel wrote to a disk during the copy, so the processes continue.
+    /// The processes were stopped this long `after` the order.
+    Cut { after: Duration },
+    /// Something was written to a disk since the count or during the copy, so the processes continue.
     Disturbed,
     /// The bytes that `files` have lost, and the `proofs` of the loss.
     Replaced { files: Vec<(String, u64)>, proofs: Vec<String> },

@@ -19,6 +19,7 @@ pub fn missing() -> Missing {
         check_root()?;
         check_device("/dev/loop-control", "loop")?;
         find_program("mkfs.ext4", "e2fsprogs")?;
+        find_program("losetup", "util-linux")?;
         find_program("mount", "util-linux").map(drop)
     };
     let stall = check_root().and_then(|()| check_device("/dev/fuse", "fuse"));

@@ -134,7 +134,9 @@ impl Disks {
                 let tracer = self.tracers.get(&nodes).ok_or(DriveError::NotTraced)?;
                 return Ok(Done::Released(tracer.hold_syncs(hold)?));
             }
-            Order::Cut(nodes) => return self.cut(&nodes, nodes.iter().map(gate).collect()),
+            Order::Cut(nodes, writes) => {
+                return self.cut(&nodes, writes, nodes.iter().map(gate).collect());
+            }
             Order::Release(nodes) => drop(self.tracers.remove(&nodes)),
             Order::Replace(node) => return self.replace(&node),
             Order::Damage(node, order) => {
@@ -169,7 +171,12 @@ impl Disks {
 
     /// If the kernel writes during the copies, it may have saved what the power loss had to discard. So the nodes
     /// continue then, and the runner tries again.
-    fn cut(&mut self, nodes: &[NodeId], gates: Vec<Arc<Gate>>) -> Result<Done, DriveError> {
+    fn cut(
+        &mut self,
+        nodes: &[NodeId],
+        writes: Option<u64>,
+        gates: Vec<Arc<Gate>>,
+    ) -> Result<Done, DriveError> {
         let started_at = Instant::now();
         let tracer = self.tracers.remove(nodes).ok_or(DriveError::NotTraced)?;
         let mut covered = self.all.iter().filter(|disk| !disk.folder.faults.stall.is_healthy());
@@ -180,6 +187,9 @@ impl Disks {
         let stopped_at =
             tracer.stop(move || gates.iter().map(|gate| gate.state().waiting as usize).sum())?;
         let names = || nodes.iter();
+        if writes.is_some() && writes != Some(self.writes(names())?.0) {
+            return self.resume(nodes, tracer);
+        }
         if habits.rewrites_files {
             names().flat_map(|node| self.of(node)).try_for_each(Disk::commit_journal)?;
         }
@@ -192,13 +202,17 @@ impl Disks {
             }
         }
         if self.writes(names())? != (before, false) {
-            tracer.resume()?;
-            self.tracers.insert(nodes.into(), tracer);
-            return Ok(Done::Disturbed);
+            return self.resume(nodes, tracer);
         }
         copies.into_iter().for_each(|(index, copy)| self.all[index].copy = Some(copy));
         self.written.extend(tracer.keep()?);
-        Ok(Done::Cut { after: stopped_at - started_at, holds_all_syncs: !habits.submits_requests })
+        Ok(Done::Cut { after: stopped_at - started_at })
+    }
+
+    fn resume(&mut self, nodes: &[NodeId], tracer: Tracer) -> Result<Done, DriveError> {
+        tracer.resume()?;
+        self.tracers.insert(nodes.into(), tracer);
+        Ok(Done::Disturbed)
     }
 
     fn replace(&mut self, node: &NodeId) -> Result<Done, DriveError> {

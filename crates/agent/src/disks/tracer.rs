@@ -22,6 +22,7 @@ use nix::libc;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::Signal;
 use nix::unistd::Pid as Thread;
+use rustix::io::ReadWriteFlags;
 use rustix::process::{Pid, WaitOptions, wait};
 use rustix::thread::set_current_timer_slack;
 
@@ -45,6 +46,8 @@ const CLOCK_TICK: Duration = Duration::from_millis(20);
 const SYS_OPEN: libc::c_long = libc::SYS_open;
 #[cfg(not(target_arch = "x86_64"))]
 const SYS_OPEN: libc::c_long = libc::c_long::MAX;
+/// The flags with which `pwritev2` syncs.
+const SYNC_FLAGS: u32 = ReadWriteFlags::DSYNC.union(ReadWriteFlags::SYNC).bits();
 /// The signal number with which a thread stops at a system call.
 const AT_CALL: i32 = libc::SIGTRAP | 0x80;
 
@@ -75,8 +78,6 @@ pub(super) struct Habits {
     pub syncfs_callers: BTreeSet<NodeId>,
     /// Whether a thread has truncated a file, and then synced one that it had not just created.
     pub rewrites_files: bool,
-    /// Whether a thread has submitted requests to io_uring or AIO. They may be syncs, which it cannot hold back.
-    pub submits_requests: bool,
 }
 
 type Step = Box<dyn FnOnce(&mut State) + Send>;
@@ -296,17 +297,13 @@ impl State {
         let mut fields = line.split(' ');
         let call = fields.next().and_then(|number| number.parse::<libc::c_long>().ok());
         let number = |text: &str| u64::from_str_radix(text.get(2..)?, 16).ok();
-        let [file, second, third] =
-            [(); 3].map(|()| fields.next().and_then(number).unwrap_or(0) as u32);
+        let [file, second, third, _, _, sixth] =
+            [(); 6].map(|()| fields.next().and_then(number).unwrap_or(0) as u32);
         let truncates = |flags: u32| flags.cast_signed() & libc::O_TRUNC != 0;
         let link = PathBuf::from(format!("/proc/{thread}/fd/{file}"));
         let is_on_disk = || device_of(&link).is_some_and(|device| self.devices.contains(&device));
         match call.unwrap_or(-1) {
             libc::SYS_sync | libc::SYS_msync => true,
-            libc::SYS_io_uring_enter | libc::SYS_io_submit => {
-                self.habits.submits_requests |= second > 0;
-                false
-            }
             libc::SYS_fsync | libc::SYS_fdatasync if is_on_disk() => {
                 let truncated = self.truncated.remove(&thread).zip(created_at(&link));
                 self.habits.rewrites_files |=
@@ -324,6 +321,7 @@ impl State {
                 self.habits.syncfs_callers.extend(self.threads.get(&thread).cloned());
                 true
             }
+            libc::SYS_pwritev2 if sixth & SYNC_FLAGS != 0 && is_on_disk() => true,
             libc::SYS_write
             | libc::SYS_writev
             | libc::SYS_pwrite64
@@ -331,7 +329,7 @@ impl State {
             | libc::SYS_pwritev2 => {
                 if is_on_disk() {
                     let flags = flags_of(thread.as_raw(), file).bits().cast_signed();
-                    return flags & (libc::O_DSYNC | libc::O_DIRECT) != 0;
+                    return flags & libc::O_DSYNC != 0;
                 }
                 if file > 2 && self.written.len() < FILES_MAX && is_regular(&link) {
                     let key = self.threads.get(&thread).cloned().zip(fs::read_link(&link).ok());

@@ -77,6 +77,9 @@ fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
         (.., Some(0)) => Finding::new(Code::NoSyncs, text::NO_SYNCS),
         (.., Some(count)) => passed(text::syncs(count)).with_figure("syncs", count as f64),
         _ if !has_written => Finding::new(Code::DataElsewhere, text::NOTHING_WRITTEN),
+        _ if facts.iter().any(|(_, fact)| **fact == DiskFact::OtherSyncs) => {
+            Finding::new(Code::SyncsNotHeld, text::OTHER_SYNCS)
+        }
         (_, _, Some(lost), _) => {
             let bytes: u64 = lost.iter().map(|(_, (_, bytes))| bytes).sum();
             passed(text::lost(&lost, bytes)).with_figure("lost_bytes", bytes as f64)

@@ -16,9 +16,12 @@ pub const NOTHING_WRITTEN: &str = "the nodes wrote no data to their disks under 
                                    loss could discard none; let them keep their data in `{data}`, \
                                    or in a volume of their own";
 
+pub const OTHER_SYNCS: &str = "data kept reaching the disks while firedrill held back the nodes' \
+    syncs, as with io_uring or AIO, so a sync that follows its answer would go unnoticed; cut the \
+    power during a `disk-stall`, which holds back these syncs, too";
+
 pub const NO_RECENT_WRITE: &str = "a loss of power right after a write: none succeeded just before \
-                                   the cut, or the nodes use io_uring or AIO; raise the workload's \
-                                   `timeout`, or cut the power during a `disk-stall`";
+    the cut; raise the workload's `timeout`, or cut the power during a `disk-stall`";
 
 pub const FAILED_SYNCS: &str = "a loss of power while syncs fail: writes succeeded during that \
     time, and may be only in the page cache; add a `power-loss` during the stall";

@@ -34,6 +34,8 @@ pub enum DiskFact {
     Usage { has_written: bool, elsewhere: Vec<String> },
     /// The bytes that each of the `files` lost in a power loss. `follows_write`: the syncs of a write were held back.
     Lost { files: Vec<(String, u64)>, follows_write: bool },
+    /// Before a power loss, data kept reaching the disks although the nodes' syncs were held back.
+    OtherSyncs,
     /// A stall affected this `count` of the node's syncs. `failed`: they ended with an error.
     Syncs { count: u64, failed: bool },
     /// The drill damaged a `file` of this `length` at this `offset`.

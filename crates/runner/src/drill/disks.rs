@@ -20,8 +20,10 @@ use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Damage, Effect, SeededRng, Spec};
 use firedrill_target::disks::Disks;
 
-/// How often a cut is tried, if the kernel writes during the copies.
-const CUTS_MAX: u32 = 8;
+/// How often a cut is tried if the kernel writes during the copies, and how many of these tries require that nothing
+/// has reached the disks since before the last write.
+const CUTS_MAX: u32 = 12;
+const STRICT_CUTS: u32 = 4;
 /// For how long a cut looks for a write that has not reached the disk.
 const SEARCH_TIME: Duration = Duration::from_millis(300);
 /// For how long it holds back the syncs of a write: this many times the latency, and at least that long.
@@ -44,6 +46,17 @@ pub(super) struct State {
     active: Mutex<BTreeMap<u32, Active>>,
     /// The nodes that were started on what a fault has left of their files, and had no fault since.
     restarted: Mutex<BTreeMap<NodeId, u32>>,
+}
+
+/// How the nodes were stopped for a power loss.
+struct Cut {
+    /// When it began to slow them down, and when they stopped.
+    issued: Time,
+    effective: Time,
+    /// Whether it has held back the syncs of a write.
+    follows_write: bool,
+    /// Whether data kept reaching the disks while their syncs were held back.
+    has_other_syncs: bool,
 }
 
 struct Active {
@@ -148,8 +161,8 @@ impl Drill {
             // The stopped nodes still have their files open.
             Ok::<_, DiskError>((cut?, self.survey(id, &nodes).await))
         };
-        let ((([issued, effective], follows_write), survey), change) =
-            reconciler.inject_after(id, effect, cut).await?;
+        let ((cut, survey), change) = reconciler.inject_after(id, effect, cut).await?;
+        let Cut { issued, effective, follows_write, has_other_syncs } = cut;
         let mut change = Change { issued, effective, ..change };
         // Only the disk of a node that has ended can be replaced.
         for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
@@ -157,6 +170,9 @@ impl Drill {
                 Ok(Done::Replaced { mut files, proofs }) => {
                     files.truncate(FILES_MAX);
                     self.record_disk(id, node, DiskFact::Lost { files, follows_write });
+                    if has_other_syncs {
+                        self.record_disk(id, node, DiskFact::OtherSyncs);
+                    }
                     let evidence = |measured| Evidence { node: node.clone(), measured };
                     change.evidence.extend(proofs.into_iter().map(evidence));
                 }
@@ -167,13 +183,8 @@ impl Drill {
         Ok(Change { measured: self.clock.now(), unproven, ..change })
     }
 
-    /// Stops the nodes and copies their disks. Returns when it began to slow them down and when they stopped, and
-    /// whether it has held back the syncs of a write.
-    async fn cut(
-        &self,
-        nodes: &[NodeId],
-        is_stalled: bool,
-    ) -> Result<([Time; 2], bool), DiskError> {
+    /// Stops the nodes and copies their disks.
+    async fn cut(&self, nodes: &[NodeId], is_stalled: bool) -> Result<Cut, DiskError> {
         let with_processes = |node: &NodeId| Ok((node.clone(), self.disks()?.processes(node)?));
         let all = nodes.iter().map(with_processes).collect::<Result<_, DiskError>>()?;
         let issued = self.clock.now();
@@ -193,13 +204,20 @@ impl Drill {
                 latency.is_some()
             }
         };
-        for _ in 0..CUTS_MAX {
+        // A stall holds back each kind of sync.
+        let needs_silence = follows_write && !is_stalled;
+        for attempt in 0..CUTS_MAX {
+            let is_strict = needs_silence && attempt < STRICT_CUTS;
+            let writes = match self.order(Order::CountWrites(nodes.to_vec())).await? {
+                Done::Writes(count) if is_strict => Some(count),
+                _ => None,
+            };
             // A correct system does not answer.
             OptionFuture::from(patience.map(|patience| self.await_write(patience))).await;
-            let (now, cut) = (self.clock.now(), self.order(Order::Cut(nodes.to_vec())).await?);
-            if let Done::Cut { after, holds_all_syncs } = cut {
-                let is_tested = follows_write && (holds_all_syncs || is_stalled);
-                return Ok(([issued, now + after], is_tested));
+            let (now, order) = (self.clock.now(), Order::Cut(nodes.to_vec(), writes));
+            if let Done::Cut { after } = self.order(order).await? {
+                let has_other_syncs = needs_silence && !is_strict;
+                return Ok(Cut { issued, effective: now + after, follows_write, has_other_syncs });
             }
         }
         Err(DiskError::Disturbed(CUTS_MAX))

@@ -23,6 +23,10 @@ pub enum Defect {
     SyncsAfterAnswer,
     /// Each write has two syncs, and a last step that only the first sync of the next write saves.
     SkipsLastSync,
+    /// The same as `SyncsAfterAnswer`, through io_uring, where the agent cannot hold a sync back.
+    SubmitsSyncsAfterAnswer,
+    /// It writes to the device, and never flushes the device's cache.
+    SkipsFlush,
     /// It never syncs, and its files are not on the disk that loses power.
     WritesElsewhere,
 }
@@ -62,8 +66,22 @@ impl Setup {
     fn synced_until(&self, now: Millis) -> Millis {
         match self.defect {
             Some(Defect::SyncsLater) => now - now % self.interval,
+            Some(Defect::SkipsFlush | Defect::WritesElsewhere) => 0,
             _ => now,
         }
+    }
+}
+
+impl State {
+    /// The time up to which writes have reached the disk.
+    fn saved_until(&self, setup: &Setup, now: Millis) -> Millis {
+        let held_at =
+            self.held_at.filter(|_| setup.defect != Some(Defect::SubmitsSyncsAfterAnswer));
+        setup.synced_until(held_at.unwrap_or(now))
+    }
+
+    fn count_saved(&self, setup: &Setup, now: Millis) -> u64 {
+        self.items.iter().filter(|item| item.0 <= self.saved_until(setup, now)).count() as u64
     }
 }
 
@@ -114,26 +132,25 @@ impl Behavior for Database {
         let has_written = setup.defect != Some(Defect::WritesElsewhere);
         match order {
             Order::Survey(..) => Done::Fact(DiskFact::Usage { has_written, elsewhere: vec![] }),
-            Order::CountWrites(_) => {
-                let synced = state.items.iter().filter(|item| item.0 <= setup.synced_until(now));
-                Done::Writes(synced.filter(|_| has_written).count() as u64)
-            }
+            Order::CountWrites(_) => Done::Writes(state.count_saved(setup, now)),
             Order::HoldSyncs(_, Hold::AtStart) => {
                 state.held_at.get_or_insert(now);
                 state.releases += 1;
                 Done::Released(true)
             }
-            Order::Cut(_) => {
+            Order::Cut(_, writes) => {
                 state.cuts += 1;
-                if state.cuts <= setup.disturbances {
+                let has_changed =
+                    writes.is_some_and(|count| count != state.count_saved(setup, now));
+                if has_changed || state.cuts <= setup.disturbances {
                     return Done::Disturbed;
                 }
                 state.stopped_at = Some(now);
-                Done::Cut { after: Default::default(), holds_all_syncs: true }
+                Done::Cut { after: Default::default() }
             }
             Order::Replace(_) => {
-                let synced_until = state.held_at.or(state.stopped_at);
-                let synced_until = synced_until.map_or(NEVER, |at| setup.synced_until(at));
+                let synced_until =
+                    state.stopped_at.map_or(NEVER, |at| state.saved_until(setup, at));
                 state.items.retain(|item| {
                     item.0 <= synced_until || !has_written || setup.defect.is_none()
                 });
@@ -151,11 +168,13 @@ impl Simulation for Setup {
             Defect::SyncsLater,
             Defect::SyncsAfterAnswer,
             Defect::SkipsLastSync,
+            Defect::SubmitsSyncsAfterAnswer,
+            Defect::SkipsFlush,
             Defect::WritesElsewhere,
         ];
         Setup {
             seed,
-            defect: defects.get(dice.index(6)).copied(),
+            defect: defects.get(dice.index(8)).copied(),
             interval: dice.between(300.0, 5_000.0),
             rate: dice.between(3.0, 100.0),
             cut_at: dice.between(5_000.0, 9_000.0),
