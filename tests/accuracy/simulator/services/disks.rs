@@ -66,7 +66,7 @@ impl Setup {
     fn synced_until(&self, now: Millis) -> Millis {
         match self.defect {
             Some(Defect::SyncsLater) => now - now % self.interval,
-            Some(Defect::SkipsFlush | Defect::WritesElsewhere) => 0,
+            Some(Defect::SkipsFlush | Defect::WritesElsewhere) => 0.0,
             _ => now,
         }
     }
