@@ -9,6 +9,7 @@ GET  /health                answers 200
 
 With FORMAT=2, it is a second version. That stores each text in an envelope, which the first version cannot read.
 With DRAIN_SECONDS, it fails its health check for that long after SIGTERM, and ends only then.
+services.py describes its calls to other services.
 """
 
 import contextlib
@@ -23,6 +24,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 import psycopg2
+import services
 
 SCHEMA = """
     SELECT pg_advisory_xact_lock(1);
@@ -123,7 +125,9 @@ class Handler(BaseHTTPRequestHandler):
             return 404, {"error": "not found"}
         if self.command == "POST":
             text = str(json.loads(body)["text"])
+            services.look_up_profile()
             rows = self.database.query(INSERT, room[1], ENVELOPE + text if HAS_ENVELOPES else text)
+            services.notify(text)
             return 201, {"id": rows[0][0]}
         rows = self.database.query(SELECT, room[1])
         if not HAS_ENVELOPES and any(text.startswith(ENVELOPE) for _, text in rows):

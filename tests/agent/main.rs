@@ -11,6 +11,7 @@
     clippy::print_stdout
 )]
 
+mod calls;
 mod cgroups;
 mod clock_skew;
 mod clocks;

@@ -10,6 +10,7 @@
 mod cancelled;
 mod compose;
 mod consent;
+mod dependencies;
 mod deploys;
 mod disks;
 mod engine;

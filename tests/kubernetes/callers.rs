@@ -92,7 +92,7 @@ fn start(members: &Members, fault: &str) -> RunningProcess {
 target:
   kubernetes:
     {{namespace: {namespace}, agent_image: '{image}', ports: {{client: {{server: 8080}}}},
-     groups: {{server: {{deployment: server}}, caller: {{deployment: caller}}}}}}
+     groups: {{server: {{deployment: server}}, caller: {{deployment: caller, container: app}}}}}}
 workload: {{client: {{http: {{requests: [{{get: /hostname}}]}}}}, model: requests, rate: 10/s, timeout: 5s}}
 steady_state: {{window: 1s, success: 60%, rate: 30%}}
 faults: [{{at: 1s, for: 10m, inject: {{{fault}}}}}]
@@ -123,7 +123,26 @@ fn faults_affect_the_callers_that_they_name() {
     assert_faults(&[
         ("latency: {between: [caller/all, server/all], latency: 1s}", [Delay, Nothing]),
         ("reject: {nodes: server/all}", [Failure, Failure]),
+        ("dependency: {to: 'server:8080', path: /hostname, status: 503}", [Failure, Nothing]),
+        ("dependency: {to: 'server:8080', latency: 2s}", [Delay, Nothing]),
     ]);
+}
+
+#[test]
+fn calls_behind_the_sidecar_of_a_mesh_are_refused() {
+    let Some(members) = system() else { return };
+    let sidecar = format!(
+        r#"{{"name":"istio-proxy","image":"{}","command":["/busybox","sleep","999"]}}"#,
+        members.cluster.load_busybox()
+    );
+    members.kubectl(&format!(r#"patch deployment caller --patch {{"spec":{{"template":{{"spec":{{"containers":[{sidecar}]}}}}}}}}"#));
+    members.kubectl("rollout status deployment/caller");
+    let fault = "dependency: {to: 'server:8080', hang: true}";
+    eventually("only the new pod is left", || {
+        let pods = members.get("pods?labelSelector=app=caller")["items"].as_array().unwrap().len();
+        ensure(pods == 1, String::new)
+    });
+    start(&members, fault).end().expect(2, &["the sidecar `istio-proxy` of a service mesh"]);
 }
 
 mod long {

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
 mod cancelled;
+mod dependencies;
 mod deploys;
 mod disks;
 mod etcd;

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`process`] | starts, finds and signals the processes of local nodes |
 //! | [`proxy`] | injects faults into the links between local nodes, in user space |
+//! | [`calls`] | injects faults into the calls to dependencies, and records them |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
 //! | [`mysql`] | ends port checks so that MySQL does not block their address |
 //! | [`tree`] | deletes trees of files, without following links or entering mounts |
@@ -21,6 +22,7 @@
 //!
 //! The crate has no `unsafe` code: rustix, nix and tappers make the system calls.
 
+pub mod calls;
 pub mod command;
 #[cfg(feature = "agents")]
 pub mod control;

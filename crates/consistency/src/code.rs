@@ -69,6 +69,14 @@ codes! {
         DataLossTooHigh "data-loss-too-high",
         /// A transaction changed a value that an aborted one had written.
         DirtyUpdate "dirty-update",
+        /// A dependency accepted the call for one write more than once.
+        DuplicateCall "duplicate-call",
+        /// A dependency accepted no call for an acknowledged write within the limit.
+        LostCall "lost-call",
+        /// A caller repeated a call earlier than the answer told it to.
+        RetriedTooEarly "retried-too-early",
+        /// The calls to a dependency for each operation rose above the limit.
+        TooManyCalls "too-many-calls",
         /// An element or a message is found more than once.
         Duplicate "duplicate",
         /// A read saw an element later than the limit after its removal.
@@ -273,6 +281,12 @@ codes! {
         NoRecord "no-record",
         /// No operation succeeded, or no write did.
         NoSuccess "no-success",
+        /// No node made a call that a fault or a check of a dependency needs.
+        NoCalls "no-calls",
+        /// Calls to a dependency were encrypted or not HTTP, or did not have the drill's values.
+        CallsUnreadable "calls-unreadable",
+        /// Calls to a dependency, or their answers, may have passed unseen.
+        CallsMissed "calls-missed",
         /// The nodes made no sync while their disks stalled.
         NoSyncs "no-syncs",
         /// The nodes sync in a way that a power loss cannot hold back.

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::condition::Condition;
 use crate::status::Status;
 use firedrill_record::history::action::Action;
+use firedrill_record::history::calls::CallObservation;
 use firedrill_record::history::deliveries;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
@@ -218,6 +219,8 @@ pub enum EventKind {
     Disk(DiskObservation),
     /// A step of a deploy or of its rollback has ended.
     Deploy(DeployStep),
+    /// An observation about the calls of nodes to their dependencies.
+    Calls(CallObservation),
     /// The drill has ended.
     Ended(End),
 }
@@ -232,6 +235,7 @@ impl EventKind {
                 self,
                 EventKind::Protection(Removal { .. } | Read { .. } | ErasureRead { .. })
                     | EventKind::Traffic(_)
+                    | EventKind::Calls(_)
             )
     }
 }

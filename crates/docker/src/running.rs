@@ -24,7 +24,7 @@ use super::member::{Context, Member, NodeState};
 use super::ports::{self, Ports};
 use super::restore::What;
 use crate::error::NodeError;
-use firedrill_agent::control::{NodeAddresses, ProcessFaults, TrafficMeter, Wiring};
+use firedrill_agent::control::{CallCollector, NodeAddresses, ProcessFaults, TrafficMeter, Wiring};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Life, Links, Peer};
@@ -47,6 +47,7 @@ pub(super) struct RunningTarget {
     pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
     pub(super) traffic: TrafficMeter,
+    pub(super) calls: CallCollector,
     pub(super) added: parking_lot::Mutex<crate::added::Added>,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
@@ -104,7 +105,7 @@ impl RunningTarget {
     }
 
     fn record_exposure(&self, member: &Member, state: &NodeState) {
-        let wiring = self.wiring(state);
+        let wiring = self.wiring(member, state);
         let (bindings, gateways) =
             (state.observed.bindings.clone(), state.observed.gateways.clone());
         let spares_multicast = wiring.spares_multicast();
@@ -138,8 +139,10 @@ impl RunningTarget {
     ) -> Result<(), TargetError> {
         for (id, condition) in upcoming {
             let Some(member) = self.members.get(id) else { continue };
-            // A link fault is in the conditions of both ends, so the other end may be the target.
-            let node_faults = Condition { links: Links::default(), ..condition.clone() };
+            // A link fault is in the conditions of both ends, so the other end may be the target. A fault of
+            // calls is in those of all possible callers.
+            let (links, calls) = Default::default();
+            let node_faults = Condition { links, calls, ..condition.clone() };
             if member.state.lock().await.has_completed && !node_faults.is_healthy() {
                 return Err(member.error(NodeError::Completed));
             }
@@ -227,8 +230,10 @@ impl RunningTarget {
             return Ok(());
         };
         let others = self.members.keys().filter(|id| **id != member.id).cloned().map(Peer::Node);
-        let wiring =
-            Wiring { links: Links::cut(others.chain([Peer::Clients])), ..self.wiring(state) };
+        let wiring = Wiring {
+            links: Links::cut(others.chain([Peer::Clients])),
+            ..self.wiring(member, state)
+        };
         state.node_network.wire(&agent, &wiring).await.map_err(|e| member.error(e))
     }
 
@@ -283,16 +288,25 @@ impl RunningTarget {
         let mut result = Ok(());
         for member in self.members.values().filter(|member| member.id != *moved) {
             let mut state = member.state.lock().await;
-            if state.node_network.has_link_faults(&self.wiring(&state)) {
+            if state.node_network.has_link_faults(&self.wiring(member, &state)) {
                 result = result.and(self.apply_network_faults(member, &mut state).await);
             }
         }
         result
     }
 
-    fn wiring(&self, state: &NodeState) -> Wiring<'_> {
+    fn wiring<'a>(&'a self, member: &'a Member, state: &NodeState) -> Wiring<'a> {
+        let (node, collector) = (&member.id, &self.calls);
         let (links, place) = (state.node_network.links.clone(), state.place());
-        Wiring { links, place, addresses: &self.addresses, ports: &PORT_NAMES, cluster: None }
+        Wiring {
+            node,
+            collector,
+            links,
+            place,
+            addresses: &self.addresses,
+            ports: &PORT_NAMES,
+            cluster: None,
+        }
     }
 
     /// Applies all requested network faults of a node. Starts a network agent if there is none. Does nothing for a
@@ -308,7 +322,7 @@ impl RunningTarget {
             return Ok(());
         }
         let agent = member.agent(&self.context, state).await?;
-        let network_applied = state.node_network.wire(&agent, &self.wiring(state)).await;
+        let network_applied = state.node_network.wire(&agent, &self.wiring(member, state)).await;
         network_applied.map_err(|e| member.error(e))
     }
 }

@@ -21,7 +21,9 @@ pub fn cannot(condition: &Condition) -> Option<String> {
          change; target kubernetes has both"
             .to_string()
     });
-    needs_orchestrator.or_else(|| check_memory_stress(condition))
+    needs_orchestrator
+        .or_else(|| check_memory_stress(condition))
+        .or_else(|| condition.calls.missing_number())
 }
 
 /// Returns why no node can have this load, and how to change it.

@@ -114,6 +114,7 @@ impl Docker {
             addresses,
             bypasses,
             traffic: Default::default(),
+            calls: Default::default(),
             added: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
@@ -141,6 +142,7 @@ impl Docker {
     async fn tear_down(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return self.compose_down().await };
         target.shutdown.cancel();
+        target.calls.clear();
         let keeps_containers = match &self.options.compose {
             Some((_, keep)) => *keep,
             None => true,
@@ -286,6 +288,13 @@ impl Target for Docker {
             Some(reading)
         }
         .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            target.calls.take(&*target, is_last).await
+        })
     }
 
     fn owner_of_port(&self, port: u16) -> BoxFuture<'_, Option<String>> {

@@ -14,8 +14,8 @@ const NOT_EXPLORABLE: [&str; 7] =
 /// Faults that may leave wrong data behind, or take the memory of a whole machine.
 const RISKY: [&str; 3] = ["corrupt", "clock-skew", "memory-stress"];
 /// The fields that select nodes.
-const SELECTORS: [&str; 8] =
-    ["nodes", "isolate", "halves", "majorities-ring", "zone", "zones", "between", "bridge"];
+const SELECTORS: [&str; 9] =
+    ["to", "nodes", "isolate", "halves", "majorities-ring", "zone", "zones", "between", "bridge"];
 
 /// A fault without its nodes.
 #[derive(Debug, Clone)]
@@ -33,6 +33,7 @@ impl Kind {
     fn new(rank: u8, name: &str, parameters: Value) -> Kind {
         let selector = match name {
             "partition" => "isolate",
+            "dependency" => "to",
             "datacenter-loss" | "datacenter-partition" => "zone",
             _ => "nodes",
         };
@@ -57,6 +58,8 @@ impl Kind {
         Some(self.with(match (self.selector, role) {
             ("halves", Role::Leader { follower }) => json!([selection, follower.as_ref()?]),
             ("majorities-ring", Role::Group) => selection.clone(),
+            ("to", Role::Dependency) => selection.clone(),
+            (_, Role::Dependency) => return None,
             ("zone", Role::Zone) => selection["zone"].clone(),
             ("nodes" | "isolate", _) if *role != Role::Group || suits_groups => selection.clone(),
             _ => return None,
@@ -85,6 +88,11 @@ fn defaults() -> Vec<Kind> {
         plain(1, "pause"),
         plain(1, "reset"),
         plain(1, "crash"),
+        Kind::new(1, "dependency", json!({"latency": "5s"})),
+        Kind {
+            label: "dependency, reset".into(),
+            ..Kind::new(1, "dependency", json!({"reset": true}))
+        },
         partition(1, "outgoing", "isolate", json!({"direction": "to", "clients": true})),
         partition(2, "incoming", "isolate", json!({"direction": "from"})),
         partition(2, "one link", "halves", json!({})),
@@ -115,6 +123,7 @@ pub(crate) fn of(scenario: &Scenario) -> Result<Vec<Kind>, Box<Diagnostic>> {
         return Ok(defaults()
             .into_iter()
             .filter(|kind| !(is_local && kind.name == "crash"))
+            .filter(|kind| kind.name != "dependency" || !scenario.dependencies.is_empty())
             .collect());
     };
     let names: Vec<String> = fault::catalogue().into_iter().map(|entry| entry.name).collect();

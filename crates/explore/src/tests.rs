@@ -93,6 +93,7 @@ fn explore(
     while let Some(proposal) = search.next(&all.trials, &[]).filter(|_| all.trials.len() < count) {
         let (outcome, ended_s) = (system(&proposal.schedule), all.trials.len() as f64);
         all.trials.push(Trial {
+            served: None,
             proposal,
             outcome,
             groups: BTreeSet::new(),

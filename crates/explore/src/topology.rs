@@ -33,6 +33,8 @@ pub(crate) enum Role {
     Node,
     Zone,
     Group,
+    /// The calls to a dependency. It selects no nodes.
+    Dependency,
 }
 
 impl Subject {
@@ -76,7 +78,9 @@ impl Topology {
         let groups = groups(scenario, inventory);
         let all = subjects(scenario, inventory, &groups, is_fresh);
         let Some(entries) = &scenario.explore.nodes else {
-            return Ok(Topology { groups, subjects: all, named: BTreeSet::new() });
+            let subjects =
+                all.into_iter().chain(dependencies(scenario, |_, group| group.is_some())).collect();
+            return Ok(Topology { groups, subjects, named: BTreeSet::new() });
         };
         let (mut subjects, mut named) = (vec![], BTreeSet::new());
         for entry in &entries.value {
@@ -116,10 +120,10 @@ impl Topology {
                 subjects.push(Subject { role, ..subject.clone() });
             } else if inventory.zones().contains(name) {
                 subjects.push(zone(inventory, name));
-            } else {
+            } else if !scenario.dependencies.contains_key(name) {
                 let roles = all.iter().filter(|s| s.size() == 1).map(|s| s.label.as_str());
                 let known = roles
-                    .chain(groups.keys().map(String::as_str))
+                    .chain(groups.keys().chain(scenario.dependencies.keys()).map(String::as_str))
                     .chain(inventory.ids().map(NodeId::as_str));
                 let known = Vec::from_iter(known.chain(inventory.zones()).collect::<BTreeSet<_>>());
                 let is_role = matches!(name.rsplit('/').next(), Some("leader" | "follower"));
@@ -132,6 +136,12 @@ impl Topology {
                     .into());
             }
         }
+        let is_listed = |name: &str| {
+            entries.iter().any(|entry| entry.strip_suffix("/all").unwrap_or(entry) == name)
+        };
+        subjects.extend(dependencies(scenario, |name, group| {
+            is_listed(name) || group.is_some_and(|group| is_listed(group) || is_listed(ALL))
+        }));
         Ok(Topology { groups, subjects: unique(subjects), named })
     }
 
@@ -187,6 +197,21 @@ impl Topology {
             }
         }
     }
+}
+
+/// The dependencies that `is_wanted` accepts by their names and their groups.
+fn dependencies(
+    scenario: &Scenario,
+    is_wanted: impl Fn(&str, Option<&str>) -> bool,
+) -> impl Iterator<Item = Subject> {
+    let all = scenario.dependencies.iter();
+    all.filter(move |(name, one)| is_wanted(name, one.group.as_ref().map(|group| group.as_str())))
+        .map(|(name, _)| Subject {
+            label: format!("calls to {name}"),
+            selection: name.as_str().into(),
+            role: Role::Dependency,
+            alternatives: vec![vec![]],
+        })
 }
 
 /// The name without its number.

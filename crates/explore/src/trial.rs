@@ -1,13 +1,14 @@
 //! A trial, and what its report means for the search.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Schedule, Space};
 use firedrill_judge::key_figures::{Figure, Metric};
 use firedrill_judge::{CaseKind, Code};
-use firedrill_record::history::traffic::{Party, Traffic};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::traffic::Party;
 use firedrill_report::{CaseReport, RunReport, Status};
 
 /// Codes of checks that do not apply to a trial's faults.
@@ -54,6 +55,9 @@ pub struct Trial {
     /// The groups that have called others, each with such a group.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub calls: BTreeSet<(String, String)>,
+    /// The share of the operations that succeeded during its first fault, for the kind with the lowest share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served: Option<f64>,
     /// The folder of its run, relative to that of the search.
     pub folder: String,
     /// When it ended, in seconds of the search.
@@ -127,6 +131,25 @@ impl Failure {
     }
 }
 
+/// See [`Trial::served`]. It leaves out the second half of the fault, whose operations may only have waited for the
+/// heal.
+fn served(run: &Run) -> Option<f64> {
+    let fault = run.record.faults.first()?;
+    let (from, heal) = (fault.injected.as_ref()?.effective, fault.healed.as_ref()?.issued);
+    let mut kinds = BTreeMap::<_, [f64; 2]>::new();
+    for operation in run
+        .record
+        .operations
+        .iter()
+        .filter(|o| (from..from + heal.since(from) / 2).contains(&o.invoked))
+    {
+        let [ok, all] = kinds.entry(run.operation_name(&operation.call)).or_default();
+        *ok += f64::from(operation.outcome.is_ok() && operation.returned < Some(heal));
+        *all += 1.0;
+    }
+    kinds.into_values().map(|[ok, all]| ok / all).reduce(f64::min)
+}
+
 impl Trial {
     /// Reads the report of a trial's run.
     pub fn new(
@@ -145,11 +168,12 @@ impl Trial {
             .filter(|(_, nodes)| nodes.iter().any(|node| victims.contains(node.as_str())));
         let groups = groups.map(|(name, _)| name.clone()).collect();
         let outcome = Outcome::of(report, space.expects_outage(&proposal.schedule));
-        Trial { proposal, outcome, groups, calls: BTreeSet::new(), folder, ended_s }
+        Trial { proposal, outcome, groups, calls: BTreeSet::new(), served: None, folder, ended_s }
     }
 
-    /// Adds the traffic of its run.
-    pub fn add_traffic(&mut self, space: &Space, traffic: &Traffic) {
+    /// Adds what only the record of its run has.
+    pub fn add_run(&mut self, space: &Space, run: &Run) {
+        self.served = served(run);
         let group = |party: &Party| {
             let node = party.node()?;
             space
@@ -159,7 +183,7 @@ impl Trial {
                 .find(|(_, nodes)| nodes.contains(node))
                 .map(|(name, _)| name.clone())
         };
-        let routes = traffic.all().flows().into_iter();
+        let routes = run.traffic.all().flows().into_iter();
         self.calls
             .extend(routes.filter_map(|(route, _)| group(&route.caller).zip(group(&route.server))));
     }

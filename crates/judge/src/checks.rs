@@ -5,6 +5,7 @@ mod syntax;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::calls::CallsCheck;
 use super::delivery::MessageCheck;
 use super::protection::ProtectionCheck;
 use super::regression::RegressionCheck;
@@ -74,6 +75,8 @@ checks! {
     Regression(RegressionCheck),
     /// A group grows in time when the rate rises, and shrinks after it.
     Scaling(ScalingCheck),
+    /// Callers of a dependency limit their retries, wait as told, and neither lose nor repeat a call.
+    Calls(CallsCheck),
 }
 
 impl RunCheck {

@@ -90,6 +90,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     cases.extend(record.faults.iter().flat_map(|fault| injection::cases(run, fault, has_checks)));
     cases.extend(restores::cases(run));
     cases.extend(disks::cases(run));
+    cases.extend(super::calls::cases(run));
     cases
 }
 

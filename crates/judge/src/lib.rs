@@ -25,6 +25,7 @@ mod alert;
 mod api_reads;
 mod availability;
 mod build;
+pub mod calls;
 mod checks;
 mod claim;
 mod client_delay;

@@ -71,6 +71,7 @@ mod manifest;
 mod masquerade;
 mod member;
 mod member_zone;
+mod mesh;
 mod node_services;
 mod objects;
 mod ownership;
@@ -201,7 +202,12 @@ fn prefers_agent(condition: &Condition) -> bool {
 
 /// Whether a condition needs a network agent in every pod.
 fn needs_network_agent(condition: &Condition) -> bool {
-    !condition.links.is_healthy() || !condition.dns.is_healthy()
+    firedrill_agent::control::is_networked(condition)
+}
+
+/// Whether a condition must also affect the traffic through the Services of nodes.
+fn needs_services(condition: &Condition) -> bool {
+    !condition.links.is_healthy() || !condition.calls.is_empty()
 }
 
 /// Whether a condition needs an agent among the node's processes.

@@ -12,6 +12,9 @@ pub(super) struct NodeService {
     /// Whether it also has endpoints that are not nodes.
     pub has_other_endpoints: bool,
     pub target_ports: BTreeSet<u16>,
+    /// The target ports with the names of their ports, and the numbers of these, if the account may read them.
+    pub names: BTreeSet<(String, u16)>,
+    pub ports: BTreeMap<String, u16>,
     pub addresses: BTreeSet<IpAddr>,
     /// Its address with a TCP port, if the account may read it.
     pub entrance: Option<SocketAddr>,

@@ -449,6 +449,8 @@ fn unsupported_fault(
         Some(UnsupportedFault::NoCommands(power))
     } else if !has_controller && kubernetes::changes_controller(condition) {
         Some(UnsupportedFault::NoController)
+    } else if let Some(reason) = condition.calls.missing_number() {
+        Some(UnsupportedFault::Dependency(reason))
     } else if condition.version.releases().count() > 1 {
         Some(UnsupportedFault::OverlappingDeploys)
     } else if spec.agent_image.is_none() && kubernetes::needs_agent(condition) {

@@ -43,6 +43,7 @@ pub(super) struct RunningTarget {
     /// When the drill began.
     pub started_at: Instant,
     pub traffic: firedrill_agent::control::TrafficMeter,
+    pub calls: firedrill_agent::control::CallCollector,
     /// Writes Events on the pods. `None` after the drill.
     pub event_queue: Mutex<Option<Arc<EventQueue>>>,
     pub members: BTreeMap<NodeId, Member>,
@@ -249,7 +250,7 @@ impl RunningTarget {
         let members = self.members.values().chain(added_pods.iter().map(Arc::as_ref));
         for member in members.filter(|member| member.id != *moved) {
             let mut state = member.state.lock().await;
-            if state.node_network.has_link_faults(&self.wiring(&state)) {
+            if state.node_network.has_link_faults(&self.wiring(member, &state)) {
                 result = result.and(self.apply_network_faults(member, &mut state).await);
             }
         }
@@ -260,13 +261,14 @@ impl RunningTarget {
         self.network_agents_needed.load(Ordering::Acquire)
     }
 
-    fn wiring(&self, state: &NodeState) -> Wiring<'_> {
+    fn wiring<'a>(&'a self, member: &'a Member, state: &NodeState) -> Wiring<'a> {
+        let (node, collector) = (&member.id, &self.calls);
         let requested = &state.node_network.links;
         let links =
             without_covered_cut(requested.clone().join(self.links_to_added_pods(requested)), state);
         let (place, ports) = (state.location(), &self.context.options.ports.unambiguous);
         let cluster = Some(self.cluster_paths(state));
-        Wiring { links, place, addresses: &self.addresses, ports, cluster }
+        Wiring { node, collector, links, place, addresses: &self.addresses, ports, cluster }
     }
 
     /// Makes the node's agent inject all requested network faults. Starts an agent if a fault needs one and there is
@@ -280,7 +282,7 @@ impl RunningTarget {
         state.other_clients = self.routing.relays.addresses();
         state.other_clients.extend(&self.context.options.other_clients);
         let is_scheduled = !state.current.machine.is_empty() && !state.current.terminating;
-        if !is_scheduled || !state.node_network.needs_agent(&self.wiring(state)) {
+        if !is_scheduled || !state.node_network.needs_agent(&self.wiring(member, state)) {
             return Ok(());
         }
         let agent = member.network_agent(&self.context, state).await?;
@@ -288,7 +290,7 @@ impl RunningTarget {
         let pods = self.members.values().chain(added_pods.iter().map(Arc::as_ref));
         let allowed = confinement::allowed(state, pods.filter(|pod| pod.zone() == zone));
         let confined = state.node_network.confine(&agent, allowed).await;
-        let applied = state.node_network.wire(&agent, &self.wiring(state)).await;
+        let applied = state.node_network.wire(&agent, &self.wiring(member, state)).await;
         confined.and(applied).map_err(|error| member.failed(error))
     }
 

@@ -42,6 +42,12 @@ fn services_of(
         let Some(name) = labels.and_then(|labels| labels.get(SERVICE_LABEL)) else { continue };
         let service = all.entry(name.clone()).or_default();
         service.target_ports.extend(slice.ports.iter().flatten().filter_map(|port| port.port));
+        let named = slice
+            .ports
+            .iter()
+            .flatten()
+            .map(|port| Some((port.name.clone().unwrap_or_default(), port.port?)));
+        service.names.extend(named.flatten());
         for endpoint in slice.endpoints.iter().flatten() {
             let uid = endpoint.target_ref.as_ref().and_then(|target| target.uid.as_ref());
             let node = uid.and_then(|uid| nodes.get(uid));
@@ -54,7 +60,20 @@ fn services_of(
 }
 
 impl NodeService {
+    /// See [`ClusterPaths::entrances`]. An unknown port is taken to be its target port.
+    fn entrances(&self) -> Vec<(NodeId, u16, SocketAddr)> {
+        let mut all = vec![];
+        for (name, target) in &self.names {
+            for address in &self.addresses {
+                let address = SocketAddr::new(*address, *self.ports.get(name).unwrap_or(target));
+                all.extend(self.nodes.iter().map(|node| (node.clone(), *target, address)));
+            }
+        }
+        all
+    }
+
     fn read_addresses(&mut self, Service { spec, .. }: &Service) {
+        self.ports.extend(spec.ports.iter().map(|port| (port.name.clone(), port.port)));
         self.addresses.extend(spec.cluster_ips.iter().filter_map(|ip| ip.parse::<IpAddr>().ok()));
         let port = spec.ports.iter().find(|p| p.protocol.as_deref().is_none_or(|p| p == "TCP"));
         self.entrance =
@@ -127,7 +146,8 @@ impl RunningTarget {
         };
         let services = traffic.by_name.values().filter(|service| !service.has_other_endpoints);
         let services = services.flat_map(|service| &service.addresses).copied().collect();
-        ClusterPaths { target_ports: traffic.target_ports.clone(), services, spared }
+        let entrances = traffic.by_name.values().flat_map(NodeService::entrances).collect();
+        ClusterPaths { target_ports: traffic.target_ports.clone(), services, spared, entrances }
     }
 
     /// Checks that the link faults of a node also cover the traffic through its Services.

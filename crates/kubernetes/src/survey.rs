@@ -16,6 +16,7 @@ use super::discover::{self, Discovered, FoundNode};
 use super::entry_point::{EntryPoint, EntryRequest};
 use super::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
 use super::forward::{self, ClientAccess};
+use super::mesh::mesh_sidecar;
 use super::objects::Node;
 use super::permissions::{self, Permission, roles};
 use super::pod::{deletion_blocker, network_agent_blocker, process_agent_blocker};
@@ -207,7 +208,10 @@ impl Survey {
             let shared_processes = condition
                 .filter(|c| needs_process_agent(c))
                 .and_then(|_| process_agent_blocker(&found.state));
+            let mesh =
+                condition.filter(|c| !c.calls.is_empty()).and_then(|_| mesh_sidecar(&found.state));
             let error = host_network
+                .or(mesh)
                 .or(no_controller)
                 .or(renamed)
                 .or(cut)
@@ -248,7 +252,7 @@ impl Survey {
         });
         let mut advised = scaling.unwrap_or_default();
         advised.extend(relays::permissions().into_iter().filter(|_| self.needs.uses_relays));
-        let has_link_faults = faults.iter().any(|(_, condition)| !condition.links.is_healthy());
+        let has_link_faults = faults.iter().any(|(_, condition)| crate::needs_services(condition));
         advised.extend(has_link_faults.then(service_traffic::permission));
         permissions::with_advised(required, advised)
     }

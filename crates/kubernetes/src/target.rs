@@ -84,6 +84,7 @@ impl Kubernetes {
             },
             started_at: tokio::time::Instant::now(),
             traffic: Default::default(),
+            calls: Default::default(),
             event_queue: Mutex::new(Some(Arc::new(events::EventQueue::start(
                 cluster.clone(),
                 options.run.clone(),
@@ -191,7 +192,7 @@ impl Kubernetes {
             Ok(())
         });
         try_join_all(agents).await?;
-        if upcoming.values().any(|condition| !condition.links.is_healthy()) {
+        if upcoming.values().any(crate::needs_services) {
             target.find_service_traffic().await;
         }
         Ok(())
@@ -200,6 +201,7 @@ impl Kubernetes {
     async fn stop_target(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return vec![] };
         target.shutdown.cancel();
+        target.calls.clear();
         let (unready_machines, ()) =
             tokio::join!(target.revert_cluster_faults(), target.delete_relays());
         let leftovers = target.members.values().map(|member| async {
@@ -373,6 +375,13 @@ impl Target for Kubernetes {
             Some(target.traffic.read(&*target).await)
         }
         .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            target.calls.take(&*target, is_last).await
+        })
     }
 
     fn stop_request(&self) -> Option<String> {

@@ -100,6 +100,7 @@ mod tests {
     fn options() -> Options {
         Options {
             drives: Default::default(),
+            hosts: Default::default(),
             run: "none".into(),
             folder: "/nowhere".into(),
             data: "/nowhere".into(),

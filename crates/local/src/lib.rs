@@ -8,6 +8,7 @@
 //! This module does not use network namespaces or containers, and does not schedule faults.
 
 mod address;
+mod calls;
 #[cfg(feature = "agents")]
 mod disks;
 mod error;
@@ -21,6 +22,7 @@ mod supported_faults;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +65,8 @@ pub struct Options {
     pub binary: PathBuf,
     /// The nodes whose drives have faults, with those faults.
     pub drives: BTreeMap<NodeId, Drive>,
+    /// The host and the port of each dependency that is no node.
+    pub hosts: BTreeMap<String, (String, u16)>,
 }
 
 /// Nodes that run the same program.
@@ -110,6 +114,8 @@ pub struct Local {
 #[derive(Debug)]
 struct RunningTarget {
     addresses: Addresses,
+    /// The fronts of the dependencies that are no nodes.
+    hosts: BTreeMap<String, SocketAddr>,
     switchboard: Arc<Switchboard>,
     dialers: Arc<Dialers>,
     fronts: Fronts,
@@ -174,14 +180,24 @@ impl Local {
         let addresses = address::allocate(options, &fronts)?;
         let (ending, meter) = (CancellationToken::new(), &switchboard.meter);
         let ports = addresses.values().flat_map(BTreeMap::values);
-        let proxies = ports.flat_map(|port| [port.peer, port.client]).collect();
+        let serve = |(name, host): (&String, &(String, u16))| {
+            Ok((name.clone(), fronts.serve_host(host.clone())?))
+        };
+        let hosts: BTreeMap<_, _> =
+            options.hosts.iter().map(serve).collect::<Result<_, _>>().map_err(Error::Proxy)?;
+        let proxies = ports
+            .flat_map(|port| [port.peer, port.client])
+            .chain(hosts.values().copied())
+            .collect();
         let survey = Survey::new(meter.clone(), roster.clone(), ids.into_iter().collect(), proxies);
-        let node =
-            |id, group| self.node(id, group, &addresses, &spawner, (&roster, meter), &ending);
+        let node = |id, group| {
+            self.node(id, group, (&addresses, &hosts), &spawner, (&roster, meter), &ending)
+        };
         let nodes = options.nodes().map(|(id, _, group)| Ok((id.clone(), node(id, group)?)));
         let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
         Ok(RunningTarget {
             addresses,
+            hosts,
             switchboard,
             dialers,
             fronts,
@@ -200,7 +216,7 @@ impl Local {
         &self,
         id: &NodeId,
         group: &Group,
-        addresses: &Addresses,
+        (addresses, hosts): (&Addresses, &BTreeMap<String, SocketAddr>),
         spawner: &Spawner,
         (roster, meter): (&Arc<Roster>, &Arc<Meter>),
         ending: &CancellationToken,
@@ -214,7 +230,7 @@ impl Local {
         let data = make(options.data.join(id.as_str()))?;
         make(firedrill_target::provider::backups_in(&options.data))?;
         let logs = make(options.folder.join("nodes"))?;
-        let values = Values { options, addresses, data: &data };
+        let values = Values { options, addresses, hosts, data: &data };
         let fill =
             |template| values.fill(template, id, group).map_err(|e| TargetError::of_node(id, e));
         let argv = group.command.iter().map(fill).collect::<Result<Vec<_>, _>>()?;
@@ -355,6 +371,11 @@ impl Target for Local {
         .boxed()
     }
 
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        let reports = self.handle.up().map(|target| target.switchboard.callers.take(is_last));
+        async { reports.unwrap_or_default() }.boxed()
+    }
+
     fn storage(&self) -> Option<&dyn target::Storage> {
         Some(self)
     }
@@ -392,6 +413,7 @@ impl Target for Local {
             let target = self.handle.up()?;
             let local = target.node(node)?;
             target.connect(node, condition);
+            target.set_calls(node, &condition.calls, &self.options);
             match condition.drive.stall.is_healthy() {
                 true => target.stalled.lock().remove(node),
                 false => target.stalled.lock().insert(node.clone()),

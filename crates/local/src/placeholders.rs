@@ -1,5 +1,7 @@
 //! The values of the placeholders in a node's command and environment.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use crate::address::Addresses;
@@ -12,6 +14,8 @@ use firedrill_target::provider::backups_in;
 pub(super) struct Values<'a> {
     pub options: &'a Options,
     pub addresses: &'a Addresses,
+    /// The fronts of the dependencies that are no nodes.
+    pub hosts: &'a BTreeMap<String, SocketAddr>,
     /// The data folder of the node that starts.
     pub data: &'a Path,
 }
@@ -56,6 +60,7 @@ impl Values<'_> {
             Variable::Listen { port, part } => part.format(at(id.as_str(), port)?.listen),
             Variable::Address { port, part } => part.format(at(id.as_str(), port)?.peer),
             Variable::NodeAddress { node, port, part } => part.format(at(node, port)?.peer),
+            Variable::Dependency { name, part } => part.format(*self.hosts.get(name)?),
             Variable::Data | Variable::Backups | Variable::Peers | Variable::GroupPeers(_) => {
                 return None;
             }

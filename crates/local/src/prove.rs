@@ -202,6 +202,7 @@ mod tests {
             }],
             binary: "/nowhere".into(),
             drives: BTreeMap::new(),
+            hosts: BTreeMap::new(),
         };
         Local::new(options).unwrap().allocate().unwrap()
     }

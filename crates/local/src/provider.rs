@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::error::Error;
+use crate::supported_faults::cannot_intercept;
 use crate::{Group, Local, Options};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::NodeId;
@@ -39,7 +40,9 @@ struct Machine(scenario::Local);
 
 impl Platform for Machine {
     fn cannot(&self, _node: &NodeId, condition: &Condition) -> Option<String> {
-        crate::cannot(condition)
+        crate::cannot(condition).or_else(|| {
+            condition.calls.dependencies().into_iter().find_map(|to| cannot_intercept(&self.0, to))
+        })
     }
 
     fn describe(&self) -> String {
@@ -65,6 +68,7 @@ impl Platform for Machine {
             data: paths.data.clone(),
             groups: groups.collect::<Result<_, _>>()?,
             binary: paths.binary.clone(),
+            hosts: prepared.scenario.dependency_hosts(),
             drives: prepared.scenario.drives(&prepared.plan),
         })?))
     }

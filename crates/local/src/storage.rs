@@ -52,7 +52,8 @@ impl Storage for Local {
         // The nodes of a copy have no addresses while it is restored.
         let (options, target, none) = (&self.options, self.handle.up().ok(), Default::default());
         let addresses = target.as_ref().map_or(&none, |target| &target.addresses);
-        let values = Values { options, addresses, data: &options.data.join(node.as_str()) };
+        let hosts = &target.as_ref().map(|target| target.hosts.clone()).unwrap_or_default();
+        let values = Values { options, addresses, hosts, data: &options.data.join(node.as_str()) };
         let group = options.nodes().find(|(id, ..)| *id == node).map(|(.., group)| group);
         Box::pin(std::future::ready(Ok(group.and_then(|group| values.get(variable, node, group)))))
     }

@@ -1,6 +1,7 @@
 //! Which conditions local nodes can have.
 
-use firedrill_core::condition::{Condition, Delivery, Drive, Link, Peer};
+use firedrill_core::condition::{Condition, Delivery, Dependency, Drive, Link, Peer, Port, Server};
+use firedrill_scenario::{EnvValue, Local, Variable};
 use firedrill_target as target;
 
 /// Returns why this target cannot apply a condition, and which target can.
@@ -45,6 +46,39 @@ pub fn cannot(condition: &Condition) -> Option<String> {
             docker("its proxies forward streams, not packets; use a target with network namespaces")
         }
         false => None,
+    }
+}
+
+/// Why the calls to a dependency would not pass a proxy.
+pub(super) fn cannot_intercept(
+    spec: &Local,
+    Dependency { name, server, port }: &Dependency,
+) -> Option<String> {
+    let mut parts = spec.parts().into_iter().map(|(_, part)| part);
+    match (server, port) {
+        (Server::Nodes(nodes), Some(Port::Name(port))) => {
+            let part =
+                parts.find(|part| part.inventory().ids().any(|node| nodes.contains(node)))?;
+            let known = part.ports.join(", ");
+            (!part.ports.contains(port))
+                .then(|| format!("dependency `{name}` has no port `{port}`; it has {known}"))
+        }
+        (Server::Nodes(_), _) => None,
+        (Server::Host(_), _) => {
+            let is_passed = |part: Local| {
+                let env = part.env.values().filter_map(EnvValue::template);
+                let mut all =
+                    part.command.iter().flatten().chain(env).flat_map(|text| text.variables());
+                all.any(|one| matches!(one, Variable::Dependency { name: own, .. } if own == name))
+            };
+            (!parts.any(is_passed)).then(|| {
+                format!(
+                    "its nodes share this machine's network, so they must call `{name}` at an \
+                     address of firedrill; list it in `dependencies`, and pass \
+                     `{{dependencies.NAME}}` in their `command` or `env`"
+                )
+            })
+        }
     }
 }
 

@@ -32,7 +32,12 @@ impl Local {
     ) -> Result<Launch, TargetError> {
         let mut launch = target.node(id)?.launch.clone();
         let data = &self.options.data.join(id.as_str());
-        let values = Values { options: &self.options, addresses: &target.addresses, data };
+        let values = Values {
+            options: &self.options,
+            addresses: &target.addresses,
+            hosts: &target.hosts,
+            data,
+        };
         for (.., group) in self.options.nodes().filter(|(other, ..)| *other == id) {
             let fill = |text: &String| {
                 let filled =

@@ -15,7 +15,8 @@ pub fn of_fault(fault: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) -> 
     let changed = conditions.iter().filter(|(_, condition)| !condition.is_healthy());
     let change = |(node, condition): (&NodeId, &Condition)| {
         // A command without victims is attached to an arbitrary node.
-        let affects_all = fault.nodes.is_empty() && condition.commands.is_empty();
+        let affects_all =
+            fault.nodes.is_empty() && condition.commands.is_empty() && condition.calls.is_empty();
         let is_victim = affects_all || fault.nodes.contains(node);
         NodeChange::new(fault.id, node.clone(), state(condition, is_victim), describe(condition))
     };
@@ -28,8 +29,8 @@ fn state(condition: &Condition, is_victim: bool) -> Option<NodeState> {
         || !links.ports_from.is_empty()
         || !links.ports_to.is_empty()
         || links.confined;
-    let (links, commands) = (Links::default(), BTreeSet::new());
-    let is_indirect = Condition { links, commands, ..condition.clone() }.is_healthy();
+    let (links, commands, calls) = (Links::default(), BTreeSet::new(), Default::default());
+    let is_indirect = Condition { links, commands, calls, ..condition.clone() }.is_healthy();
     match life {
         // The steps of a deploy say when a node was down.
         _ if !condition.version.is_original() => None,
@@ -97,6 +98,13 @@ fn describe(condition: &Condition) -> String {
             release.label(if base.is_empty() { "its version" } else { &base })
         )
     }));
+    parts.extend(
+        condition
+            .calls
+            .faults
+            .iter()
+            .map(|fault| format!("calls to {} intercepted", fault.to.name)),
+    );
     parts.extend(commands.iter().map(|command| format!("command `{}`", command.inject.join(" "))));
     parts.join("; ")
 }

@@ -1,7 +1,7 @@
 //! The measured traffic as tables, for the page of a run and for `firedrill nodes --traffic`.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::layout::{number, table};
 use crate::plain::one_line;
@@ -9,6 +9,8 @@ use firedrill_core::secret::scrub;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 use firedrill_record::inventory::NodeId;
+
+const DNS_PORT: u16 = 53;
 
 /// The cells of a table, with the header in the first row.
 pub(crate) type Rows = Vec<Vec<String>>;
@@ -24,11 +26,53 @@ pub fn text(run: &Run) -> Option<String> {
     let routes = routes.map_or("no traffic was seen\n".into(), render);
     let unmeasured = unmeasured(run).map(|why| format!("\n{}\n", one_line(&why)));
     Some(format!(
-        "traffic of {:.1} s\n\n{routes}\n{}{}",
+        "traffic of {:.1} s\n\n{routes}\n{}{}{}",
         all.length().as_secs_f64(),
         render(nodes(run)),
-        unmeasured.unwrap_or_default()
+        unmeasured.unwrap_or_default(),
+        dependencies(run)
     ))
+}
+
+/// The section `dependencies` for the servers that nodes have called, or nothing. A group's calls to itself do not
+/// count.
+fn dependencies(run: &Run) -> String {
+    let is_local = run.record.header.target == "local";
+    let group = |node: &NodeId| {
+        run.groups
+            .iter()
+            .filter(|group| group.nodes.contains(node))
+            .min_by_key(|group| group.nodes.len())
+    };
+    let entry = |Route { caller, server, port, .. }: &Route| {
+        let caller = caller.node().filter(|_| ![Route::UNIX_SOCKET, DNS_PORT].contains(port))?;
+        let (field, name) = match server {
+            Party::Node(node) => {
+                ("group", &group(node).filter(|group| !group.nodes.contains(caller))?.name)
+            }
+            Party::Outside(host) if !host.contains(' ') => ("host", host),
+            _ => return None,
+        };
+        let port =
+            if is_local && field == "group" { String::new() } else { format!(", port: {port}") };
+        Some((
+            name.replace(|c: char| !c.is_ascii_alphanumeric(), "-"),
+            format!("{{{field}: {name:?}{port}}}"),
+        ))
+    };
+    let all = BTreeSet::from_iter(run.traffic.all().flows().into_keys().filter_map(entry));
+    let mut counts = BTreeMap::<&String, u32>::new();
+    let line = |(name, fields): &'_ (String, String), count: u32| {
+        let number = if count > 1 { format!("-{count}") } else { String::new() };
+        format!("  {name}{number}: {}\n", one_line(&scrub(fields)))
+    };
+    let lines =
+        String::from_iter(all.iter().map(|one| {
+            line(one, *counts.entry(&one.0).and_modify(|count| *count += 1).or_insert(1))
+        }));
+    let head = "\n# For the fault `dependency`. Replace the address of a host with the name that \
+        nodes call.\ndependencies:\n";
+    if lines.is_empty() { lines } else { format!("{head}{lines}") }
 }
 
 /// A row for each route, the busiest first.

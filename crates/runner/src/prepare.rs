@@ -173,7 +173,12 @@ fn other_changes(scenario: &Scenario) -> Vec<String> {
         .is_some_and(|load| load.model == firedrill_core::model::Model::Access);
     let credentials =
         is_access.then(|| "the workload creates credentials, and removes them at the end".into());
-    commands.chain(cleanups).chain(markers).chain(credentials).collect()
+    commands
+        .chain(cleanups)
+        .chain(markers)
+        .chain(credentials)
+        .chain(scenario.describe_outside_calls())
+        .collect()
 }
 
 /// Reads the file of the workload's rate. Its path is relative to the scenario, or else to the current folder.

@@ -68,6 +68,7 @@ impl Recorder {
             EventKind::Traffic(observation) => self.append(Entry::Traffic(observation)),
             EventKind::Disk(observation) => self.append(Entry::Disk(observation)),
             EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
+            EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),

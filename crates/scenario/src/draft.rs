@@ -2,6 +2,7 @@
 //!
 //! Invariant: the scenario contains no password, only references to them.
 
+mod dependencies;
 mod recognize;
 #[cfg(test)]
 mod tests;
@@ -165,6 +166,7 @@ impl Draft {
             draft.text +=
                 &format!("  {}: {{port: {port}, client: {client}}}\n", quote(&group.name));
         }
+        draft.text += &dependencies::suggest(&groups);
         draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
         match clients.first().filter(|_| http.is_none()) {
             None => {

@@ -16,6 +16,7 @@ pub struct Explore {
     /// The shortest and the longest duration of a fault. Default: 1s..10s, or longer than the limit for the recovery.
     #[serde(rename = "for")]
     pub length: Option<At<SpanRange>>,
-    /// The groups, nodes, zones and roles that faults may affect: [api, db/leader]. Default: all.
+    /// The groups, nodes, zones, roles and dependencies that faults may affect: [api, db/leader]. Default: all, except
+    /// for outside hosts.
     pub nodes: Option<At<Vec<At<String>>>>,
 }

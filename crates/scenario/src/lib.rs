@@ -9,7 +9,7 @@
 //! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
 //! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
 //! | `target`, `group`, `workload`, `rate`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
-//! | `initialize`, `protection`, `probes`, `notify`, `limits`, `explore` | the other sections |
+//! | `initialize`, `protection`, `dependency`, `probes`, `notify`, `limits`, `explore` | the other sections |
 //! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
 //! | `redact`, `secrets` | find secrets in the text and in the fields |
 //! | `schema`, `starter`, [`draft`] | the JSON Schema, and the scenarios of `firedrill new` |
@@ -27,6 +27,7 @@ pub mod calendar;
 mod check;
 mod config;
 mod decode;
+mod dependency;
 mod diagnostic;
 pub mod draft;
 mod error;
@@ -77,6 +78,7 @@ use serde::Deserialize;
 
 pub use brokers::{Durable, JetStream, MqttClient, MqttGap, NatsClient, Storage};
 pub use config::Config;
+pub use dependency::{Dependencies, Dependency};
 pub use diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
 pub use explore::Explore;
@@ -155,6 +157,9 @@ pub struct Scenario {
     /// The port, the client and the leader of groups of nodes. The target lists their members.
     #[serde(default)]
     pub groups: BTreeMap<String, At<Group>>,
+    /// The services that nodes call, for the fault `dependency` and the check `calls`.
+    #[serde(default)]
+    pub dependencies: BTreeMap<String, At<Dependency>>,
     /// The operations that clients perform during the drill. Without them, the users are the load, and `probes` judge
     /// the system.
     pub workload: Option<Workload>,

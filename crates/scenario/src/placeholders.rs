@@ -52,6 +52,13 @@ pub enum Variable {
         /// The part of the address.
         part: Part,
     },
+    /// `{dependencies.NAME}`: the address at which nodes reach a dependency that is no node.
+    Dependency {
+        /// The dependency's name.
+        name: String,
+        /// The part of the address.
+        part: Part,
+    },
     /// `{listen.PORT}`: the address on which the node must listen.
     Listen {
         /// The port's name.
@@ -121,6 +128,7 @@ const KNOWN: &[&str] = &[
     "peers",
     "peers.GROUP",
     "nodes.NODE.PORT",
+    "dependencies.NAME",
     "listen.PORT",
     "listen.PORT.host",
     "listen.PORT.port",
@@ -158,6 +166,9 @@ impl FromStr for Variable {
                 {
                     return Ok(Variable::NodeAddress { node: node.into(), port, part });
                 }
+                if let Some((name, part)) = of_port("dependencies.") {
+                    return Ok(Variable::Dependency { name, part });
+                }
                 if let Some((port, part)) = of_port("listen.") {
                     return Ok(Variable::Listen { port, part });
                 }
@@ -183,6 +194,9 @@ impl fmt::Display for Variable {
             Variable::GroupPeers(group) => write!(f, "peers.{group}"),
             Variable::NodeAddress { node, port, part } => {
                 write!(f, "nodes.{node}.{port}{}", part.suffix())
+            }
+            Variable::Dependency { name, part } => {
+                write!(f, "dependencies.{name}{}", part.suffix())
             }
             Variable::Listen { port, part } => write!(f, "listen.{port}{}", part.suffix()),
             Variable::Address { port, part } => write!(f, "address.{port}{}", part.suffix()),

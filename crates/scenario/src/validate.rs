@@ -1,6 +1,7 @@
 //! Checks rules that involve several fields. Each error is reported at the position of the field that violates the
 //! rule.
 
+mod dependencies;
 mod deploys;
 mod groups;
 mod messages;
@@ -41,6 +42,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.steering();
     rules.protection();
     rules.deploys();
+    rules.dependencies();
     rules.surges();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()
@@ -249,6 +251,7 @@ impl Rules<'_> {
     ) {
         for variable in template.variables() {
             self.reference(template, variable);
+            self.dependency_placeholder(template.place, variable);
             let unknown = variable.port().filter(|port| !local.ports.iter().any(|p| p == port));
             if let Some(port) = unknown {
                 let error = RuleError::UnknownTemplatePort {

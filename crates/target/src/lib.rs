@@ -29,6 +29,7 @@ use futures::future::{BoxFuture, FutureExt};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use firedrill_agent::calls::Report;
 use firedrill_core::condition::Condition;
 use firedrill_core::condition::finding::Finding;
 use firedrill_core::event::Event;
@@ -232,6 +233,11 @@ pub trait Target: Send + Sync {
     /// The traffic of the nodes since the previous call. `None`: the target does not measure it.
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async { None }.boxed()
+    }
+    /// The facts about the nodes' calls to dependencies since the previous call. `is_last`: also those of the calls
+    /// that have not ended.
+    fn calls(&self, _is_last: bool) -> BoxFuture<'_, Vec<Report>> {
+        async { vec![] }.boxed()
     }
     /// Names what the platform runs at a port of this machine, if that is not a plain process.
     fn owner_of_port(&self, _port: u16) -> BoxFuture<'_, Option<String>> {

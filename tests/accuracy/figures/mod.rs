@@ -117,6 +117,7 @@ fn drill_controlled(
         inventory: inventory(),
         load: LOAD,
         omitted: vec![],
+        watched: Default::default(),
         faults: vec![kill("n1", Duration::from_secs(3), Duration::from_millis(2500))],
     };
     let header = Header {

@@ -4,7 +4,7 @@ use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
-    application, autoscaler, backups, broker, deploys, disks, gateways, monitoring,
+    application, autoscaler, backups, broker, dependencies, deploys, disks, gateways, monitoring,
 };
 use super::store;
 
@@ -17,6 +17,7 @@ pub enum Defect {
     Autoscaler(autoscaler::Defect),
     Backups(backups::Defect),
     Disks(disks::Defect),
+    Dependencies(dependencies::Defect),
     Deploys(deploys::Defect),
     Gateways(gateways::Defect),
     SlowerRelease,
@@ -67,6 +68,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             broker::RECONNECT_DEFECTS.map(Defect::Broker).into()
         }
         RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
+        RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
         RunCheck::Regression(..) => vec![Defect::SlowerRelease],
         _ => panic!("{check:?} needs a defect"),
     }

@@ -73,7 +73,8 @@ mod sample {
     use std::ops::Range;
 
     use super::services::{
-        application, autoscaler, backups, broker, deploys, disks, gateways, monitoring, releases,
+        application, autoscaler, backups, broker, dependencies, deploys, disks, gateways,
+        monitoring, releases,
     };
     use super::{Simulation, store};
 
@@ -142,6 +143,11 @@ mod sample {
     }
 
     #[test]
+    fn laws_hold_for_dependencies() {
+        laws_hold::<dependencies::Setup>(0..200);
+    }
+
+    #[test]
     fn laws_hold_for_deploys() {
         laws_hold::<deploys::Setup>(0..90);
     }
@@ -162,7 +168,8 @@ mod long {
     use std::ops::Range;
 
     use super::services::{
-        application, autoscaler, backups, broker, deploys, disks, gateways, monitoring, releases,
+        application, autoscaler, backups, broker, dependencies, deploys, disks, gateways,
+        monitoring, releases,
     };
     use super::store;
 
@@ -216,6 +223,11 @@ mod long {
         if firedrill_testkit::may_mount() {
             super::simulate::<disks::Setup>(seeds()).assert_laws_hold();
         }
+    }
+
+    #[test]
+    fn laws_hold_for_new_dependencies() {
+        super::simulate::<dependencies::Setup>(seeds()).assert_laws_hold();
     }
 
     #[test]

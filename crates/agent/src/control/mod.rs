@@ -4,6 +4,7 @@
 //! Invariant: a fault counts as active only after a measurement, not because an agent has confirmed the order. The
 //! targets start the agents.
 
+mod calls;
 mod client_side;
 mod connection;
 mod disks;
@@ -16,6 +17,7 @@ mod resources;
 mod shaping;
 mod traffic;
 
+pub use calls::CallCollector;
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
 pub use disks::{DiskAgent, DiskProtocol};
 pub use kernel::is_old as is_old_kernel;

@@ -16,7 +16,7 @@ pub fn is_shaped(condition: &Condition) -> bool {
 
 /// Returns true if a condition requires a network agent.
 pub fn is_networked(condition: &Condition) -> bool {
-    !condition.links.is_healthy() || !condition.dns.is_healthy()
+    !condition.links.is_healthy() || !condition.dns.is_healthy() || !condition.calls.is_empty()
 }
 
 /// Returns why an agent with this kind of shaping cannot apply a condition, and what would be possible.
@@ -39,21 +39,21 @@ pub fn cannot_shape(condition: &Condition, shaping: &Shaping) -> Option<String> 
     }
 }
 
-/// Returns the fault that a node's agent applies to traffic from a peer. Clients have no agent, so their bandwidth is
-/// limited here.
+/// Returns the fault that a node's agent applies to traffic from a peer. Clients and outside hosts have no agent, so
+/// their bandwidth is limited here.
 pub(super) fn received(peer: &Peer, link: Link) -> Link {
-    let bandwidth = link.bandwidth.filter(|_| *peer == Peer::Clients);
+    let bandwidth = link.bandwidth.filter(|_| !matches!(peer, Peer::Node(_)));
     Link { bandwidth, ..link.delivery_only() }
 }
 
-/// Returns the faults that a node's agent applies to outgoing traffic. Clients have no agent, so the faults of their
-/// traffic, except a bandwidth limit, are applied to the answers.
+/// Returns the faults that a node's agent applies to outgoing traffic. Clients and outside hosts have no agent, so the
+/// faults of their traffic, except a bandwidth limit, are applied to the traffic that goes to them.
 pub(super) fn sent(links: &Links) -> BTreeMap<&Peer, Link> {
     let mut sent: BTreeMap<&Peer, Link> =
         links.to.iter().map(|(peer, link)| (peer, *link)).collect();
-    if let Some(clients) = links.from.get(&Peer::Clients) {
-        let both = sent.entry(&Peer::Clients).or_default();
-        *both = both.for_replies(Link { bandwidth: None, ..*clients });
+    for (peer, link) in links.from.iter().filter(|(peer, _)| !matches!(peer, Peer::Node(_))) {
+        let both = sent.entry(peer).or_default();
+        *both = both.for_replies(Link { bandwidth: None, ..*link });
     }
     sent
 }

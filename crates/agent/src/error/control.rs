@@ -49,6 +49,15 @@ pub enum ControlError {
     /// The order to confine the node failed.
     #[error("cannot change its links to other hosts: {0}")]
     Confine(Box<ControlError>),
+    /// The agent does not know the rules for calls.
+    #[error(
+        "its agent cannot intercept calls: push the image of this firedrill again, with \
+         `firedrill image`"
+    )]
+    NoInterception,
+    /// The order to replace the rules for calls failed.
+    #[error("cannot intercept its calls: {0}")]
+    Calls(Box<ControlError>),
     /// The order to replace the DNS faults failed.
     #[error("cannot change its DNS faults: {0}")]
     DnsFaults(Box<ControlError>),

@@ -21,6 +21,13 @@ pub(crate) enum NetworkError {
     ChangeRejected(io::Error),
     #[error("cannot reset open connections: {0}")]
     ResetConnections(io::Error),
+    #[error("cannot redirect connections, which needs `nft_redir` in the kernel: {0}")]
+    Intercept(io::Error),
+    #[error(
+        "another proxy in its network redirects these connections, as the sidecar of a mesh does; \
+         use the fault injection of the mesh, or exclude the port from it"
+    )]
+    RedirectedByMesh,
     #[error("cannot list the connections: {0}")]
     ListConnections(io::Error),
     #[error("cannot list the network interfaces: {0}")]

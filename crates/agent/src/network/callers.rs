@@ -3,27 +3,17 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 
-use super::netlink::{DUMP, Family, Netlink, REQUEST, Reply};
-use super::reset::{BY_FAMILY, FAMILIES, IDENTITY, body, peer};
+use super::reset::connections;
 
 /// Returns the peers of all connections to this local port.
 pub(super) fn callers(port: u16) -> io::Result<BTreeSet<SocketAddr>> {
-    let mut socket = Netlink::open(Family::SockDiag)?;
-    let mut found = BTreeSet::new();
-    for family in FAMILIES {
-        let mut request = socket.messages();
-        request.message(BY_FAMILY, REQUEST | DUMP, &body(family, &[0; IDENTITY]));
-        socket.dump(request, |reply| found.extend(caller(reply, port)))?;
-    }
-    Ok(found)
-}
-
-fn caller(reply: &Reply, port: u16) -> Option<SocketAddr> {
-    let number = |at: usize| Some(u16::from_be_bytes(reply.body.get(at..at + 2)?.try_into().ok()?));
-    let address: IpAddr = peer(reply)?;
-    (number(4)? == port).then_some(SocketAddr::new(address, number(6)?))
+    Ok(connections()?
+        .into_iter()
+        .filter(|end| end.local.port() == port)
+        .map(|end| end.remote)
+        .collect())
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         gateways: None,
         shaping: Shaping::Nothing("this agent injects no faults".into()),
         counts_traffic: false,
+        intercepts: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

@@ -14,6 +14,7 @@
 //! | `netem` | delays, limits and random faults, if the kernel has netem |
 //! | `shaper` | the same in user space, because many kernels have no netem |
 //! | `dns` | DNS faults |
+//! | `interception`, `conntrack` | leads the calls to dependencies through [`crate::calls`] |
 //! | `meter` | the traffic of the node's own processes |
 //! | [`probe`], [`connect`] | measurements of links |
 
@@ -21,10 +22,12 @@ mod callers;
 mod capture;
 mod client;
 pub mod connect;
+mod conntrack;
 mod devices;
 mod dns;
 mod faults;
 mod gateways;
+mod interception;
 mod interfaces;
 mod meter;
 mod netem;

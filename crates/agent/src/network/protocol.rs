@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::calls::{Batch, Rules};
 use crate::conversation;
 use firedrill_core::condition::{Dns, Link};
 use firedrill_record::history::traffic::Volume;
@@ -38,6 +39,9 @@ pub struct Hello {
     /// Whether it knows [`Order::Traffic`].
     #[serde(default)]
     pub counts_traffic: bool,
+    /// Whether it knows [`Order::Intercept`].
+    #[serde(default)]
+    pub intercepts: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -115,6 +119,13 @@ pub enum Order {
     Search(crate::plaintext::Marks, BTreeSet<IpAddr>),
     /// Requests the traffic of the node's processes since the previous such order. The first one starts to count.
     Traffic,
+    /// Replaces the rules for the node's calls to dependencies. Idempotent; the default value heals them.
+    Intercept(Rules),
+    /// Requests the facts about these calls since the previous such order.
+    TakeCalls {
+        /// Whether to include the calls that have not ended.
+        is_last: bool,
+    },
 }
 
 /// The traffic of a node.
@@ -341,6 +352,8 @@ pub enum Done {
     Searched(crate::plaintext::Scan),
     /// The traffic of the node.
     Traffic(NodeTraffic),
+    /// Facts about its calls.
+    Calls(Batch),
 }
 
 /// Outcome of a TCP connect.

@@ -1,73 +1,104 @@
-//! Closes established TCP connections: the kernel resets both ends (`SOCK_DESTROY`, see sock_diag(7)).
+//! Lists and closes established TCP connections: the kernel resets both ends (`SOCK_DESTROY`, see sock_diag(7)).
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use rustix::io::Errno;
 
 use super::netlink::{ACK, DUMP, Family, Netlink, REQUEST, Reply};
 use super::protocol::LinkFault;
 
-pub(super) const BY_FAMILY: u16 = 20;
+const BY_FAMILY: u16 = 20;
 const DESTROY: u16 = 21;
 const TCP: u8 = 6;
-pub(super) const FAMILIES: [u8; 2] = [2, 10];
+const FAMILIES: [u8; 2] = [2, 10];
 /// All states except those without a peer: LISTEN and CLOSE.
 const WITH_PEER: u32 = !(1 << 10 | 1 << 7);
 /// Size of a socket's identity in bytes: ports, addresses, interface, cookie.
-pub(super) const IDENTITY: usize = 48;
+const IDENTITY: usize = 48;
 
-/// Resets every TCP connection of these links. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
-/// the packet filter then resets each connection at its next packet.
-pub(super) fn reset_connections(links: &[&LinkFault]) -> io::Result<()> {
+/// The attribute with a socket's mark, and the length of the fixed part before the attributes.
+const MARK: u16 = 15;
+const FIXED: usize = 72;
+
+/// One end of a TCP connection.
+#[derive(Debug)]
+pub(super) struct Connection {
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+    pub mark: u32,
+    /// Whether a process still has it open.
+    pub is_held: bool,
+    family: u8,
+    identity: [u8; IDENTITY],
+}
+
+/// Lists the ends of all connections in this namespace.
+pub(super) fn connections() -> io::Result<Vec<Connection>> {
     let mut socket = Netlink::open(Family::SockDiag)?;
     let mut found = vec![];
     for family in FAMILIES {
         let mut request = socket.messages();
         request.message(BY_FAMILY, REQUEST | DUMP, &body(family, &[0; IDENTITY]));
-        let dumped = socket.dump(request, |reply| {
-            found.extend(identity(reply, links).map(|identity| (family, identity)));
-        });
-        match dumped.as_ref().err().and_then(Errno::from_io_error) {
-            Some(Errno::NOENT) => return Ok(()),
-            _ => dumped?,
-        }
+        socket.dump(request, |reply| found.extend(parse(reply)))?;
     }
-    for (family, identity) in found {
+    Ok(found)
+}
+
+/// Resets connections. Returns how many of them were still open.
+pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
+    let (mut socket, mut count) = (Netlink::open(Family::SockDiag)?, 0);
+    for Connection { family, identity, .. } in all {
         let mut request = socket.messages();
-        request.message(DESTROY, REQUEST | ACK, &body(family, &identity));
-        let destroyed = socket.execute(request);
-        match destroyed.as_ref().err().and_then(Errno::from_io_error) {
-            Some(Errno::OPNOTSUPP) => return Ok(()),
-            // The connection closed after the dump.
-            Some(Errno::NOENT) => {}
-            _ => destroyed?,
+        request.message(DESTROY, REQUEST | ACK, &body(*family, identity));
+        match socket.execute(request) {
+            // The connection closed after the listing.
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOENT) => {}
+            result => count += result.map(|()| 1)?,
         }
     }
-    Ok(())
+    Ok(count)
+}
+
+/// Resets every TCP connection of these links. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
+/// the packet filter then resets each connection at its next packet.
+pub(super) fn reset_connections(links: &[&LinkFault]) -> io::Result<()> {
+    let result = connections().and_then(|mut all| {
+        all.retain(|one| links.iter().any(|link| link.covers(one.remote.ip())));
+        destroy(&all).map(drop)
+    });
+    match result.as_ref().err().and_then(Errno::from_io_error) {
+        Some(Errno::NOENT | Errno::OPNOTSUPP) => Ok(()),
+        _ => result,
+    }
 }
 
 /// Returns the body of a request for sockets with a peer.
-pub(super) fn body(family: u8, identity: &[u8; IDENTITY]) -> Vec<u8> {
+fn body(family: u8, identity: &[u8; IDENTITY]) -> Vec<u8> {
     let mut body = vec![family, TCP, 0, 0];
     body.extend(WITH_PEER.to_ne_bytes());
     body.extend(identity);
     body
 }
 
-/// Returns the identity of the socket if it belongs to one of these links.
-fn identity(reply: &Reply, links: &[&LinkFault]) -> Option<[u8; IDENTITY]> {
-    let identity: [u8; IDENTITY] = reply.body.get(4..4 + IDENTITY)?.try_into().ok()?;
-    let peer = peer(reply)?;
-    links.iter().any(|link| link.covers(peer)).then_some(identity)
-}
-
-/// Returns the address of a socket's peer.
-pub(super) fn peer(reply: &Reply) -> Option<IpAddr> {
-    let address = reply.body.get(24..40)?;
-    let address = match *reply.body.first()? {
-        2 => IpAddr::from(<[u8; 4]>::try_from(address.get(..4)?).ok()?),
-        _ => IpAddr::from(<[u8; 16]>::try_from(address).ok()?),
+fn parse(reply: &Reply) -> Option<Connection> {
+    let family = *reply.body.first()?;
+    let address = |port_at: usize, at: usize| {
+        let bytes = reply.body.get(at..)?;
+        let ip = match family {
+            2 => IpAddr::from(*bytes.first_chunk::<4>()?),
+            _ => IpAddr::from(*bytes.first_chunk::<16>()?),
+        };
+        let port = u16::from_be_bytes(*reply.body.get(port_at..)?.first_chunk()?);
+        Some(SocketAddr::new(ip.to_canonical(), port))
     };
-    Some(address.to_canonical())
+    let mark = reply.attributes(FIXED).get(MARK).and_then(|bytes| bytes.first_chunk());
+    Some(Connection {
+        local: address(4, 8)?,
+        remote: address(6, 24)?,
+        mark: mark.map_or(0, |bytes| u32::from_ne_bytes(*bytes)),
+        is_held: reply.body.get(68..FIXED)? != [0; 4],
+        family,
+        identity: *reply.body.get(4..)?.first_chunk()?,
+    })
 }

@@ -12,6 +12,7 @@ use super::connect;
 use super::dns::look_up;
 use super::faults::NetworkFaults;
 use super::gateways::gateways;
+use super::interception::Interception;
 use super::interfaces::addresses;
 use super::meter::Meter;
 use super::netfilter::is_claimed;
@@ -36,8 +37,8 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
         }
         claimed => Ok(claimed?),
     };
-    let mut agent =
-        NetworkAgent { faults, prober, connect_port, capture: None, meter: Meter::default() };
+    let (capture, meter, interception) = Default::default();
+    let mut agent = NetworkAgent { faults, prober, connect_port, capture, meter, interception };
     let hello = agent.hello()?;
     run_session(options, &hello, &mut agent).await
 }
@@ -49,6 +50,7 @@ struct NetworkAgent {
     connect_port: u16,
     capture: Option<std::io::Result<Capture>>,
     meter: Meter,
+    interception: Interception,
 }
 
 impl NetworkAgent {
@@ -64,6 +66,7 @@ impl NetworkAgent {
                 Err(cause) => Shaping::Unfiltered(cause.to_string()),
             },
             counts_traffic: true,
+            intercepts: true,
         })
     }
 }
@@ -99,6 +102,10 @@ impl OrderHandler for NetworkAgent {
                 let traffic = self.meter.read(faults.filter(), probes);
                 traffic.map(Done::Traffic).map_err(NetworkError::CountPackets)
             }),
+            Order::Intercept(rules) => {
+                faults.and_then(|k| self.interception.set(rules, k.filter())).map(|()| Done::Held)
+            }
+            Order::TakeCalls { is_last } => Ok(Done::Calls(self.interception.take(is_last))),
             Order::Search(marks, peers) => {
                 let mut scan = Scan::default();
                 match self.capture.get_or_insert_with(|| Capture::start(marks)) {

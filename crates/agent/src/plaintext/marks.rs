@@ -7,6 +7,8 @@ use aho_corasick::AhoCorasick;
 use data_encoding::{BASE32_NOPAD, BASE64_NOPAD, BASE64URL_NOPAD, Encoding, HEXLOWER};
 use serde::{Deserialize, Serialize};
 
+use firedrill_record::history::calls::Value;
+
 /// No form of a mark is longer, with the rest of its label.
 const WINDOW: usize = 512;
 
@@ -176,8 +178,8 @@ impl Marks {
         self.finder.as_ref().is_some_and(|finder| finder.0.is_match(bytes))
     }
 
-    /// The complete labels in these bytes.
-    pub(super) fn labels(&self, bytes: &[u8]) -> Vec<Label> {
+    /// The key of each value in these bytes, with the text after it.
+    fn texts(&self, bytes: &[u8]) -> Vec<(u32, String)> {
         let Some((finder, forms)) = self.finder.as_deref() else { return vec![] };
         // The decoded bytes may lack the start of the mark.
         let end = self.text.get(3..).unwrap_or_default();
@@ -186,9 +188,27 @@ impl Marks {
             let decoded = forms[found.pattern()].decode(window);
             let text = String::from_utf8_lossy(&decoded);
             let (key, rest) = text.split_once(end)?.1.trim_start_matches('v').split_once('-')?;
-            Some((key.parse().ok()?, rest.split_once('z')?.0.parse().ok()?))
+            Some((key.parse().ok()?, rest.into()))
         };
         finder.find_iter(bytes).filter_map(read).collect()
+    }
+
+    /// The complete labels in these bytes.
+    pub(super) fn labels(&self, bytes: &[u8]) -> Vec<Label> {
+        let read = |(key, rest): (u32, String)| Some((key, rest.split_once('z')?.0.parse().ok()?));
+        self.texts(bytes).into_iter().filter_map(read).collect()
+    }
+
+    /// The values in these bytes: elements as `KEY-ELEMENT`, and messages as `KEY-mSENDER-SEQUENCE`, also without `m`.
+    pub(crate) fn values(&self, bytes: &[u8]) -> Vec<Value> {
+        let read = |(key, rest): (u32, String)| {
+            let rest = rest.trim_start_matches('m');
+            let digits = rest.split(|c: char| !c.is_ascii_digit() && c != '-').next()?;
+            let numbers = digits.split('-').take(2).map_while(|number| number.parse().ok());
+            Some(Value::from_iter([key.into()].into_iter().chain(numbers)))
+                .filter(|all| all.len() > 1)
+        };
+        self.texts(bytes).into_iter().filter_map(read).collect()
     }
 }
 

@@ -7,10 +7,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::callers::connected_pair;
 use super::connection::{Path, serve};
 use super::dialer::Dialers;
 use super::meter::Counter;
@@ -70,14 +72,7 @@ impl Fronts {
     /// Listens on a front's address. Must be called in a tokio runtime.
     pub fn listen(&self, front: &Front) -> Result<Listening, AgentError> {
         let failed = |cause| AgentError::Listen { address: front.address, cause };
-        let socket = match front.address {
-            SocketAddr::V4(_) => TcpSocket::new_v4(),
-            SocketAddr::V6(_) => TcpSocket::new_v6(),
-        };
-        let socket = socket.map_err(failed)?;
-        socket.set_reuseaddr(true).map_err(failed)?;
-        socket.bind(front.address).map_err(failed)?;
-        let listener = socket.listen(BACKLOG).map_err(failed)?;
+        let listener = bind(front.address).map_err(failed)?;
         Ok(Listening { listener, front: front.clone() })
     }
 
@@ -89,18 +84,48 @@ impl Fronts {
             board: self.board.clone(),
             dialers: self.dialers.clone(),
         };
+        self.accept(listener, move |stream, from| context.clone().connection(stream, from));
+    }
+
+    /// Serves a front for a dependency that is no node, until [`Fronts::close`]. Returns its address.
+    pub fn serve_host(&self, host: (String, u16)) -> Result<SocketAddr, AgentError> {
+        let any = SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 0));
+        let listener = bind(any).and_then(|listener| Ok((listener.local_addr()?, listener)));
+        let (address, listener) =
+            listener.map_err(|cause| AgentError::Listen { address: any, cause })?;
+        let (board, dialers) = (self.board.clone(), self.dialers.clone());
+        self.accept(listener, move |stream, from| {
+            let (board, dialers, host) = (board.clone(), dialers.clone(), host.clone());
+            async move {
+                let caller = identify(dialers, from, address).await;
+                board
+                    .callers
+                    .of(&caller)
+                    .serve(stream, address, TcpStream::connect(host).boxed())
+                    .await;
+            }
+        });
+        Ok(address)
+    }
+
+    fn accept<F>(
+        &self,
+        listener: TcpListener,
+        serve: impl Fn(TcpStream, SocketAddr) -> F + Send + 'static,
+    ) where
+        F: Future<Output = ()> + Send + 'static,
+    {
         let (open, tasks) = (self.open.clone(), self.tasks.clone());
         let accept = async move {
             loop {
                 match listener.accept().await {
                     Ok((dialer, from)) => {
-                        let connection = context.clone().connection(dialer, from);
-                        tasks.spawn(open.clone().run_until_cancelled_owned(connection));
+                        tasks.spawn(open.clone().run_until_cancelled_owned(serve(dialer, from)));
                     }
                     Err(e) => {
                         // For example, if the process is out of file descriptors. Waiting connections are accepted
                         // once some are free.
-                        tracing::warn!(front = %context.front.address, "cannot accept: {e}");
+                        tracing::warn!(front = ?listener.local_addr().ok(), "cannot accept: {e}");
                         tokio::time::sleep(Duration::from_millis(10)).await;
                     }
                 }
@@ -116,6 +141,18 @@ impl Fronts {
         self.tasks.close();
         self.tasks.wait().await;
     }
+}
+
+fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+async fn identify(dialers: Arc<Dialers>, from: SocketAddr, front: SocketAddr) -> Peer {
+    let peer = tokio::task::spawn_blocking(move || dialers.identify(from, front)).await;
+    peer.unwrap_or(Peer::Clients)
 }
 
 /// A front that listens but does not accept connections yet.
@@ -150,7 +187,22 @@ impl FrontContext {
             backward: self.board.live_link(&node, &peer),
         };
         tracing::debug!(%peer, %node, front = %self.front.address, "connection");
-        serve(stream, backend.address, path, backend.gated, &self.board.meter).await;
+        let forward =
+            |stream| serve(stream, backend.address, path, backend.gated, &self.board.meter);
+        let (proxy, address) = (self.board.callers.of(&peer), self.front.address);
+        if !counts || self.front.for_clients {
+            forward(stream).await;
+        } else if proxy.dependency_at(address).is_none() {
+            tokio::select! {
+                biased;
+                name = proxy.await_dependency_at(address) => proxy.note_resets(&name, 1),
+                () = forward(stream) => {}
+            }
+        } else if let Ok((outer, inner)) = connected_pair().await {
+            let connect = std::future::ready(Ok(outer)).boxed();
+            let intercept = Box::pin(proxy.serve(stream, address, connect));
+            tokio::join!(biased; intercept, Box::pin(forward(inner)));
+        }
     }
 
     async fn identify(&self, from: SocketAddr) -> (Peer, Backend) {
@@ -162,8 +214,6 @@ impl FrontContext {
         if self.front.for_clients {
             return (Peer::Clients, backend);
         }
-        let (dialers, front) = (self.dialers.clone(), self.front.address);
-        let peer = tokio::task::spawn_blocking(move || dialers.identify(from, front)).await;
-        (peer.unwrap_or(Peer::Clients), backend)
+        (identify(self.dialers.clone(), from, self.front.address).await, backend)
     }
 }

@@ -28,6 +28,7 @@
 //! - One listener for each pair of nodes breaks shared member lists.
 //! - Network namespaces need privileges.
 
+mod callers;
 mod connection;
 mod delay;
 mod dialer;
@@ -38,6 +39,7 @@ mod socket;
 mod survey;
 mod switchboard;
 
+pub use callers::Callers;
 pub use dialer::{Claim, Claimed, Dialers};
 pub use front::{Front, Fronts, Listening};
 pub use meter::Meter;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::callers::Callers;
 use super::delay::Bucket;
 use super::meter::Meter;
 use crate::plaintext::Tap;
@@ -24,6 +25,8 @@ pub struct Switchboard {
     pub tap: Arc<Tap>,
     /// Counts all traffic.
     pub meter: Arc<Meter>,
+    /// Has the rules for the calls to dependencies.
+    pub callers: Callers,
 }
 
 #[derive(Debug, Default)]
@@ -58,6 +61,7 @@ impl Switchboard {
             live,
             tap: Arc::default(),
             meter: Arc::default(),
+            callers: Callers::new(nodes),
         }
     }
 

@@ -18,6 +18,7 @@
 //! If a target refuses an injection, the fault is removed from the node's condition, so that no later change applies
 //! it.
 
+mod calls;
 mod clock;
 mod dns;
 mod drive;
@@ -33,6 +34,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+pub use calls::{CallAction, CallFault, Calls, Dependency, Response, Server, Watch};
 pub use clock::ClockSkew;
 pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
 pub use drive::{Drive, Stall};
@@ -77,6 +79,9 @@ pub struct Condition {
     /// DNS faults.
     #[serde(default, skip_serializing_if = "Dns::is_healthy")]
     pub dns: Dns,
+    /// Faults of its calls to dependencies, and which calls are recorded.
+    #[serde(default, skip_serializing_if = "Calls::is_empty")]
+    pub calls: Calls,
     /// Faults of the Kubernetes node it runs on.
     #[serde(default, skip_serializing_if = "Machine::is_healthy")]
     pub machine: Machine,
@@ -152,6 +157,7 @@ impl Condition {
             drive: self.drive.join(other.drive),
             clock: self.clock.join(other.clock),
             dns: self.dns.join(other.dns),
+            calls: self.calls.join(other.calls),
             machine: self.machine.join(other.machine),
             controller: self.controller.join(other.controller),
             commands: self.commands,
@@ -165,7 +171,8 @@ impl Condition {
     }
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {
-        *self == Condition::default()
+        let calls = Calls { watches: self.calls.watches.clone(), ..Calls::default() };
+        *self == Condition { calls, ..Condition::default() }
     }
 }
 

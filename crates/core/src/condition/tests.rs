@@ -136,13 +136,14 @@ fn condition() -> impl Strategy<Value = Condition> {
     let release =
         prop::option::of("[ab]").prop_map(|image| Release { image, ..Release::default() });
     let version = prop::collection::btree_set((0..2_u32, release), 0..3).prop_map(Version);
-    let life = (life, any::<bool>(), any::<bool>(), version);
+    let life = (life, any::<bool>(), any::<bool>(), version, calls());
     (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
             expect_refusal: life.1,
             recreate: life.2,
             version: life.3,
+            calls: life.4,
             links,
             load,
             disk,
@@ -154,6 +155,18 @@ fn condition() -> impl Strategy<Value = Condition> {
             commands,
         },
     )
+}
+
+fn calls() -> impl Strategy<Value = Calls> {
+    let to =
+        |name: &str| Dependency { name: name.into(), server: Server::Host("h".into()), port: None };
+    let fault = "[ab]".prop_map(move |name| {
+        let (method, path, share, latency) = Default::default();
+        CallFault { to: to(&name), method, path, share, latency, action: CallAction::Hang }
+    });
+    let watch = "[ab]".prop_map(move |name| Watch { to: to(&name), mark: "m".into(), key: None });
+    (prop::collection::btree_set(fault, 0..2), prop::collection::btree_set(watch, 0..2))
+        .prop_map(|(faults, watches)| Calls { faults, watches })
 }
 
 fn machine() -> impl Strategy<Value = Machine> {
@@ -203,6 +216,8 @@ fn is_at_most(a: &Condition, b: &Condition) -> bool {
         && ports(&a.links.ports_to, &b.links.ports_to)
         && links(&a.links.from, &b.links.from)
         && links(&a.links.to, &b.links.to)
+        && a.calls.faults.is_subset(&b.calls.faults)
+        && a.calls.watches.is_subset(&b.calls.watches)
         && a.commands.is_subset(&b.commands)
         && a.machine.closed <= b.machine.closed
         && a.machine.power <= b.machine.power

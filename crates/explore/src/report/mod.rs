@@ -1,5 +1,6 @@
 //! The results of a search for people and for CI.
 
+mod dependencies;
 mod page;
 mod sentences;
 mod text;
@@ -44,7 +45,7 @@ pub fn cases(search: &Exploration, folder: &str) -> RunReport {
     (case.evidence, case.seconds) = (sentences::problems(search), search.seconds);
     report.cases.push(case);
     (report.verdict, report.seconds) = (search.verdict(), search.seconds);
-    (report.notes, report.left_behind) = (search.notes.clone(), search.left_behind.clone());
+    (report.notes, report.left_behind) = (dependencies::notes(search), search.left_behind.clone());
     report.page = Some(format!("{folder}/report.html"));
     report
 }

@@ -32,7 +32,7 @@ pub fn page(search: &Exploration) -> Result<String, ReportError> {
         "sentence": sentences::verdict(search),
         "coverage": sentences::coverage(search),
         "problems": sentences::problems(search),
-        "notes": search.notes,
+        "notes": super::dependencies::notes(search),
         "findings": Vec::from_iter(findings),
         "columns": search.matrix.columns,
         "rows": Vec::from_iter(rows),

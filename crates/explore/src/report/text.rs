@@ -74,7 +74,7 @@ pub fn result(search: &Exploration, folder: &str) -> String {
         let file = shell_quote(&format!("{folder}/{}", sentences::drill_file(search, index)));
         lines.push(format!("  {}\n  firedrill run {file}\n", sentences::recurrence(finding)));
     }
-    lines.extend(search.notes.iter().flat_map(|note| wrap("note  ", note)));
+    lines.extend(super::dependencies::notes(search).iter().flat_map(|note| wrap("note  ", note)));
     lines.extend(sentences::problems(search).iter().flat_map(|problem| wrap("??    ", problem)));
     let verdict = format!(
         "{}: {} {}",

@@ -36,6 +36,11 @@ pub(crate) enum NodeError {
          off from it; run where its address answers, or in the cluster"
     )]
     ClientsForwarded,
+    #[error(
+        "its calls pass the sidecar `{0}` of a service mesh, where firedrill cannot intercept \
+         them; use the fault injection of the mesh, or run the pod without the sidecar"
+    )]
+    MeshSidecar(String),
     #[error(transparent)]
     NoRollout(RolloutBlocker),
     #[error("it stands on no Kubernetes node")]

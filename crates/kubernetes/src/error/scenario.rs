@@ -19,6 +19,8 @@ pub(crate) enum UnsupportedFault {
     NoAgentImage,
     #[error("a controller has one deploy at a time; let them follow each other, or combine them")]
     OverlappingDeploys,
+    #[error("{0}")]
+    Dependency(String),
     #[error(
         "the Kubernetes API cannot do this to a Kubernetes node: define {} in the target's \
          `node_commands`",

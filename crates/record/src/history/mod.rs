@@ -4,6 +4,7 @@
 //! the verdicts.
 
 pub mod action;
+pub mod calls;
 pub mod deliveries;
 pub mod deploys;
 mod detail;

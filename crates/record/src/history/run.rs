@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::action::Action;
+use super::calls::{CallObservation, Calls};
 use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
@@ -67,6 +68,8 @@ pub struct Run {
     pub disks: Vec<DiskObservation>,
     /// The steps of deploys and of their rollbacks, in the order of their ends.
     pub deploys: Vec<DeployStep>,
+    /// The calls of nodes to their dependencies.
+    pub calls: Calls,
 }
 
 /// What a fault changed on one node.
@@ -259,6 +262,8 @@ pub enum Entry {
     Disk(DiskObservation),
     /// A step of a deploy.
     Deploy(DeployStep),
+    /// An observation about calls to dependencies.
+    Calls(CallObservation),
 }
 
 impl From<Record> for Run {
@@ -280,6 +285,7 @@ impl From<Record> for Run {
             service_imitated: None,
             disks: vec![],
             deploys: vec![],
+            calls: Calls::default(),
         }
     }
 }
@@ -356,6 +362,7 @@ impl Run {
             Entry::Protection(observation) => self.protection.push(observation),
             Entry::Disk(observation) => self.disks.push(observation),
             Entry::Deploy(step) => self.deploys.push(step),
+            Entry::Calls(observation) => self.calls.add(observation),
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),

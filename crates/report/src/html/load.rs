@@ -64,7 +64,7 @@ fn count_operations<'a>(axis: &Axis, record: &'a Record) -> Load<'a> {
 }
 
 /// Events per second. `None`: there are none.
-fn rate(
+pub(super) fn rate(
     axis: &Axis,
     name: &str,
     colour: &'static str,
@@ -80,7 +80,11 @@ fn rate(
     Some(Series { name, colour, total: Some(count(total)), values })
 }
 
-fn stacked(title: &str, series: Vec<Option<Series>>, limits: Vec<(f64, String)>) -> Chart {
+pub(super) fn stacked(
+    title: &str,
+    series: Vec<Option<Series>>,
+    limits: Vec<(f64, String)>,
+) -> Chart {
     let series: Vec<Series> = series.into_iter().flatten().collect();
     let title = format!("{title}{}", if series.is_empty() { ": none" } else { " per second" });
     Chart::new(title, (Style::Stacked, NUMBER), series, limits)

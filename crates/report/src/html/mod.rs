@@ -17,6 +17,7 @@
 
 mod audit;
 mod axis;
+mod calls;
 mod chart;
 mod deploys;
 mod lane;

@@ -40,6 +40,7 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize) -> Option<Timeline> 
     let mut rows: Vec<Row> =
         lanes.into_iter().flat_map(|all| all.into_iter().take(limit)).map(Row::Lane).collect();
     rows.extend(load::charts(&axis, page, run).into_iter().map(Row::Chart));
+    rows.extend(super::calls::rows(&axis, run, limit));
     rows.extend(super::sizes::rows(&axis, run, limit));
     rows.extend(probes::rows(&axis, page, run, limit));
     rows.extend(nodes::rows(&axis, run, limit));

@@ -68,7 +68,8 @@ pub fn scenario_driver(
     let Some(workload) = scenario.workload.clone() else {
         return Box::new(|_| Ok(Arc::new(NoClients)));
     };
-    let has_labels = [Place::Data, Place::Backups].iter().any(|place| scenario.erases_in(*place));
+    let has_labels = [Place::Data, Place::Backups].iter().any(|place| scenario.erases_in(*place))
+        || scenario.call_checks().any(|(_, check)| check.guarantee.is_some());
     let is_marked = has_labels
         || scenario.has_disaster()
         || scenario.has_disk_faults()

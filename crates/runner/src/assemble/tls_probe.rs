@@ -24,8 +24,15 @@ pub(super) fn create(
 ) -> Result<Arc<dyn Probe>, Cause> {
     let (groups, leaders, draw) =
         (&scenario.members, &Leaders::new(), SeededRng::new(plan.seed, "tls"));
-    let nodes = Selector { inventory: &plan.inventory, groups, leaders, clients_in: None, draw }
-        .choose(&spec.nodes)?;
+    let nodes = Selector {
+        inventory: &plan.inventory,
+        dependencies: &Default::default(),
+        groups,
+        leaders,
+        clients_in: None,
+        draw,
+    }
+    .choose(&spec.nodes)?;
     let group = spec.nodes.groups().into_iter().next().filter(|_| spec.port == "client");
     let port = group.map_or_else(|| spec.port.clone(), |group| scenario.group_port(&group));
     let protocol = match (spec.protocol(scenario), spec.client(scenario)) {

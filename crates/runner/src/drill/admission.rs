@@ -43,7 +43,8 @@ impl Drill {
             let prepared = prepared.ok_or(Rejection::PlanEnded)?;
             let fault = Unplanned { spec: &spec, id, at: Duration::ZERO, length };
             let faults = plan_fault(&prepared, &[], &fault)?;
-            let conditions = Plan { faults, ..prepared.plan.clone() }.upcoming();
+            let conditions =
+                Plan { faults, watched: Default::default(), ..prepared.plan.clone() }.upcoming();
             prepared
                 .platform
                 .accept_unplanned(&prepared, &conditions)

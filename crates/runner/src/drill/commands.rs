@@ -134,8 +134,14 @@ impl Drill {
         let (plan, groups) = (&self.options.plan, self.options.groups.iter());
         let groups = &groups.map(|group| (group.name.clone(), group.nodes.clone())).collect();
         let draw = SeededRng::new(plan.seed, "initialize");
-        let mut selector =
-            Selector { inventory: &plan.inventory, groups, leaders, clients_in: None, draw };
+        let mut selector = Selector {
+            inventory: &plan.inventory,
+            dependencies: &Default::default(),
+            groups,
+            leaders,
+            clients_in: None,
+            draw,
+        };
         Ok(selector.choose(nodes)?.into_iter().map(Some).collect())
     }
 

@@ -10,6 +10,7 @@
 
 mod actions;
 mod admission;
+mod calls;
 mod cleanup;
 mod commands;
 mod deploys;
@@ -237,6 +238,7 @@ pub async fn run(
         protection: Default::default(),
         disks: Default::default(),
         deploys: Default::default(),
+        calls: Default::default(),
         traffic_sample: Default::default(),
         reserve: Arc::default(),
         pace: Default::default(),
@@ -295,6 +297,7 @@ struct Drill {
     protection: protection::State,
     disks: disks::State,
     deploys: deploys::State,
+    calls: calls::State,
     /// The start of the current sample of the traffic. `None`: it is not measured.
     traffic_sample: tokio::sync::Mutex<Option<Time>>,
     reserve: Arc<engine::Reserve>,

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::live_checker::Sender;
 use crate::events::Bus;
 use firedrill_core::event::{EventKind, Progress};
+use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, DelaySource, Outcome, Reply, Stage, Steady, Time};
@@ -49,6 +50,8 @@ struct Figures {
     /// The call of each operation of the load that is in flight, by ID.
     in_flight: HashMap<u64, Call>,
     acknowledged: Acknowledged,
+    /// The values of these writes, if they are kept.
+    values: Option<Vec<Value>>,
     kinds: BTreeMap<u32, KindStatus>,
 }
 
@@ -136,6 +139,16 @@ impl Monitor {
 
     fn figures(&self) -> parking_lot::MutexGuard<'_, Figures> {
         self.figures.lock()
+    }
+
+    /// Starts to keep the unique values of the writes that succeed.
+    pub(super) fn keep_values(&self) {
+        self.figures().values = Some(vec![]);
+    }
+
+    /// Returns these values.
+    pub(super) fn take_values(&self) -> Vec<Value> {
+        self.figures().values.take().unwrap_or_default()
     }
 
     /// The writes of the load that have succeeded.
@@ -295,6 +308,7 @@ impl Sink for Monitor {
         figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
         if is_ok {
             figures.acknowledged.add(&call);
+            figures.values.iter_mut().for_each(|values| values.extend(value_of(&call)));
             figures.acknowledged.remove(&call, value);
         }
         drop(figures);

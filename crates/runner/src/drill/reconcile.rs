@@ -195,6 +195,14 @@ impl Reconciler {
         self.change(nodes, adds.then_some(id)).await
     }
 
+    /// Applies conditions that are no faults, until the target stops.
+    pub async fn hold(&self, conditions: BTreeMap<NodeId, Condition>) -> Result<(), ApplyError> {
+        let nodes = Vec::from_iter(conditions.keys().cloned());
+        self.active().insert(u32::MAX, Effect { what: String::new(), victims: vec![], conditions });
+        self.keep(u32::MAX);
+        join_all(nodes.iter().map(|node| self.apply(node, None))).await.into_iter().collect()
+    }
+
     /// Ends a fault, and leaves its nodes as they are.
     pub fn keep(&self, id: u32) {
         self.kept.lock().insert(id);

@@ -437,6 +437,7 @@ impl Drill {
                 (span.what, span.nodes) = (effect.what, effect.victims);
                 span.injected = Some(change);
                 self.record_scope(id, &effect.conditions);
+                self.record_rule(id, &effect.conditions);
                 let (fault, conditions) = (Box::new(span.clone()), Some(effect.conditions));
                 self.emit(EventKind::Injected { fault, conditions });
             }

@@ -82,6 +82,12 @@ impl Drill {
         book.complete(&inventory);
         self.unless_stopped(self.test_url()).await??;
         let systems = self.systems(&book, &make_driver)?;
+        let (journal, guard) = (self.safety.journal.clone(), self.safety.guard.clone());
+        let (target, run) = (self.target.clone(), self.options.header.run.clone());
+        let mut reconciler = Reconciler::new(target, &inventory, self.clock, journal, run, guard);
+        reconciler.command_targets = self.command_targets.clone();
+        reconciler.excused = self.disks.excused.clone();
+        Box::pin(self.watch_calls(&reconciler, systems.workload.driver.as_ref())).await?;
         let credentials = self.prepare_protection(&systems).await?;
         self.initialize(&systems).await?;
         self.announce_data(&systems).await;
@@ -103,11 +109,12 @@ impl Drill {
         let leaders: Vec<_> = systems.all().filter_map(|s| self.watch_leader(s)).collect();
         let members: Vec<_> = clients().filter_map(|s| self.watch_members(s)).collect();
         let markers: Vec<_> = clients().filter_map(System::write_markers).collect();
-        let loaded = self.load(&inventory, &systems, commands).await;
+        let loaded = self.load(reconciler, &inventory, &systems, commands).await;
         drop(markers);
         commands.reject_waiting();
         let drained = self.drain(loaded.is_ok()).await;
         let loaded = drained.and(loaded);
+        Box::pin(self.end_calls(loaded.is_ok())).await;
         clients().for_each(|system| system.roster.record(&self.bus, system.client_group()));
         rosters.iter().for_each(JoinHandle::abort);
         if !members.is_empty() && loaded.is_ok() && self.healed.lock().is_some() {
@@ -202,16 +209,12 @@ impl Drill {
     /// error.
     async fn load(
         &self,
+        reconciler: Reconciler,
         inventory: &Inventory,
         systems: &Systems,
         commands: &mut Commands,
     ) -> Result<Option<engine::Summary>, Abort> {
-        let (target, clock) = (self.target.clone(), self.clock);
-        let (journal, guard) = (self.safety.journal.clone(), self.safety.guard.clone());
-        let run = self.options.header.run.clone();
-        let mut reconciler = Reconciler::new(target, inventory, clock, journal, run, guard);
-        reconciler.command_targets = self.command_targets.clone();
-        reconciler.excused = self.disks.excused.clone();
+        let clock = self.clock;
         let end_of_load = CancellationToken::new();
         let driver = self.subscribe(&systems.workload.driver).await?;
         let Header { run, workload, .. } = &self.options.header;
@@ -259,8 +262,9 @@ impl Drill {
         let sizes = self.stop.hard.run_until_cancelled(self.follow_sizes(&end_of_load));
         let traffic = self.follow_traffic(is_measured, &end_of_load);
         let traffic = Box::pin(self.stop.hard.run_until_cancelled(traffic));
+        let calls = Box::pin(self.stop.hard.run_until_cancelled(self.follow_calls(&end_of_load)));
         let (scheduled, ..) =
-            tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes), traffic);
+            tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes), traffic, calls);
         let ended = tokio::select! {
             biased;
             () = self.stop.hard.cancelled() => Err(Abort::Interrupted),

@@ -3,6 +3,7 @@
 //! The exception are the messages of serde's data model, such as an unknown field or an unexpected type: `decode` and
 //! the visitors word them.
 
+mod dependency;
 mod deploy;
 mod group;
 mod message;
@@ -15,6 +16,7 @@ mod rule;
 mod syntax;
 mod value;
 
+pub use dependency::DependencyError;
 pub use deploy::DeployError;
 pub use group::GroupError;
 pub use message::MessageError;

@@ -23,6 +23,8 @@ pub enum FaultError {
     InGroup { group: String, error: Box<FaultError> },
     #[error("it depends on so many leaders that there are more than {0} combinations")]
     TooManyLeaders(usize),
+    #[error(transparent)]
+    Dependency(super::DependencyError),
     #[error("the target has no nodes")]
     NoNodes,
     #[error("the target has no zones")]
@@ -70,6 +72,9 @@ impl FaultError {
         let help = match self {
             Self::UnknownName { kind: "group", known, .. } if known.is_empty() => {
                 "list its members in the target's `groups`"
+            }
+            Self::UnknownName { kind: "dependency", known, .. } if known.is_empty() => {
+                "list it in `dependencies`, or write its HOST:PORT"
             }
             Self::UnknownName { name, known, .. } => return name_hint(name, known),
             Self::WithLeader { error, .. } | Self::InGroup { error, .. } => return error.help(),

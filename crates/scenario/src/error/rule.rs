@@ -34,6 +34,8 @@ pub enum RuleError {
     Protection(ProtectionError),
     #[error(transparent)]
     Deploy(DeployError),
+    #[error(transparent)]
+    Dependency(super::DependencyError),
     #[error("expected one of {}, found none", list(.0))]
     NoneOf(Vec<&'static str>),
     #[error("expected one of {}, found several", list(.0))]

@@ -94,6 +94,8 @@ pub enum ValueError {
     NotOneShape,
     #[error("`outside` requires `isolate`, which selects the nodes")]
     OutsideWithoutIsolate,
+    #[error("`outside` needs `nodes` in place of `between`")]
+    OutsideWithoutNodes,
     #[error("`outside` already names the hosts to cut off: leave out `clients`")]
     OutsideWithClients,
     #[error("expected a host name or an address in `outside`, found `{0}`; put ports into `ports`")]

@@ -39,6 +39,7 @@ mod tests {
         let mut selector = Selector {
             inventory: &inventory,
             groups: &Default::default(),
+            dependencies: &Default::default(),
             leaders: &Default::default(),
             clients_in: Some("dc1"),
             draw,

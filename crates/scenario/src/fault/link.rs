@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::link_faults::{Direction, LinkFaults};
 use super::nodes::Nodes;
 use super::selection::Selector;
-use super::{Effect, names};
+use super::{Effect, names, validate_host};
 use crate::error::{FaultError, ValueError};
-use firedrill_core::condition::{Delivery, Link};
+use firedrill_core::condition::{Delivery, Link, Peer};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Bandwidth, Span};
 
@@ -34,6 +34,8 @@ pub enum LinkEnds {
     AllOf(Nodes),
     /// The links between two sides.
     Between([Nodes; 2]),
+    /// The links of these nodes to external hosts.
+    Outside(Nodes, Vec<String>),
 }
 
 /// Delay network traffic. Set either `nodes` (all their links, including those to clients) or `between` (the links
@@ -47,6 +49,9 @@ struct RawLatency {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    outside: Vec<String>,
     /// Additional one-way latency.
     latency: Span,
     /// Maximum deviation of the additional latency in either direction, uniformly distributed. Default: 0s.
@@ -64,7 +69,7 @@ pub(super) fn default_direction() -> Direction {
 impl TryFrom<RawLatency> for Latency {
     type Error = ValueError;
     fn try_from(raw: RawLatency) -> Result<Self, ValueError> {
-        let links = (raw.nodes, raw.between).try_into()?;
+        let links = LinkEnds::try_from((raw.nodes, raw.between))?.with_hosts(raw.outside)?;
         if raw.latency.0.is_zero() && raw.jitter.0.is_zero() {
             return Err(ValueError::ZeroLatency);
         }
@@ -75,9 +80,10 @@ impl TryFrom<RawLatency> for Latency {
 
 impl From<Latency> for RawLatency {
     fn from(spec: Latency) -> Self {
+        let outside = spec.links.hosts();
         let (nodes, between) = spec.links.into();
         let Latency { latency, jitter, direction, .. } = spec;
-        RawLatency { nodes, between, latency, jitter, direction }
+        RawLatency { nodes, between, outside, latency, jitter, direction }
     }
 }
 
@@ -113,16 +119,30 @@ impl TryFrom<(Option<Nodes>, Option<[Nodes; 2]>)> for LinkEnds {
 impl From<LinkEnds> for (Option<Nodes>, Option<[Nodes; 2]>) {
     fn from(ends: LinkEnds) -> Self {
         match ends {
-            LinkEnds::AllOf(nodes) => (Some(nodes), None),
+            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) => (Some(nodes), None),
             LinkEnds::Between(sides) => (None, Some(sides)),
         }
     }
 }
 
 impl LinkEnds {
+    /// Limits them to those with these external hosts, if there are any.
+    pub(super) fn with_hosts(self, hosts: Vec<String>) -> Result<LinkEnds, ValueError> {
+        hosts.iter().try_for_each(|host| validate_host(host))?;
+        match self {
+            _ if hosts.is_empty() => Ok(self),
+            LinkEnds::AllOf(nodes) => Ok(LinkEnds::Outside(nodes, hosts)),
+            _ => Err(ValueError::OutsideWithoutNodes),
+        }
+    }
+
+    pub(super) fn hosts(&self) -> Vec<String> {
+        if let LinkEnds::Outside(_, hosts) = self { hosts.clone() } else { vec![] }
+    }
+
     pub(super) fn selections(&self) -> &[Nodes] {
         match self {
-            LinkEnds::AllOf(nodes) => std::slice::from_ref(nodes),
+            LinkEnds::AllOf(nodes) | LinkEnds::Outside(nodes, _) => std::slice::from_ref(nodes),
             LinkEnds::Between(sides) => sides,
         }
     }
@@ -132,6 +152,7 @@ impl LinkEnds {
         let links = match self {
             LinkEnds::AllOf(nodes) => nodes.to_string(),
             LinkEnds::Between([a, b]) => format!("{a} | {b}"),
+            LinkEnds::Outside(nodes, hosts) => format!("{nodes} | {}", hosts.join(", ")),
         };
         format!("{what} {links}{}", direction.describe())
     }
@@ -148,6 +169,11 @@ impl LinkEnds {
             LinkEnds::AllOf(nodes) => all_links(selector, nodes, direction, link, |nodes| {
                 format!("{what} {nodes}{suffix}")
             }),
+            LinkEnds::Outside(nodes, hosts) => {
+                outside_links(selector, (nodes, hosts), direction, link, |ends| {
+                    format!("{what} {ends}{suffix}")
+                })
+            }
             LinkEnds::Between(sides) => {
                 let [a, b] = selector.choose_sides(sides)?;
                 let mut link_faults = LinkFaults::default();
@@ -167,6 +193,9 @@ impl LinkEnds {
 pub struct BandwidthLimit {
     /// The affected nodes.
     pub nodes: Nodes,
+    /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
+    #[serde(default, deserialize_with = "hosts", skip_serializing_if = "Vec::is_empty")]
+    pub outside: Vec<String>,
     /// Maximum bandwidth of each link, in each direction.
     pub rate: Bandwidth,
     /// The affected direction. Default: both.
@@ -180,8 +209,20 @@ impl BandwidthLimit {
     }
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let link = Link { bandwidth: Some(self.rate), ..Link::default() };
-        all_links(selector, &self.nodes, self.direction, link, |nodes| self.describe(nodes))
+        let what = |nodes: &str| self.describe(nodes);
+        match self.outside.is_empty() {
+            true => all_links(selector, &self.nodes, self.direction, link, what),
+            false => {
+                outside_links(selector, (&self.nodes, &self.outside), self.direction, link, what)
+            }
+        }
     }
+}
+
+fn hosts<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Vec<String>, D::Error> {
+    let all = Vec::<String>::deserialize(d)?;
+    all.iter().try_for_each(|host| validate_host(host)).map_err(serde::de::Error::custom)?;
+    Ok(all)
 }
 
 /// Refuse all traffic between some nodes and the other nodes and clients.
@@ -225,5 +266,20 @@ fn all_links(
     link_faults.with_clients(&victims, direction, link);
     link_faults.with_others(&victims, direction, link);
     let what = what(&names(selector.inventory, &victims));
+    Ok(Effect { what, victims, conditions: link_faults.conditions() })
+}
+
+fn outside_links(
+    selector: &mut Selector,
+    (nodes, hosts): (&Nodes, &[String]),
+    direction: Direction,
+    link: Link,
+    what: impl Fn(&str) -> String,
+) -> Result<Effect, FaultError> {
+    let (victims, mut link_faults) = (selector.choose(nodes)?, LinkFaults::default());
+    for host in hosts {
+        link_faults.with_peer(&Peer::Outside(host.clone()), &victims, direction, link.into());
+    }
+    let what = what(&format!("{} | {}", names(selector.inventory, &victims), hosts.join(", ")));
     Ok(Effect { what, victims, conditions: link_faults.conditions() })
 }

@@ -18,6 +18,7 @@ mod clients;
 mod clock_dns;
 mod command;
 mod datacenter;
+mod dependency;
 mod deploy;
 mod disks;
 mod link;
@@ -44,6 +45,7 @@ pub use crate::place::{At, Place};
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::{Argv, Command};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
+pub use dependency::{DependencyFault, GrpcStatus, Lost};
 pub use deploy::Deploy;
 pub use disks::{Damage, DiskStall, PowerLoss};
 pub use link::{BandwidthLimit, Latency, LinkEnds, Refusal};
@@ -51,6 +53,7 @@ pub use link_faults::Direction;
 pub use machine::{RolloutRestart, Scale, TaintFault};
 pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
+pub(crate) use partition::validate_host;
 pub use partition::{Partition, Shape};
 pub use process::{Eviction, NodeRestart, Process, Restart, RollingRestart};
 pub use resources::{
@@ -138,6 +141,8 @@ pub enum Spec {
     ClockSkew(ClockFault),
     /// Break DNS lookups: they fail, time out, or return a wrong address.
     Dns(DnsFault),
+    /// Delay the calls to a dependency, answer them with errors, or lose their answers.
+    Dependency(Box<DependencyFault>),
     /// Take down a whole datacenter.
     DatacenterLoss(DatacenterLoss),
     /// Isolate a datacenter from the others. Its nodes keep running.
@@ -278,6 +283,10 @@ impl Spec {
             Spec::Damage(s) => Parts::per_node("damage", s),
             Spec::ClockSkew(s) => Parts::per_node("clock-skew", s),
             Spec::Dns(s) => Parts::per_node("dns", s),
+            Spec::Dependency(d) => {
+                let description = d.describe(d.from.as_ref().map(Nodes::to_string));
+                Parts::new("dependency", d.from.as_slice(), description, |s| d.effect(s))
+            }
             Spec::DatacenterLoss(d) => {
                 let (zone, description) =
                     ([Nodes::Zone(d.zone.clone())], d.describe(&d.zone.to_string()));

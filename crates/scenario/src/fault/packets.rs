@@ -70,6 +70,9 @@ struct RawLoss {
     /// Two sides. Only the links between them are affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     between: Option<[Nodes; 2]>,
+    /// Only the traffic of `nodes` with these external hosts: addresses, or host names that the nodes resolve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    outside: Vec<String>,
     /// Percentage of packets to drop, such as 10%.
     loss: Ratio,
     /// How strongly the outcome for a packet depends on the previous one. Higher values cause bursts with the same
@@ -85,14 +88,23 @@ impl TryFrom<RawLoss> for Loss {
     type Error = ValueError;
     fn try_from(raw: RawLoss) -> Result<Self, ValueError> {
         let link = Link { loss: raw.loss, correlation: raw.correlation, ..Link::default() };
-        Packets::new((raw.nodes, raw.between), link, raw.direction).map(Loss)
+        let packets = Packets::new((raw.nodes, raw.between), link, raw.direction)?;
+        Ok(Loss(Packets { links: packets.links.with_hosts(raw.outside)?, ..packets }))
     }
 }
 
 impl From<Loss> for RawLoss {
     fn from(Loss(Packets { links, link, direction }): Loss) -> Self {
+        let outside = links.hosts();
         let (nodes, between) = links.into();
-        RawLoss { nodes, between, loss: link.loss, correlation: link.correlation, direction }
+        RawLoss {
+            nodes,
+            between,
+            outside,
+            loss: link.loss,
+            correlation: link.correlation,
+            direction,
+        }
     }
 }
 

@@ -12,7 +12,11 @@ use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
 use firedrill_record::quantity::Ratio;
 
 /// The error for a name of a node or zone (`kind`) that does not exist.
-fn unknown_name(kind: &'static str, name: &At<String>, known: Vec<String>) -> FaultError {
+pub(super) fn unknown_name(
+    kind: &'static str,
+    name: &At<String>,
+    known: Vec<String>,
+) -> FaultError {
     FaultError::UnknownName { kind, name: name.value.clone(), place: name.place, known }
 }
 
@@ -40,6 +44,8 @@ pub struct Selector<'a> {
     pub inventory: &'a Inventory,
     /// The members of the groups.
     pub groups: &'a Groups,
+    /// The services that nodes call.
+    pub dependencies: &'a crate::Dependencies,
     /// The current leaders.
     pub leaders: &'a Leaders,
     /// The zone of the clients. `None`: they are outside all zones and can reach every node.
@@ -76,7 +82,11 @@ impl Selector<'_> {
         Ok(if swap { [b, a] } else { [a, b] })
     }
 
-    fn choose_among(&mut self, nodes: &Nodes, pool: &[NodeId]) -> Result<Vec<NodeId>, FaultError> {
+    pub(super) fn choose_among(
+        &mut self,
+        nodes: &Nodes,
+        pool: &[NodeId],
+    ) -> Result<Vec<NodeId>, FaultError> {
         let total = self.inventory.nodes().len();
         let count = match nodes {
             Nodes::Names(names) => return self.named(names),

@@ -28,6 +28,7 @@ fn effect_of(
     spec(json).effect(&mut Selector {
         inventory: &inventory,
         groups: &Default::default(),
+        dependencies: &Default::default(),
         leaders: &leader.into_iter().map(|node| (None, node.into())).collect(),
         clients_in: None,
         draw,
@@ -486,8 +487,14 @@ fn scaling_down_removes_highest_numbers() {
     let scaled = |to: u32| {
         let draw = SeededRng::new(1, "test");
         let (groups, leaders) = &Default::default();
-        let mut selector =
-            Selector { inventory: &inventory, groups, leaders, clients_in: None, draw };
+        let mut selector = Selector {
+            inventory: &inventory,
+            dependencies: &Default::default(),
+            groups,
+            leaders,
+            clients_in: None,
+            draw,
+        };
         spec(serde_json::json!({"scale": {"to": to}})).effect(&mut selector).unwrap()
     };
     assert_eq!(names_of(&scaled(9)), ["etcd-9", "etcd-10"]);

@@ -9,7 +9,7 @@ use super::groups;
 use super::possible::{all_leaders, sample_effects};
 use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec};
 use crate::error::PlanError;
-use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Selector, Spec};
+use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
@@ -50,6 +50,7 @@ pub fn build(
         }
     }
     let load = builder.load();
+    let watched = super::watches::all(scenario, &inventory, unsupported, &mut builder.errors);
     if !builder.errors.is_empty() {
         builder.errors.sort_by_key(|(place, _)| *place);
         builder.errors.truncate(ERRORS_MAX);
@@ -74,6 +75,7 @@ pub fn build(
         inventory: inventory.clone(),
         load,
         omitted: builder.omitted,
+        watched,
     })
 }
 
@@ -313,13 +315,9 @@ impl<'a> Builder<'a> {
         let (step, turn) = occurrence.order;
         let purpose = format!("step/{step}/{turn}/nodes");
         let seed = SeededRng::new(self.seed, &purpose).seed() >> 11; // exact in all JSON parsers
-        let mut selector = Selector {
-            inventory: self.inventory,
-            groups: &self.scenario.members,
-            leaders: &Leaders::new(),
-            clients_in: self.clients_in(),
-            draw: SeededRng::new(seed, BIND),
-        };
+        let leaders = Leaders::new();
+        let mut selector =
+            self.scenario.selector(self.inventory, &leaders, SeededRng::new(seed, BIND));
         if let Spec::RollingRestart(rolling) = &occurrence.spec.value {
             match rolling.restarts(&mut selector) {
                 Err(error) => self.refuse_fault(occurrence.spec, error),
@@ -430,8 +428,16 @@ impl<'a> Builder<'a> {
         let fault = serde_json::to_value(&spec.value)
             .map_err(|error| FaultError::Serialize(error.to_string()))?;
         let (named, mut groups) = (spec.groups(), self.scenario.members.clone());
-        groups.retain(|name, _| named.contains(name));
-        Ok(StoredSpec { fault, clients_in: self.clients_in().map(String::from), groups })
+        let has_dependency = matches!(spec.value, Spec::Dependency(_));
+        groups.retain(|name, _| has_dependency || named.contains(name));
+        let dependencies =
+            Some(self.scenario.dependencies.clone()).filter(|_| has_dependency).unwrap_or_default();
+        Ok(StoredSpec {
+            fault,
+            clients_in: self.clients_in().map(String::from),
+            groups,
+            dependencies,
+        })
     }
 
     /// Why the target cannot apply a fault in combination with others that are active at the same time.
@@ -474,10 +480,8 @@ impl<'a> Builder<'a> {
         }
         let groups = &self.scenario.members;
         let effect = |leaders: &Leaders| {
-            let (inventory, clients_in) = (self.inventory, self.clients_in());
             let draw = SeededRng::new(planned.draw, BIND);
-            let result =
-                spec.effect(&mut Selector { inventory, groups, leaders, clients_in, draw });
+            let result = spec.effect(&mut self.scenario.selector(self.inventory, leaders, draw));
             leaders.values().fold(result, |result, leader| {
                 let leader = leader.node.clone();
                 result.map_err(|error| FaultError::WithLeader { leader, error: Box::new(error) })

@@ -2,7 +2,7 @@
 
 use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
-use crate::fault::{Argv, At, Nodes, Place, SeededRng, Selector};
+use crate::fault::{Argv, At, Nodes, Place, SeededRng};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
 use firedrill_record::inventory::Inventory;
@@ -30,6 +30,8 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     named.extend(scenario.blast_radius.groups.iter().map(|(name, n)| (name.clone(), n.place)));
     let workload = scenario.workload.iter().filter_map(|workload| workload.group.as_ref());
     named.extend(workload.map(|name| (name.value.clone(), name.place)));
+    let served = scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref());
+    named.extend(served.map(|name| (name.value.clone(), name.place)));
     for (_, scope) in scenario.scopes() {
         if let Scope::Group(name) = &scope.value {
             named.push((name.clone(), scope.place));
@@ -95,7 +97,6 @@ fn select(
     let groups = &scenario.members;
     let leaders = &sample_leaders(&nodes.leaders(), inventory, groups);
     let draw = SeededRng::new(0, "trial");
-    let error =
-        Selector { inventory, groups, leaders, clients_in: None, draw }.choose(nodes).err()?;
+    let error = scenario.selector(inventory, leaders, draw).choose(nodes).err()?;
     Some((error.name_place().unwrap_or_default().or(nodes.place), PlanError::Selection(error)))
 }

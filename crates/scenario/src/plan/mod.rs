@@ -22,6 +22,7 @@ mod gate;
 mod groups;
 mod possible;
 mod scaling;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,6 +57,9 @@ pub struct Plan {
     /// Randomly timed faults that were omitted because of the blast radius.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omitted>,
+    /// The conditions that record the calls of nodes during the whole drill.
+    #[serde(skip)]
+    pub watched: BTreeMap<NodeId, Condition>,
 }
 
 /// A single injection of a fault.
@@ -105,6 +109,9 @@ pub struct StoredSpec {
     /// The members of the groups that the fault names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: Groups,
+    /// The dependencies, if the fault is one of calls.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dependencies: crate::Dependencies,
 }
 
 /// A randomly timed fault that was omitted, because it would exceed the blast radius together with earlier faults.
@@ -185,6 +192,7 @@ impl PlannedFault {
         let mut selector = Selector {
             inventory,
             groups: &written.groups,
+            dependencies: &written.dependencies,
             leaders,
             clients_in,
             draw: SeededRng::new(self.draw, BIND),
@@ -224,7 +232,7 @@ impl Plan {
 
     /// The combined condition of each node over the whole drill and all possible leaders. Targets use it to prepare.
     pub fn upcoming(&self) -> BTreeMap<NodeId, Condition> {
-        let mut all: BTreeMap<NodeId, Condition> = BTreeMap::new();
+        let mut all = self.watched.clone();
         for effect in self.faults.iter().flat_map(|fault| fault.possible_effects(&self.inventory)) {
             for (node, condition) in effect.conditions {
                 let known = all.remove(&node).unwrap_or_default();

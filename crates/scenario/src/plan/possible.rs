@@ -31,7 +31,26 @@ pub fn possible_faults(scenario: &Scenario, inventory: &Inventory) -> Vec<Possib
         let condition = conditions.fold(Condition::default(), Condition::join);
         Some(PossibleFault { fault: spec.name(), line: line.unwrap_or(1), condition })
     });
-    all.collect()
+    let watches = scenario.call_checks().filter_map(|(place, check)| {
+        let condition =
+            super::watches::of(scenario, inventory, (place, check)).ok()?.into_values().next()?;
+        Some(PossibleFault { fault: "calls", line: place.file_line().unwrap_or(1), condition })
+    });
+    all.chain(watches).collect()
+}
+
+impl Scenario {
+    /// Selects among these nodes.
+    pub fn selector<'a>(
+        &'a self,
+        inventory: &'a Inventory,
+        leaders: &'a Leaders,
+        draw: SeededRng,
+    ) -> Selector<'a> {
+        let (groups, dependencies) = (&self.members, &self.dependencies);
+        let clients_in = self.clients_in().map(|zone| zone.value.as_str());
+        Selector { inventory, groups, dependencies, leaders, clients_in, draw }
+    }
 }
 
 /// The effects of a fault for an arbitrary seed and leader. The types of its conditions do not depend on which nodes
@@ -42,10 +61,8 @@ pub(super) fn sample_effects(
     inventory: &Inventory,
     seed: u64,
 ) -> Result<Vec<Effect>, FaultError> {
-    let clients_in = scenario.clients_in().map(|zone| zone.value.as_str());
-    let (groups, draw) = (&scenario.members, SeededRng::new(seed, "trial"));
-    let leaders = &sample_leaders(&spec.leaders(), inventory, groups);
-    let mut selector = Selector { inventory, groups, leaders, clients_in, draw };
+    let leaders = &sample_leaders(&spec.leaders(), inventory, &scenario.members);
+    let mut selector = scenario.selector(inventory, leaders, SeededRng::new(seed, "trial"));
     match spec {
         Spec::RollingRestart(rolling) => {
             let restarts = rolling.restarts(&mut selector)?;

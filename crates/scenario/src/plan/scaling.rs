@@ -20,8 +20,10 @@ impl Scenario {
     /// Whether a drill records the sizes of the groups: if a check needs them, or if the rate changes.
     pub fn observes_sizes(&self) -> bool {
         let has_stages = self.workload.as_ref().is_some_and(|load| !load.rate.length().is_zero());
-        let is_wanted =
-            has_stages || self.surge_factors().next().is_some() || self.has_check("scaling");
+        let is_wanted = has_stages
+            || self.surge_factors().next().is_some()
+            || self.has_check("scaling")
+            || self.has_check("calls");
         is_wanted && !matches!(self.target.value, Target::Local(_))
     }
 }

@@ -161,7 +161,7 @@ impl Trials<'_> {
         );
         let history = find_history(&self.folder.path.join(&trial.folder));
         if let Some(run) = history.and_then(|history| Run::read(&history).ok()) {
-            trial.add_traffic(self.space, &run.traffic);
+            trial.add_run(self.space, &run);
         }
         if self.show != Show::Nothing {
             bar.suspend(|| terminal::say(&report::trial_line(&self.state, &trial)));

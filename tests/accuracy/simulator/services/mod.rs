@@ -1,10 +1,12 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! deploys, gateways, and releases. They share their platform. Most also share their faults, which never overlap.
+//! dependencies, deploys, gateways, and releases. They share their platform. Most also share their faults, which never
+//! overlap.
 
 pub mod application;
 pub mod autoscaler;
 pub mod backups;
 pub mod broker;
+pub mod dependencies;
 pub mod deploys;
 pub mod disks;
 pub mod gateways;

@@ -5,11 +5,13 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use firedrill::agent::calls::Report;
 use firedrill::agent::disks::protocol::{Done, Order, Processes};
 use firedrill::agent::folders::Examined;
 use firedrill::agent::plaintext::{Goal, Marks, Scan};
 use firedrill::condition::{Condition, Life};
 use firedrill::drill::Options;
+use firedrill::history::calls::CallFact;
 use firedrill::history::scaling::GroupSize;
 use firedrill::history::traffic::Reading;
 use firedrill::history::{Call, Key, Outcome, Process, Reply};
@@ -85,6 +87,11 @@ pub trait Behavior: Send + Sync {
     /// Its traffic since the previous call.
     fn traffic(&self, _now: Millis) -> Option<Reading> {
         None
+    }
+
+    /// The facts about its calls to dependencies since the previous call.
+    fn calls(&self, _now: Millis) -> Vec<CallFact> {
+        vec![]
     }
 
     /// The duration of a command in a node.
@@ -223,6 +230,13 @@ impl Target for Platform {
 
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         Box::pin(async { self.behavior.traffic(self.now()) })
+    }
+
+    fn calls(&self, _: bool) -> BoxFuture<'_, Vec<Report>> {
+        let facts = self.behavior.calls(self.now());
+        Box::pin(async {
+            vec![Report { node: NodeId::new("api"), origin: self.started_at, facts }]
+        })
     }
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {

@@ -9,10 +9,11 @@
 //! Rejected: delaying the replies in place of the requests, because a replica would still get its writes on time.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use crate::network::protocol::{Direction, LinkFault, Scope, Segment};
 use firedrill_core::condition::{Delivery, Link, Links, Peer};
+use firedrill_record::inventory::NodeId;
 
 /// The addresses and ports of a cluster that matter for the faults of a pod.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +24,8 @@ pub struct ClusterPaths {
     pub services: BTreeSet<IpAddr>,
     /// The pod's own addresses, and those of its kubelet.
     pub spared: BTreeSet<IpAddr>,
+    /// The ports of nodes, each with an address of a Service that leads to it.
+    pub entrances: Vec<(NodeId, u16, SocketAddr)>,
 }
 
 impl ClusterPaths {
@@ -95,7 +98,7 @@ mod tests {
         let delayed = Link { latency: Span::millis(5), ..Link::default() };
         let to = [(Peer::Node("n2".into()), delayed), (Peer::Clients, delayed)].into();
         let mut links = Links { to, to_others: delayed, ..Links::default() };
-        let paths = ClusterPaths { target_ports, services, spared };
+        let paths = ClusterPaths { target_ports, services, spared, entrances: vec![] };
         let faults = paths.take_faults(&mut links, &[client].into(), |_| [node].into());
         let count = |address| faults.iter().filter(|fault| fault.covers(address)).count();
         assert_eq!([kubelet, node, service, client, other].map(count), [0, 1, 0, 1, 1]);

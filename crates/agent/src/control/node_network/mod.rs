@@ -3,6 +3,7 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
+mod calls;
 mod cluster_paths;
 mod dns;
 mod partial_cuts;
@@ -18,9 +19,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::network::Agent;
+use crate::calls::Rules;
 use crate::network::protocol::LinkFault;
 use dns::DnsState;
-use firedrill_core::condition::{Condition, Dns, Links, Replaced, Revision};
+use firedrill_core::condition::{Calls, Condition, Dns, Links, Replaced, Revision};
 use firedrill_record::quantity::Span;
 use partial_cuts::Host;
 
@@ -63,6 +65,10 @@ pub struct NodeNetwork {
     pub links: Links,
     /// The requested DNS faults.
     pub dns: Dns,
+    /// The requested rules for its calls.
+    pub calls: Calls,
+    /// Those that the agent holds.
+    intercepted: Rules,
     /// The link faults that the agent holds.
     held: Vec<LinkFault>,
     /// The only addresses that the agent lets the node reach. `None`: all.
@@ -94,6 +100,7 @@ impl NodeNetwork {
         self.names.replaced.record(&self.dns, &condition.dns);
         self.links = condition.links.clone();
         self.dns = condition.dns.clone();
+        self.calls = condition.calls.clone();
     }
 
     /// Describes the node at this location, for measurements.
@@ -106,7 +113,7 @@ impl NodeNetwork {
 
     /// Returns true if no network fault is requested.
     pub fn is_healthy(&self) -> bool {
-        self.links.is_healthy() && self.dns.is_healthy()
+        self.links.is_healthy() && self.dns.is_healthy() && self.calls.faults.is_empty()
     }
 
     /// Returns the agent if it is alive.
@@ -128,7 +135,7 @@ impl NodeNetwork {
     /// Takes over the agent of another node, with the faults that it holds.
     pub fn take_over(&mut self, other: NodeNetwork) {
         (self.agent, self.held, self.stale) = (other.agent, other.held, other.stale);
-        self.allowed = other.allowed;
+        (self.allowed, self.intercepted) = (other.allowed, other.intercepted);
         self.names.applied = other.names.applied;
     }
 
@@ -140,7 +147,7 @@ impl NodeNetwork {
 
     fn forget(&mut self) {
         (self.held, self.stale) = (vec![], false);
-        self.allowed = None;
+        (self.allowed, self.intercepted) = Default::default();
         self.names.applied = Dns::default();
     }
 
@@ -155,7 +162,8 @@ impl NodeNetwork {
         let links = (links > 0).then(|| format!("{links} of its links"));
         let names = (!self.names.applied.is_healthy()).then(|| "its DNS lookups".to_string());
         let others = self.allowed.as_ref().map(|_| "its links to other hosts".to_string());
-        links.into_iter().chain(others).chain(names).collect()
+        let calls = (!self.intercepted.calls.faults.is_empty()).then(|| "its calls".to_string());
+        links.into_iter().chain(others).chain(names).chain(calls).collect()
     }
 
     /// Describes the faults that ended early because the agent lost its connection for longer than its lease.

@@ -18,6 +18,7 @@ use super::prove::{NetworkNode, SILENCE, Topology, not_measured, with_retries};
 use super::wiring::numbers;
 use crate::control::judge::{Finding, confirmed, ms, refuted};
 use crate::control::network::Agent;
+use crate::control::shaping::sent;
 use crate::error::ControlError;
 use crate::network::connect::connect;
 use crate::network::protocol::{Connect, Done, Order};
@@ -146,11 +147,18 @@ impl NodeNetwork {
             let delivery = |map: &BTreeMap<Peer, Link>| map.get(peer).map(|link| link.delivery);
             delivery(&links.from).max(delivery(&links.to)).unwrap_or_default()
         };
-        let mut measured = vec![];
+        let (mut measured, mut shaped) = (vec![], vec![]);
         for (peer, ports) in &due {
             let delivery = link_delivery(peer);
             if delivery.is_refusal() {
                 continue; // refused on every port
+            }
+            if let (Peer::Outside(host), Delivery::Pass, Some(agent)) =
+                (peer, delivery, &node.agent)
+                && (links.from.contains_key(peer) || links.to.contains_key(peer))
+            {
+                shaped.push(self.prove_shaping(format!("{id} -> {host}"), agent, host));
+                continue;
             }
             let all = BTreeSet::from([DEFAULT_PORT]);
             let outside = matches!(peer, Peer::Outside(_));
@@ -161,8 +169,35 @@ impl NodeNetwork {
                 measured.push(self.prove_cut(topology, id, node, peer.clone(), *port, cut));
             }
         }
-        let findings = join_all(measured).await.into_iter().flatten().collect();
+        let findings =
+            join_all(measured).await.into_iter().flatten().chain(join_all(shaped).await).collect();
         (findings, Some(self.replaced_cuts.revision()))
+    }
+
+    /// An outside host echoes no datagrams. So a connect measures a delay, and the kernel's rules show the rest.
+    async fn prove_shaping(&self, label: String, agent: &Agent, name: &str) -> Finding {
+        let host = self.outside.get(name).cloned().unwrap_or_default();
+        let link = sent(&self.links).get(&Peer::Outside(name.into())).copied().unwrap_or_default();
+        let wait = link.latency.0.saturating_sub(link.jitter.0).min(SILENCE);
+        if let Some(to) = host.answering(DEFAULT_PORT).first().copied().filter(|_| !wait.is_zero())
+        {
+            return match agent.request(Order::Connect { to, wait }).await {
+                Ok(Done::Connected { how, took })
+                    if how != Connect::Silent && Duration::from_nanos(took) < wait =>
+                {
+                    refuted(format!("{label}: answered within {}", ms(wait)))
+                }
+                Ok(_) => confirmed(format!("{label}: no answer within {}", ms(wait))),
+                Err(cause) => not_measured(&label, &cause),
+            };
+        }
+        match agent.request(Order::Count).await {
+            Ok(Done::Counted(all)) if all.iter().any(|rule| rule.peers == host.addresses) => {
+                confirmed(format!("{label}: the kernel has its rules"))
+            }
+            Ok(_) => refuted(format!("{label}: the kernel has no rule for it")),
+            Err(cause) => not_measured(&label, &cause),
+        }
     }
 
     async fn prove_cut(
@@ -225,7 +260,10 @@ fn never_answered(id: &NodeId, host: &str, port: u16) -> String {
     )
 }
 
-async fn resolve_host(agent: &Agent, host: &str) -> Result<BTreeSet<IpAddr>, ControlError> {
+pub(super) async fn resolve_host(
+    agent: &Agent,
+    host: &str,
+) -> Result<BTreeSet<IpAddr>, ControlError> {
     match agent.request(Order::Addresses { host: host.to_string() }).await? {
         Done::Addresses(addresses) => Ok(addresses),
         other => Err(ControlError::unexpected(other)),

@@ -88,6 +88,7 @@ impl NodeNetwork {
         let (cut_findings, cuts) = self.prove_cuts(topology, id, &node).await;
         let (dns_findings, names) = self.prove_dns(&node).await;
         findings.extend(cut_findings.into_iter().chain(dns_findings));
+        findings.extend(self.prove_calls().filter(|_| place.running));
         (findings, ProvenRevisions { links: self.replaced_links.revision(), cuts, names })
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::{ClusterPaths, NetworkLocation, NodeNetwork};
+use crate::control::CallCollector;
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;
@@ -53,6 +54,10 @@ impl NodeAddresses {
         (before != *now).then(|| now.difference(&before).copied().collect())
     }
 
+    pub(super) fn of(&self, node: &NodeId) -> BTreeSet<IpAddr> {
+        self.all().get(node).cloned().unwrap_or_default()
+    }
+
     /// Returns the addresses of all nodes.
     pub fn listed(&self) -> BTreeSet<IpAddr> {
         self.all().values().flatten().copied().collect()
@@ -67,6 +72,10 @@ impl NodeAddresses {
 /// The link faults to apply to a node, with all that is needed to convert them to addresses and port numbers.
 #[derive(Debug)]
 pub struct Wiring<'a> {
+    /// The node.
+    pub node: &'a NodeId,
+    /// Reads the facts about its calls.
+    pub collector: &'a CallCollector,
     /// The faults.
     pub links: Links,
     /// The node's network location.
@@ -126,10 +135,11 @@ impl Wiring<'_> {
 }
 
 impl NodeNetwork {
-    /// Returns true if there are link faults to apply or to heal.
+    /// Returns true if there are link faults or rules for calls to apply or to heal.
     pub fn has_link_faults(&self, wiring: &Wiring<'_>) -> bool {
         let is_confined = self.links.confined || self.allowed.is_some();
-        is_confined || !self.held.is_empty() || !self.link_faults(wiring).is_empty()
+        let has_calls = !self.calls.is_empty() || !self.intercepted.calls.is_empty();
+        is_confined || has_calls || !self.held.is_empty() || !self.link_faults(wiring).is_empty()
     }
 
     /// Returns true if the node has or needs faults that only an agent can apply or heal.
@@ -152,8 +162,9 @@ impl NodeNetwork {
         };
         let links = self.link_faults(wiring);
         let held = self.apply_link_faults(agent, links).await;
+        let intercepted = self.apply_call_rules(agent, wiring).await;
         let resolved = self.apply_dns_faults(agent).await;
-        found.and(held).and(resolved)
+        found.and(held).and(intercepted).and(resolved)
     }
 
     /// Lets the node reach only these addresses; `None` stands for all. Idempotent.
@@ -203,7 +214,7 @@ impl NodeNetwork {
     /// and bandwidth limits once, where traffic is sent. Clients have no agent, so their delay is added to the answers,
     /// and their bandwidth is limited at the node.
     fn link_faults(&self, wiring: &Wiring<'_>) -> Vec<LinkFault> {
-        let Wiring { links, place, addresses, ports, cluster } = wiring;
+        let Wiring { links, place, addresses, ports, cluster, .. } = wiring;
         let (none, addresses) = (BTreeSet::new(), addresses.all().clone());
         let addresses_of = |peer: &Peer| match peer {
             Peer::Node(id) => addresses.get(id).unwrap_or(&none),
@@ -279,7 +290,9 @@ mod tests {
             ..NetworkLocation::default()
         };
         let (links, ports) = (Links { to, ..Links::default() }, &BTreeMap::new());
-        let wiring = Wiring { links, place, addresses: &addresses, ports, cluster: None };
+        let (node, collector) = (&NodeId::new("n1"), &CallCollector::default());
+        let wiring =
+            Wiring { node, collector, links, place, addresses: &addresses, ports, cluster: None };
         (NodeNetwork::default().link_faults(&wiring), wiring.spares_multicast())
     }
 

@@ -26,6 +26,8 @@ const ACCEPT: u32 = 1;
 const EARLY: i32 = -500;
 /// Priority before connection tracking, and therefore before address translation.
 const UNTRACKED: i32 = -300;
+/// Priority just before the usual translations of destinations.
+const TRANSLATING: i32 = -101;
 
 /// Which packets a table sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +70,8 @@ pub(super) enum Hook<'a> {
     Reroute,
     /// Like `Reroute`, after those chains.
     RerouteLast,
+    /// The first packet of each connection from the node itself, to translate its address.
+    Translate,
 }
 
 /// The fixed part of a message: the address family and the resource ID.
@@ -116,11 +120,12 @@ impl Batch {
                 Hook::Ingress(device) => (0, Some(device)),
                 Hook::Egress(device) => (1, Some(device)),
                 Hook::Input | Hook::FirstInput => (1, None),
-                Hook::Output | Hook::FirstOutput | Hook::Reroute | Hook::RerouteLast => (3, None),
+                _ => (3, None),
             };
             let (priority, kind) = match hook {
                 Hook::Reroute => (UNTRACKED, "route"),
                 Hook::RerouteLast => (UNTRACKED + 1, "route"),
+                Hook::Translate => (TRANSLATING, "nat"),
                 Hook::FirstInput | Hook::FirstOutput => (EARLY - 1, "filter"),
                 _ => (EARLY, "filter"),
             };

@@ -1,6 +1,7 @@
 //! The expressions of a rule, as defined in `linux/netfilter/nf_tables.h`. Each loads a value into a register,
 //! compares a register, or acts on the packet.
 
+mod rewrite;
 mod sets;
 
 use std::net::IpAddr;
@@ -24,8 +25,6 @@ const IGMP: u8 = 2;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 const ICMPV6: u8 = 58;
-/// Offset of the checksum in an IPv4 header.
-const IPV4_CHECKSUM: u32 = 10;
 /// The first ICMPv6 type that manages groups and neighbours.
 const ICMPV6_MANAGEMENT: u8 = 130;
 /// The EtherType of ARP, and the offsets of the sender's and the target's IP address in its frames.
@@ -283,39 +282,6 @@ impl Expressions<'_> {
     pub(super) fn destination_port(&mut self, port: u16, matches: bool) {
         self.payload(Header::Transport, port_offset(End::Destination), 2);
         self.compare(if matches { Compare::Equal } else { Compare::NotEqual }, &port.to_be_bytes());
-    }
-
-    /// Rewrites the source or destination address of a packet; the family must match.
-    pub(super) fn set_address(&mut self, end: End, address: IpAddr) {
-        let (offset, bytes) = address_field(end, address);
-        // The IPv6 header has no checksum, but the transport checksum covers its addresses.
-        let checksum = address.is_ipv4().then_some(IPV4_CHECKSUM);
-        self.set_payload(Header::Network, offset, &bytes, checksum);
-    }
-
-    /// Rewrites the source or destination port of a packet of this protocol.
-    pub(super) fn set_port(&mut self, transport: Transport, end: End, port: u16) {
-        let checksum = Some(transport.checksum());
-        self.set_payload(Header::Transport, port_offset(end), &port.to_be_bytes(), checksum);
-    }
-
-    fn set_payload(&mut self, header: Header, offset: u32, value: &[u8], checksum: Option<u32>) {
-        self.load(value);
-        self.expression("payload", |m| {
-            m.number(5, REGISTER);
-            m.number(2, header as u32);
-            m.number(3, offset);
-            m.number(4, value.len() as u32);
-            m.number(6, u32::from(checksum.is_some()));
-            m.number(7, checksum.unwrap_or(0));
-            // Update the transport checksum too: its pseudo-header contains the addresses.
-            m.number(8, u32::from(matches!(header, Header::Network)));
-        });
-    }
-
-    /// Disables connection tracking for the packet, and therefore address translation.
-    pub(super) fn untracked(&mut self) {
-        self.expression("notrack", |_| {});
     }
 
     /// Matches IPv6 neighbour discovery.

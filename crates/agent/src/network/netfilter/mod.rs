@@ -19,6 +19,7 @@
 mod batch;
 mod confine;
 mod expression;
+mod intercept;
 mod redirect;
 mod rules;
 mod selector;
@@ -27,13 +28,14 @@ mod watch;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use rustix::io::Errno;
 
 use self::batch::{Batch, GET_ELEMENTS, GET_RULE, Hook, Table};
 use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
 use super::protocol::{LinkFault, Transport, Watched};
+use crate::calls::Route;
 use crate::{AgentError, KernelOperation};
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
 pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
@@ -92,6 +94,17 @@ impl Netfilter {
     pub(super) fn redirect(&mut self, redirections: &[Redirection]) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         redirect::write(&mut batch, redirections);
+        self.socket.execute(batch.end())
+    }
+
+    /// Replaces the dependencies whose connections go to these listeners. The link rules stay unchanged.
+    pub(super) fn intercept(
+        &mut self,
+        routes: &[Route],
+        listeners: &[SocketAddr],
+    ) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        intercept::write(&mut batch, routes, listeners);
         self.socket.execute(batch.end())
     }
 

@@ -14,6 +14,9 @@ use crate::network::netlink::{Attributes, Reply};
 
 /// Mark of the connections and queries with which the agent proves a fault.
 pub(in crate::network) const PROBE_MARK: u32 = AGENT_QUERY_MARK + 1;
+/// Mark of the connections that the proxy for dependencies opens for the node.
+pub(in crate::network) const PROXY_MARK: u32 = AGENT_QUERY_MARK + 2;
+pub(super) const OWN_MARKS: [u32; 3] = [AGENT_QUERY_MARK, PROBE_MARK, PROXY_MARK];
 /// The maximum number of counters.
 pub(in crate::network) const COUNTERS_MAX: u32 = 16_384;
 /// TCP flags. A datagram counts as a packet with [`PSH`].
@@ -70,7 +73,7 @@ pub(super) fn write(batch: &mut Batch, listeners: &BTreeSet<u16>, probes: [(Tran
             });
         };
         rule(None, &|e| if is_incoming { e.arrived_on_loopback() } else { e.on_loopback() });
-        for mark in [AGENT_QUERY_MARK, PROBE_MARK] {
+        for mark in OWN_MARKS {
             rule(None, &|e| e.marked(mark));
         }
         for (transport, port) in probes {

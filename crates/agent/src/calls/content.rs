@@ -1,0 +1,142 @@
+//! Reduces the content of a request to the drill's values in it, and to hashes.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::Read;
+
+use flate2::read::GzDecoder;
+use serde_json::Value;
+
+use super::rules::Request;
+use crate::plaintext::Marks;
+use firedrill_record::history::calls::{DependencyCall, IdempotencyKey};
+
+/// How much of a body is searched, before and after it is unpacked.
+const BODY_MAX: usize = 4 << 20;
+const GZIP_START: [u8; 3] = [0x1f, 0x8b, 0x08];
+
+/// A request, until its call ends.
+#[derive(Debug, Default)]
+pub(super) struct Content {
+    /// The method and the path.
+    line: String,
+    /// With names in lower case.
+    headers: Vec<(String, Vec<u8>)>,
+    body: Vec<u8>,
+    is_cut_off: bool,
+}
+
+impl Content {
+    pub fn new<'a>(
+        request: &Request,
+        headers: impl Iterator<Item = (&'a str, &'a [u8])>,
+    ) -> Content {
+        let headers =
+            headers.map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect();
+        Content {
+            line: format!("{} {}", request.method, request.path),
+            headers,
+            ..Content::default()
+        }
+    }
+
+    pub fn add(&mut self, data: &[u8]) {
+        let room = BODY_MAX - self.body.len();
+        self.is_cut_off |= data.len() > room;
+        self.body.extend(&data[..data.len().min(room)]);
+    }
+
+    fn header(&self, name: &str) -> Option<&[u8]> {
+        self.headers
+            .iter()
+            .find(|(own, _)| own.eq_ignore_ascii_case(name))
+            .map(|(_, value)| &value[..])
+    }
+
+    /// Sets the values and the hashes of a call. `salt` differs between runs.
+    pub fn describe(
+        &self,
+        call: &mut DependencyCall,
+        marks: &Marks,
+        salt: &str,
+        key: Option<&IdempotencyKey>,
+    ) {
+        let hash = |parts: &[&[u8]]| {
+            let mut hasher = DefaultHasher::new();
+            (salt, parts).hash(&mut hasher);
+            // Exact in all JSON parsers.
+            hasher.finish() >> 11
+        };
+        let encoding = self.header("content-encoding").or(self.header("grpc-encoding"));
+        let mut unpacked = vec![];
+        // Each message of gRPC is packed on its own.
+        for start in
+            memchr::memmem::find_iter(&self.body, &GZIP_START).filter(|_| encoding.is_some())
+        {
+            let room = (BODY_MAX - unpacked.len()) as u64;
+            let _ = GzDecoder::new(&self.body[start..]).take(room).read_to_end(&mut unpacked);
+        }
+        let body = if unpacked.is_empty() { &self.body } else { &unpacked };
+        let is_unknown = |name: &[u8]| !matches!(name, b"gzip" | b"identity");
+        call.is_partial =
+            self.is_cut_off || unpacked.len() == BODY_MAX || encoding.is_some_and(is_unknown);
+        let headers = self.headers.iter().map(|(_, value)| &value[..]);
+        let parts = headers.chain([self.line.as_bytes(), &self.body, &unpacked]);
+        call.values = parts.flat_map(|part| marks.values(part)).collect();
+        call.values.sort();
+        call.values.dedup();
+        call.hash = hash(&[self.line.as_bytes(), body]);
+        let key = match key {
+            Some(IdempotencyKey::Header(name)) => self.header(name).map(Vec::from),
+            Some(IdempotencyKey::Json(path)) => {
+                json_field(body, path).map(|field| field.to_string().into())
+            }
+            _ => None,
+        };
+        call.key = key.filter(|key| !key.is_empty() && key != b"\"\"").map(|key| hash(&[&key]));
+    }
+}
+
+/// The field at a path such as `$.messages[0].id`.
+fn json_field(body: &[u8], path: &str) -> Option<Value> {
+    let steps = path.trim_start_matches('$').split(['.', '[', ']']).filter(|step| !step.is_empty());
+    let pointer: String = steps.map(|step| format!("/{step}")).collect();
+    let mut json: Value = serde_json::from_slice(body).ok()?;
+    Some(json.pointer_mut(&pointer)?.take()).filter(|field| !field.is_null())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    fn describe(headers: &[(&str, &str)], body: &[u8], key: IdempotencyKey) -> DependencyCall {
+        let request = Request { path: "/fd5f3a9c41v1-2z".into(), ..Request::default() };
+        let mut content =
+            Content::new(&request, headers.iter().map(|(name, value)| (*name, value.as_bytes())));
+        content.add(body);
+        let mut call = DependencyCall::default();
+        content.describe(&mut call, &Marks::new("fd5f3a9c41v".into()), "salt", Some(&key));
+        call
+    }
+
+    #[test]
+    fn values_and_keys_are_found_in_packed_bodies() {
+        let json = br#"{"all": [{"id": 7, "text": "fd5f3a9c41v3-m4-5 fd5f3a9c41v3-t1"}]}"#;
+        let mut packed = flate2::write::GzEncoder::new(vec![], Default::default());
+        packed.write_all(json).unwrap();
+        let key = || IdempotencyKey::Json("$.all[0].id".into());
+        let plain = describe(&[], json, key());
+        assert_eq!((&plain.values, plain.is_partial), (&vec![vec![1, 2], vec![3, 4, 5]], false));
+        assert_eq!(
+            describe(&[("Content-Encoding", "gzip")], &packed.finish().unwrap(), key()),
+            plain
+        );
+        assert!(
+            plain.key.is_some() && describe(&[("Content-Encoding", "br")], b"?", key()).is_partial
+        );
+        let header =
+            |value| describe(&[("key", value)], b"", IdempotencyKey::Header("Key".into())).key;
+        assert!(header("a") == header("a") && header("a") != header("b") && header("").is_none());
+    }
+}

@@ -1,0 +1,88 @@
+//! The proxy between a node and its dependencies. It applies the faults of calls, and records the calls. It runs in the
+//! node's network agent, or for local nodes in the runner.
+//!
+//! | module | content |
+//! |---|---|
+//! | `rules` | which dependency and which faults a request has |
+//! | `log`, `call`, `content` | the facts for the record, one call, and what is kept of its content |
+//! | `connection`, `tls` | find out the protocol of a connection |
+//! | `http1`, `body` | HTTP/1. It forwards the bytes as they are |
+//! | `http2` | HTTP/2 and gRPC. It ends the connection and opens another, because headers depend on earlier ones |
+//! | `stream` | all other protocols |
+//!
+//! Invariant: it decrypts nothing, and no content leaves it. No fault outlasts its rule, except that a connection whose
+//! answer was dropped is reset.
+
+mod body;
+mod call;
+mod connection;
+mod content;
+mod http1;
+mod http2;
+mod log;
+mod rules;
+mod stream;
+mod tls;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
+pub use connection::Connect;
+use log::Log;
+pub use log::{Batch, Report};
+use rules::Table;
+pub use rules::{Route, Rules};
+
+/// The proxy of one node.
+#[derive(Debug, Default)]
+pub struct Interceptor {
+    table: watch::Sender<Arc<Table>>,
+    log: Log,
+}
+
+impl Interceptor {
+    /// Replaces the rules, also for open connections. Idempotent.
+    pub fn set(&self, rules: Rules) {
+        if self.table.borrow().rules != rules {
+            self.table.send_replace(Arc::new(Table::new(rules)));
+        }
+    }
+
+    /// The current rules.
+    pub fn rules(&self) -> Rules {
+        self.table.borrow().rules.clone()
+    }
+
+    /// The name of the dependency that has this address.
+    pub fn dependency_at(&self, address: SocketAddr) -> Option<String> {
+        self.table.borrow().dependencies(address, None).first().map(|name| name.to_string())
+    }
+
+    /// Waits until a dependency has this address, and returns its name.
+    pub async fn await_dependency_at(&self, address: SocketAddr) -> String {
+        let mut changes = self.table.subscribe();
+        loop {
+            if let Some(name) = self.dependency_at(address) {
+                return name;
+            }
+            let _ = changes.changed().await; // the sender lives as long as `self`
+        }
+    }
+
+    /// Records that calls before this time may be missing.
+    pub fn note_gap(&self) {
+        self.log.note_gap();
+    }
+
+    /// Records that connections to a dependency were reset.
+    pub fn note_resets(&self, to: &str, count: u32) {
+        self.log.note_resets(to, count);
+    }
+
+    /// Returns the facts since the previous call. `is_last`: also those of the calls that have not ended.
+    pub fn take(&self, is_last: bool) -> Batch {
+        self.log.take(is_last)
+    }
+}

@@ -1,0 +1,239 @@
+//! Proxies a connection whose requests it cannot read. What the caller sends before the next answer counts as one call.
+//! The current faults apply to each byte.
+
+use std::collections::VecDeque;
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, BytesMut};
+use parking_lot::Mutex;
+use tokio::io::AsyncWriteExt;
+use tokio::net::tcp::OwnedWriteHalf;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use super::connection::{BUFFER_MAX, Context, Reader, Side, Upstream};
+use super::rules::{Effect, Request, Table};
+use super::tls::Records;
+use firedrill_core::condition::{CallAction, CallFault};
+use firedrill_record::history::calls::{DependencyCall, Protocol};
+
+/// How long the first request in TLS waits before its answer is lost, so that the server can first send what ends its
+/// own greeting, such as the settings of HTTP/2.
+const GREETING_TIME: Duration = Duration::from_millis(100);
+
+pub(super) struct Stream<'a> {
+    context: Context<'a>,
+    protocol: Protocol,
+    host: Option<String>,
+    /// The request that has changed the protocol, as to a WebSocket.
+    upgraded: Option<Request>,
+    state: Mutex<State>,
+    /// Cancelled when the caller has closed its side.
+    is_closed: CancellationToken,
+}
+
+#[derive(Default)]
+struct State {
+    /// The rules from which `effect` was computed.
+    table: Option<Arc<Table>>,
+    effect: Effect,
+    /// Whether the current call was recorded as affected.
+    is_recorded: bool,
+    /// Whether the dependency has sent the latest data.
+    is_answered: bool,
+    /// Whether a request was forwarded.
+    has_request: bool,
+    /// The rules under which the connection was recorded as unreadable.
+    unreadable_in: Option<Arc<Table>>,
+}
+
+impl<'a> Stream<'a> {
+    pub fn new(
+        context: Context<'a>,
+        protocol: Protocol,
+        host: Option<String>,
+        upgraded: Option<Request>,
+    ) -> Stream<'a> {
+        let state = State { has_request: upgraded.is_some(), ..State::default() }.into();
+        Stream { context, protocol, host, upgraded, state, is_closed: Default::default() }
+    }
+
+    pub async fn serve(self, caller: &mut Side, upstream: &mut Upstream) -> io::Result<()> {
+        let server = match upstream.get_for(&mut caller.reader).await {
+            Ok(server) => server,
+            Err(error) => {
+                if !caller.reader.buffer.is_empty() {
+                    self.note_unreadable();
+                }
+                return Err(error);
+            }
+        };
+        tokio::select! {
+            biased;
+            result = self.send(&mut caller.reader, &mut server.writer) => result,
+            result = self.receive(&mut server.reader, &mut caller.writer) => result,
+        }
+    }
+
+    fn applies(&self, fault: &CallFault) -> bool {
+        match &self.upgraded {
+            Some(request) => {
+                !matches!(fault.action, CallAction::Answer(_)) && request.is_selected_by(fault)
+            }
+            None => !fault.needs_http(),
+        }
+    }
+
+    /// The effect of the current faults.
+    fn effect(&self) -> Effect {
+        let (table, mut state) =
+            (self.context.interceptor.table.borrow().clone(), self.state.lock());
+        if !state.table.as_ref().is_some_and(|known| Arc::ptr_eq(known, &table)) {
+            let names = table.dependencies(self.context.address, self.host.as_deref());
+            state.effect =
+                Effect::of(table.faults_of(&names).filter(|(_, fault)| self.applies(fault)));
+            (state.table, state.is_recorded) = (Some(table.clone()), false);
+        }
+        state.effect.clone()
+    }
+
+    fn record(&self, name: &str, rules: Vec<u32>, skipped_rules: Vec<u32>) {
+        let mut call = DependencyCall::default();
+        (call.to, call.protocol, call.at) =
+            (name.into(), self.protocol, self.context.interceptor.log.now());
+        (call.ended, call.rules, call.skipped_rules) = (call.at, rules, skipped_rules);
+        self.context.interceptor.log.add(vec![call]);
+    }
+
+    /// Records the current call as one that these faults have affected.
+    fn note_affected(&self, effect: &Effect) {
+        if !std::mem::replace(&mut self.state.lock().is_recorded, true) {
+            let table = self.context.interceptor.table.borrow().clone();
+            for name in table.dependencies(self.context.address, self.host.as_deref()) {
+                self.record(name, effect.rules.clone(), vec![]);
+            }
+        }
+    }
+
+    /// Records the connection once for each set of rules that needs its requests.
+    fn note_unreadable(&self) {
+        let table = self.context.interceptor.table.borrow().clone();
+        if self
+            .state
+            .lock()
+            .unreadable_in
+            .replace(table.clone())
+            .is_some_and(|known| Arc::ptr_eq(&known, &table))
+        {
+            return;
+        }
+        for name in table.dependencies(self.context.address, self.host.as_deref()) {
+            let names = [name];
+            let skipped = table
+                .faults_of(&names)
+                .filter(|(_, fault)| fault.needs_http() && self.upgraded.is_none());
+            let skipped = Vec::from_iter(skipped.map(|(id, _)| *id));
+            if !skipped.is_empty() || table.watches.iter().any(|(watch, _)| watch.to.name == name) {
+                self.record(name, vec![], skipped);
+            }
+        }
+    }
+
+    /// Waits until the current faults have another action.
+    async fn await_end_of(&self, action: CallAction) {
+        let mut changes = self.context.interceptor.table.subscribe();
+        while self.effect().action == action && changes.changed().await.is_ok() {}
+    }
+
+    /// Forwards the caller's data. Returns only with an error.
+    async fn send(&self, caller: &mut Reader, server: &mut OwnedWriteHalf) -> io::Result<()> {
+        let mut handshake = (self.protocol == Protocol::Tls).then(Records::default);
+        while !caller.buffer.is_empty() || caller.fill().await? {
+            self.note_unreadable();
+            {
+                let state = &mut *self.state.lock();
+                state.is_recorded &= !std::mem::take(&mut state.is_answered);
+            }
+            let effect = self.effect();
+            if effect.action >= CallAction::Reset {
+                self.note_affected(&effect);
+                tokio::select! {
+                    biased;
+                    () = std::future::ready(()), if effect.action == CallAction::Reset => {}
+                    () = caller.await_close() => {}
+                    () = self.await_end_of(CallAction::Hang) => continue,
+                }
+                return Err(io::ErrorKind::ConnectionReset.into());
+            }
+            if let Some(length) =
+                handshake.as_mut().and_then(|records| records.find_request(&caller.buffer))
+            {
+                handshake = None;
+                if effect.action == CallAction::LoseAnswer {
+                    server.write_all(&caller.buffer[..length]).await?;
+                    caller.buffer.advance(length);
+                    sleep(GREETING_TIME).await;
+                }
+            }
+            self.state.lock().has_request |= handshake.is_none();
+            server.write_all_buf(&mut caller.buffer).await?;
+        }
+        let _ = server.shutdown().await; // the other direction reports a lost connection
+        self.is_closed.cancel();
+        pending().await
+    }
+
+    /// Forwards the data of the dependency, and returns when both sides have closed.
+    async fn receive(&self, server: &mut Reader, caller: &mut OwnedWriteHalf) -> io::Result<()> {
+        let (mut waiting, mut size, mut is_open) =
+            (VecDeque::<(Instant, BytesMut)>::new(), 0, true);
+        let mut changes = self.context.interceptor.table.subscribe();
+        while is_open || !waiting.is_empty() || !server.buffer.is_empty() {
+            let effect = self.effect();
+            if !server.buffer.is_empty() {
+                self.state.lock().is_answered = true;
+                let is_lost =
+                    effect.action == CallAction::LoseAnswer && self.state.lock().has_request;
+                if is_lost || effect.action >= CallAction::Reset || effect.latency.is_some() {
+                    self.note_affected(&effect);
+                }
+                if is_lost {
+                    self.is_closed
+                        .run_until_cancelled(self.await_end_of(CallAction::LoseAnswer))
+                        .await;
+                }
+                if is_lost || effect.action == CallAction::Reset {
+                    return Err(io::ErrorKind::ConnectionReset.into());
+                }
+                size += server.buffer.len();
+                waiting.push_back((Instant::now(), server.buffer.split()));
+            }
+            let latency = effect.latency.map(|(latency, _)| latency).unwrap_or_default();
+            let due = waiting
+                .front()
+                .filter(|_| effect.action != CallAction::Hang)
+                .map(|(at, _)| *at + latency);
+            if let Some((_, data)) =
+                waiting.pop_front_if(|_| due.is_some_and(|due| due <= Instant::now()))
+            {
+                size -= data.len();
+                caller.write_all(&data).await?;
+                continue;
+            }
+            tokio::select! {
+                biased;
+                has_data = server.fill(), if is_open && size < BUFFER_MAX => {
+                    is_open = has_data.unwrap_or(false);
+                }
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+                _ = changes.changed() => {}
+            }
+        }
+        caller.shutdown().await?;
+        self.is_closed.cancelled().await;
+        Ok(())
+    }
+}

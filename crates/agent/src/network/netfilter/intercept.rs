@@ -1,0 +1,49 @@
+//! Rules that redirect new connections to dependencies to the agent's proxy.
+//!
+//! Unlike those for DNS, they use connection tracking, because the proxy needs the original address, which can be any.
+//! The chain stays after the heal: without it, the kernel would stop translating the connections that are still open.
+
+use std::net::SocketAddr;
+
+use super::batch::{Batch, Hook, Table};
+use super::expression::{End, Transport};
+use super::traffic::{ACK, OWN_MARKS, SYN};
+use crate::calls::Route;
+
+const CHAIN: &str = "intercepting";
+
+/// `listeners`: the proxy's address for each IP version.
+pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr]) {
+    let table = Table::Internet;
+    batch.empty_chain(table, CHAIN, Some(Hook::Translate));
+    for mark in OWN_MARKS {
+        batch.rule(table, CHAIN, "", |e| {
+            e.marked(mark);
+            e.accept();
+        });
+    }
+    batch.rule(table, CHAIN, "", |e| {
+        e.on_loopback();
+        e.accept();
+    });
+    for (route, listener) in
+        routes.iter().flat_map(|route| listeners.iter().map(move |at| (route, at)))
+    {
+        let known =
+            route.addresses.iter().filter(|address| address.is_ipv4() == listener.is_ipv4());
+        let any = route.host.as_ref().map(|(_, port)| (None, *port));
+        for (address, port) in known.map(|address| (Some(address.ip()), address.port())).chain(any)
+        {
+            batch.rule(table, CHAIN, "", |e| {
+                match address {
+                    Some(address) => e.address(End::Destination, address, false),
+                    None => e.version(listener.ip().into(), false),
+                }
+                e.port(Transport::Tcp, End::Destination, port);
+                // Tracking also takes up connections in their middle.
+                e.tcp_flags(SYN | ACK, SYN);
+                e.redirect(listener.port());
+            });
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The proxies for the calls of local nodes to their dependencies, one for each node.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+
+use parking_lot::Mutex;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::calls::{Interceptor, Report, Rules};
+use firedrill_core::condition::Peer;
+use firedrill_record::inventory::NodeId;
+
+/// The name of the callers that have closed their sockets before they could be identified.
+const UNKNOWN: &str = "a node";
+
+/// The proxies of all nodes.
+#[derive(Debug)]
+pub struct Callers {
+    nodes: BTreeMap<NodeId, Interceptor>,
+    /// It has the rules of all nodes.
+    unknown: Interceptor,
+    change: Mutex<()>,
+}
+
+impl Callers {
+    pub(super) fn new(nodes: &[NodeId]) -> Callers {
+        let nodes = nodes.iter().map(|node| (node.clone(), Interceptor::default())).collect();
+        Callers { nodes, unknown: Interceptor::default(), change: Mutex::default() }
+    }
+
+    /// Replaces the rules of a node. Idempotent.
+    pub fn set(&self, node: &NodeId, rules: Rules) {
+        let _change = self.change.lock();
+        self.nodes.get(node).into_iter().for_each(|proxy| proxy.set(rules.clone()));
+        let mut all = Rules::default();
+        for Rules { calls, mut routes } in self.nodes.values().map(Interceptor::rules) {
+            routes.retain(|route| !all.routes.contains(route));
+            all = Rules { calls: all.calls.join(calls), routes: [all.routes, routes].concat() };
+        }
+        self.unknown.set(all);
+    }
+
+    /// See [`Interceptor::take`].
+    pub fn take(&self, is_last: bool) -> Vec<Report> {
+        let all = self.nodes.iter().map(|(node, proxy)| (node.clone(), proxy));
+        let all = all.chain([(NodeId::new(UNKNOWN), &self.unknown)]);
+        all.map(|(node, proxy)| Report::new(node, proxy.take(is_last))).collect()
+    }
+
+    pub(super) fn of(&self, caller: &Peer) -> &Interceptor {
+        match caller {
+            Peer::Node(node) => self.nodes.get(node).unwrap_or(&self.unknown),
+            Peer::Clients | Peer::Outside(_) => &self.unknown,
+        }
+    }
+}
+
+/// The two ends of a new connection within this process.
+pub(super) async fn connected_pair() -> io::Result<(TcpStream, TcpStream)> {
+    let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
+    let outer = TcpStream::connect(listener.local_addr()?).await?;
+    loop {
+        let (inner, from) = listener.accept().await?;
+        if from == outer.local_addr()? {
+            return Ok((outer, inner));
+        }
+    }
+}

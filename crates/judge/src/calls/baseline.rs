@@ -1,0 +1,106 @@
+//! How many calls the operations cause in the steady state.
+//!
+//! Usually some kinds of operations each cause a fixed number of calls. The steady state shows that, and the expected
+//! number for any other time is then exact. Otherwise it is an average, with the error of a random count.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::Facts;
+use crate::load::Point;
+use firedrill_record::history::{Operation, Time};
+
+/// How long after the start of its operation a call may come, without counting as an irregularity.
+const LAG: Duration = Duration::from_millis(100);
+/// All combinations of up to this many kinds of operations are tried.
+const KINDS_MAX: usize = 8;
+/// The fewest calls from which a fixed number follows.
+const CALLS_MIN: usize = 10;
+
+/// A range of numbers.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Expected {
+    pub low: f64,
+    pub middle: f64,
+    pub high: f64,
+}
+
+pub(super) struct Baseline {
+    /// The operations that cause calls: their starts, and the times of their outcomes. Sorted.
+    causes: Vec<(Time, Time)>,
+    /// The calls for each of them.
+    factor: f64,
+    /// The number of calls from which the factor is estimated. `None`: it is exact.
+    sample: Option<f64>,
+}
+
+impl Baseline {
+    /// `None`: the steady state has no call or no operation.
+    pub fn of(facts: &Facts) -> Option<Baseline> {
+        let (from, to) = (facts.load.started_at, facts.load.first_fault);
+        let started = facts.load.points.iter().filter_map(|point| match point {
+            Point::Started(operation) => Some(*operation),
+            Point::Dropped(_) => None,
+        });
+        let all: Vec<&Operation> = started.collect();
+        let (steady, calls) = (
+            &all[..all.partition_point(|operation| operation.invoked < to)],
+            facts.between(from, to),
+        );
+        let kind = |operation: &Operation| facts.run.operation_name(&operation.call);
+        let kinds =
+            Vec::from_iter(BTreeSet::from_iter(steady.iter().map(|operation| kind(operation))));
+        let bit = |operation: &Operation| {
+            kinds
+                .iter()
+                .position(|known| *known == kind(operation))
+                .filter(|at| *at < KINDS_MAX)
+                .map_or(0, |at| 1 << at)
+        };
+        let bits =
+            Vec::from_iter(steady.iter().map(|operation| (operation.invoked, bit(operation))));
+        // By how many calls the counts of a combination differ, beyond those that may still be on their way.
+        let fit = |mask: u32| {
+            let starts =
+                Vec::from_iter(bits.iter().filter(|(_, bit)| bit & mask != 0).map(|(at, _)| *at));
+            let factor = (calls.len() as f64 / starts.len() as f64).round();
+            let owed = |at: Time| factor * starts.partition_point(|start| *start <= at) as f64;
+            let times = calls.iter().map(|call| call.at).chain([to]);
+            let error = |(before, at): (usize, Time)| {
+                (before as f64 - owed(at)).max(owed(at - LAG) - factor - before as f64)
+            };
+            let error = times.enumerate().map(error).fold(0.0, f64::max);
+            (factor >= 1.0 && error <= factor && calls.len() >= CALLS_MIN)
+                .then_some((error, mask, factor))
+        };
+        let fits = (1..1 << kinds.len().min(KINDS_MAX)).filter_map(fit);
+        let (mask, factor, sample) = match fits.min_by(|a, b| a.0.total_cmp(&b.0)) {
+            Some((_, mask, factor)) => (Some(mask), factor, None),
+            None => (None, calls.len() as f64 / steady.len() as f64, Some(calls.len() as f64)),
+        };
+        let causes =
+            all.iter().filter(|operation| mask.is_none_or(|mask| bit(operation) & mask != 0));
+        let causes = causes
+            .map(|operation| (operation.invoked, operation.returned.unwrap_or(facts.ended)))
+            .collect();
+        (!calls.is_empty() && !steady.is_empty()).then_some(Baseline { causes, factor, sample })
+    }
+
+    /// Whether the number of calls follows from the operations.
+    pub fn is_exact(&self) -> bool {
+        self.sample.is_none()
+    }
+
+    /// The calls that the operations of this time would have caused in the steady state. Those that are in progress at
+    /// its start count, too.
+    pub fn expected(&self, from: Time, to: Time) -> Expected {
+        let [earlier, all] =
+            [from - LAG, to].map(|time| self.causes.partition_point(|(start, _)| *start < time));
+        let in_progress = self.causes[..earlier].iter().filter(|(_, end)| *end > from).count();
+        let middle = self.factor * (all.saturating_sub(earlier) + in_progress) as f64;
+        let error = self
+            .sample
+            .map_or(1.0, |sample| 1.0 + 2.0 * (1.0 / sample + 1.0 / middle.max(1.0)).sqrt());
+        Expected { low: middle / error, middle, high: middle * error }
+    }
+}

@@ -1,0 +1,187 @@
+//! The check `calls`, and whether each fault `dependency` has met the system's own calls.
+//!
+//! | module | content |
+//! |---|---|
+//! | `faults` | the case of each fault |
+//! | `baseline` | how many calls the operations cause in the steady state |
+//! | `amplification`, `waits`, `guarantee` | `at_most`, `retry_after` and `guarantee` |
+
+mod amplification;
+mod baseline;
+mod faults;
+mod guarantee;
+mod text;
+mod waits;
+
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claim::{Claim, Doubt, combine};
+use crate::delivery::DeliveryGuarantee;
+use crate::load::Load;
+use crate::requirement::{Drill, Requirement};
+use crate::window::Window;
+use crate::{Code, Finding};
+pub(crate) use faults::cases;
+use firedrill_record::history::Time;
+use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
+use firedrill_record::history::run::Run;
+use firedrill_record::quantity::Span;
+
+/// The parameters of `calls`.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CallsCheck {
+    /// A name in `dependencies`.
+    pub to: String,
+    /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x.
+    pub at_most: Option<Factor>,
+    /// Callers must wait as long as `Retry-After` tells them to. Default: false.
+    #[serde(default)]
+    pub retry_after: bool,
+    /// How often the dependency must accept a call with the value of each acknowledged write.
+    pub guarantee: Option<DeliveryGuarantee>,
+    /// Calls with the same key count once: {header: Idempotency-Key}, or {json: notification.id}.
+    pub idempotency_key: Option<IdempotencyKey>,
+    /// The time for that call, from the acknowledgement, or from the heal of a fault in between. Default: 10s.
+    pub within: Option<Span>,
+}
+
+/// A factor of at least 1, such as 3x.
+#[derive(Debug, Clone, Copy, PartialEq, Deserialize, JsonSchema)]
+#[serde(try_from = "String")]
+pub struct Factor(#[schemars(with = "String")] f64);
+
+impl TryFrom<String> for Factor {
+    type Error = String;
+    fn try_from(written: String) -> Result<Factor, String> {
+        let number = written
+            .trim()
+            .strip_suffix(['x', 'X', '×'])
+            .and_then(|number| number.trim().parse().ok());
+        number
+            .filter(|factor| (1.0..1e6).contains(factor))
+            .map(Factor)
+            .ok_or_else(|| text::invalid_factor(&written))
+    }
+}
+
+impl CallsCheck {
+    /// The time in which the call for a write must be accepted.
+    pub fn within(&self) -> Duration {
+        self.within.map_or(Duration::from_secs(10), |within| within.0)
+    }
+}
+
+/// The calls to one dependency during a load.
+struct Facts<'a> {
+    check: &'a CallsCheck,
+    run: &'a Run,
+    load: Load<'a>,
+    /// The HTTP requests, in the order of their starts.
+    calls: Vec<&'a DependencyCall>,
+    /// The end of the observation.
+    ended: Time,
+    /// Why calls may be missing at any time.
+    blind: Option<Doubt>,
+}
+
+impl<'a> Facts<'a> {
+    fn new(check: &'a CallsCheck, run: &'a Run) -> Option<Facts<'a>> {
+        let (load, ended) = (Load::from_record(&run.record)?, run.calls.ended?);
+        run.calls.watches.get(&check.to)?;
+        let (calls, others): (Vec<_>, Vec<_>) = run
+            .calls
+            .to(&check.to)
+            .into_iter()
+            .partition(|(_, call)| call.protocol == Protocol::Http);
+        let unreadable = others
+            .first()
+            .map(|(node, call)| (Code::CallsUnreadable, text::unreadable(node, call)));
+        let first_size = |group: &String| {
+            run.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
+        };
+        let grown =
+            run.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group));
+        let blind =
+            unreadable.or(grown.map(|sample| (Code::CallsMissed, text::grown(&sample.group))));
+        Some(Facts {
+            check,
+            run,
+            load,
+            calls: calls.into_iter().map(|(_, call)| call).collect(),
+            ended,
+            blind,
+        })
+    }
+
+    /// The calls that started in this time.
+    fn between(&self, from: Time, to: Time) -> &[&'a DependencyCall] {
+        let [from, to] =
+            [from, to.max(from)].map(|time| self.calls.partition_point(|call| call.at < time));
+        &self.calls[from..to]
+    }
+
+    /// Why calls of this time may be missing.
+    fn doubt(&self, from: Time, to: Time) -> Option<Doubt> {
+        let gap = || self.run.calls.gap(from, to).map(|node| (Code::CallsMissed, text::gap(node)));
+        self.blind.clone().or_else(gap)
+    }
+
+    /// Why nothing would have shown too many calls.
+    fn doubt_of_load(&self) -> Option<Doubt> {
+        let unmet = Window::first_without_witness(&self.load);
+        let unmet = unmet.map(|fault| (Code::NoWitness, crate::describe::no_witness(fault)));
+        self.doubt(self.load.started_at, self.ended).or(unmet)
+    }
+}
+
+/// The result of a count of violations. A doubt replaces the summary of a pass.
+fn conclude(violations: usize, violation: Code, summary: String, doubt: Option<Doubt>) -> Finding {
+    let (code, reason) = doubt.unzip();
+    let summary = reason.filter(|_| violations == 0).unwrap_or(summary);
+    Claim::violations(violations).without_witnesses(code).finding(violation, summary)
+}
+
+impl Requirement for CallsCheck {
+    fn name(&self) -> &'static str {
+        "calls"
+    }
+
+    fn case_name(&self) -> String {
+        format!("calls to {}", self.to)
+    }
+
+    fn needs_fault(&self) -> bool {
+        self.guarantee.is_none() && !self.retry_after
+    }
+
+    fn measure(&self, drill: Drill) -> Finding {
+        let Some(facts) = Facts::new(self, drill.run) else {
+            return Finding::new(Code::CallsMissed, text::not_recorded(&self.to));
+        };
+        if facts.calls.is_empty() {
+            let (code, summary) =
+                facts.blind.unwrap_or_else(|| (Code::NoCalls, text::no_calls(&self.to)));
+            return Finding::new(code, summary);
+        }
+        let parts = [
+            self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
+            self.at_most
+                .filter(|_| !drill.run.record.faults.is_empty())
+                .map(|Factor(limit)| amplification::judge(&facts, limit)),
+            self.retry_after.then(|| waits::judge(&facts)),
+        ];
+        let parts = Vec::from_iter(parts.into_iter().flatten());
+        let (code, deciding) = combine(&parts, |part| part.code);
+        let worst = parts.iter().filter(|part| part.verdict == code.verdict());
+        let mut finding = deciding.cloned().unwrap_or_else(|| Finding::new(code, ""));
+        finding.summary = Vec::from_iter(worst.map(|part| part.summary.as_str())).join("; ");
+        finding.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
+        finding.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
+        finding.with_figure("calls", facts.calls.len() as f64)
+    }
+}

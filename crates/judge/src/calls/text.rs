@@ -1,0 +1,194 @@
+//! The sentences of `calls`, and of the cases of the fault `dependency`.
+
+use super::Facts;
+use super::amplification::Period;
+use super::guarantee::Write;
+use super::waits::Retry;
+use crate::Code;
+use crate::describe::{self, count, millis};
+use firedrill_record::history::Record;
+use firedrill_record::history::calls::{DependencyCall, Protocol};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
+
+/// How many writes the evidence shows.
+pub const EXAMPLES_MAX: usize = 10;
+
+pub const NONE_INJECTED: &str = "no fault was injected";
+pub const ALIKE: &str = "the calls cannot be told apart, and their number varies, so an early \
+    retry would not show; set `idempotency_key` to a header or field that a retry keeps";
+pub const UNANSWERED: &str = "a call reached the dependency, and ended before its answer, so it is \
+    unknown whether the dependency carried it out; use `lose: answer`, which waits for that";
+pub const ENDED_EARLY: &str = "the drill ended before `within` had passed";
+pub const PARTIAL: &str = "a call was larger than 4 MiB or compressed with another method than \
+    gzip, so its values are unknown";
+pub const NO_WRITE: &str = "no write was acknowledged";
+pub const SPARED: &str = "no fault of this dependency met a call for a write; check its `path`, \
+    `method` and `from`, or make it longer";
+
+pub fn invalid_factor(written: &str) -> String {
+    format!("expected a factor of at least 1x, such as 3x, found `{written}`")
+}
+
+pub fn not_recorded(to: &str) -> String {
+    format!("the run has no complete record of the calls to {to}")
+}
+
+pub fn no_calls(to: &str) -> String {
+    format!("no node called {to}; check its host or group, and its port")
+}
+
+pub fn no_baseline(to: &str) -> String {
+    format!(
+        "no node called {to} before the first fault, so there is nothing to compare with; start \
+         the fault later"
+    )
+}
+
+pub fn unreadable(node: &NodeId, call: &DependencyCall) -> String {
+    let how = if call.protocol == Protocol::Tls {
+        "with TLS, which firedrill does not decrypt"
+    } else {
+        "with another protocol than HTTP"
+    };
+    format!(
+        "{node} calls {} {how}; only `latency`, `hang`, `reset` and `lose` for all calls work \
+         there",
+        call.to
+    )
+}
+
+pub fn grown(group: &str) -> String {
+    format!(
+        "group {group} grew, and the calls of its added members were not seen; keep its size fixed"
+    )
+}
+
+pub fn gap(node: &NodeId) -> String {
+    format!(
+        "{node} may have made calls while it had no agent, as after its start; drill its \
+         replacement without this check"
+    )
+}
+
+pub fn unmatched(to: &str, others: usize) -> String {
+    match others {
+        0 => format!(
+            "it matched no call to {to}; check the host or group, the port, `from`, `path` and \
+             `method`, or make it longer"
+        ),
+        _ => format!(
+            "it matched none of {} to {to}; check `from`, `path`, `method` and `share`",
+            count(others, "call")
+        ),
+    }
+}
+
+pub fn matched(to: &str, calls: usize, resets: usize) -> String {
+    let resets = (resets > 0)
+        .then(|| format!("; for that, firedrill reset {}", count(resets, "open connection")));
+    format!("it affected {} to {to}{}", count(calls, "call"), resets.unwrap_or_default())
+}
+
+pub fn amplification(period: &Period, limit: f64, code: Code) -> String {
+    let Period { calls, expected, fault, is_after } = period;
+    let [factor, low, high] =
+        [expected.middle, expected.high, expected.low].map(|expected| period.factor(expected));
+    let when = format!("{} {}", if *is_after { "after" } else { "during" }, describe::fault(fault));
+    match code {
+        Code::TooUncertain => format!(
+            "between {low:.1}x and {high:.1}x the calls of the steady state {when}, limit \
+             {limit}x; a higher rate, or a longer time before the fault, narrows that"
+        ),
+        _ => format!(
+            "{factor:.2}x the calls of the steady state {when}: {calls} in place of {:.0}, limit \
+             {limit}x",
+            expected.middle
+        ),
+    }
+}
+
+fn wait(call: &DependencyCall) -> String {
+    millis(call.retry_after.unwrap_or_default().as_secs_f64() * 1e3)
+}
+
+pub fn too_early(early: usize, all: usize, (told, next): &Retry) -> String {
+    let waited = millis(next.at.since(told.ended).as_secs_f64() * 1e3);
+    format!(
+        "{early} of {} that were told to wait came again too early: the first at {}, after \
+         {waited} in place of {}",
+        count(all, "call"),
+        next.at,
+        wait(told)
+    )
+}
+
+pub fn too_many_in_wait(told: &DependencyCall, calls: usize, expected: f64) -> String {
+    format!(
+        "callers did not wait: the {} after the first `Retry-After` had {calls} calls, where new \
+         operations cause {expected:.0}",
+        wait(told)
+    )
+}
+
+pub fn nobody_told(to: &str, is_short: bool) -> String {
+    match is_short {
+        true => {
+            "the drill ended before the first wait did; lower `Retry-After`, or raise `recover`"
+                .into()
+        }
+        false => format!(
+            "no answer of {to} told a caller to wait; give a fault `status: 429` and `headers: \
+             {{Retry-After: 2}}`"
+        ),
+    }
+}
+
+pub fn waited(told: usize, retries: usize) -> String {
+    format!(
+        "of {} that were told to wait, none came again too early, and {retries} in time",
+        count(told, "call")
+    )
+}
+
+pub fn no_values(to: &str, calls: usize) -> String {
+    format!(
+        "none of {} to {to} has a value of the drill; `guarantee` needs calls that carry the \
+         text of their write",
+        count(calls, "call")
+    )
+}
+
+pub fn guarantee(
+    facts: &Facts,
+    acknowledged: usize,
+    lost: &[&Write],
+    repeated: &[&Write],
+) -> String {
+    let (within, writes) = (Span(facts.check.within()), count(acknowledged, "acknowledged write"));
+    let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
+    let late = if late > 0 { format!(" ({late} came later)") } else { String::new() };
+    let has_no_key = facts.check.idempotency_key.is_some()
+        && repeated.iter().any(|write| write.calls.iter().all(|call| call.key.is_none()));
+    let hint = if has_no_key { ", without the `idempotency_key`" } else { "" };
+    let lost = (!lost.is_empty())
+        .then(|| format!("{} had no accepted call within {within}{late}", lost.len()));
+    let repeated = (!repeated.is_empty())
+        .then(|| format!("{} had several accepted calls{hint}", repeated.len()));
+    match Vec::from_iter(lost.into_iter().chain(repeated)).join(", and ") {
+        none if none.is_empty() => {
+            format!("each of {writes} had one accepted call within {within}")
+        }
+        parts => format!("of {writes}, {parts}"),
+    }
+}
+
+pub fn example(record: &Record, write: &Write) -> String {
+    let times = Vec::from_iter(write.accepted().take(EXAMPLES_MAX).map(|call| call.at.to_string()));
+    let calls = if times.is_empty() {
+        "no call accepted".into()
+    } else {
+        format!("accepted at {}", times.join(", "))
+    };
+    format!("{}: {calls}", describe::operation(record, write.operation))
+}

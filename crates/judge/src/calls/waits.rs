@@ -1,0 +1,95 @@
+//! `retry_after`: a caller repeats a call no earlier than its answer told it to.
+//!
+//! A repetition has the same values, the same idempotency key, or the same content. If calls cannot be told apart, the
+//! first wait must have no more of them than its own operations cause.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
+
+use super::baseline::Baseline;
+use super::{Facts, conclude, text};
+use crate::describe;
+use crate::{Code, Finding};
+use firedrill_record::history::Time;
+use firedrill_record::history::calls::{DependencyCall, Value};
+
+/// By how much a caller's timer may be early.
+const TOLERANCE: Duration = Duration::from_millis(20);
+/// How many contents may recur without a retry, as those of health checks do.
+const RECURRING_MAX: usize = 2;
+
+#[derive(PartialEq, Eq, Hash)]
+enum Identity<'a> {
+    Value(&'a Value),
+    Key(u64),
+    Content(u64),
+}
+
+/// A call that was told to wait, and its next repetition.
+pub(super) type Retry<'a> = (&'a DependencyCall, &'a DependencyCall);
+
+fn retries<'a>(facts: &Facts<'a>) -> Vec<Retry<'a>> {
+    let (mut seen, mut recurring) = (BTreeSet::new(), BTreeSet::new());
+    for call in facts.calls.iter().filter(|call| call.answer.is_success()) {
+        recurring.extend((!seen.insert(call.hash)).then_some(call.hash));
+    }
+    let (mut waiting, mut all) = (HashMap::<Identity, &DependencyCall>::new(), vec![]);
+    for call in facts.calls.iter().copied() {
+        let is_unique = call.values.is_empty()
+            && recurring.len() <= RECURRING_MAX
+            && !recurring.contains(&call.hash);
+        let others = call
+            .key
+            .map(Identity::Key)
+            .into_iter()
+            .chain(is_unique.then_some(Identity::Content(call.hash)));
+        let mut earlier = None;
+        for identity in call.values.iter().map(Identity::Value).chain(others) {
+            // A call that started before the answer does not follow from it.
+            earlier =
+                earlier.or(waiting.get(&identity).copied().filter(|told| told.ended <= call.at));
+            match call.retry_after {
+                Some(_) => waiting.insert(identity, call),
+                None => waiting.remove(&identity),
+            };
+        }
+        all.extend(earlier.map(|told| (told, call)));
+    }
+    all
+}
+
+fn end_of_wait(told: &DependencyCall) -> Time {
+    told.ended + told.retry_after.unwrap_or_default().saturating_sub(TOLERANCE)
+}
+
+pub(super) fn judge(facts: &Facts) -> Finding {
+    let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
+    let told = Vec::from_iter(told.filter(|call| call.at >= facts.load.started_at));
+    let retries = retries(facts);
+    let early = Vec::from_iter(retries.iter().filter(|(told, next)| next.at < end_of_wait(told)));
+    if let Some(first) = early.first() {
+        let fault = describe::overlapping(facts.load.record, first.0.at, first.0.ended);
+        let summary = text::too_early(early.len(), told.len(), first);
+        return Finding::new(Code::RetriedTooEarly, summary)
+            .during(fault)
+            .with_figure("early_retries", early.len() as f64);
+    }
+    let Some(first) = told.iter().find(|call| end_of_wait(call) <= facts.ended) else {
+        return Finding::new(Code::NoCalls, text::nobody_told(&facts.check.to, !told.is_empty()));
+    };
+    let mut doubt = facts.doubt(first.at, facts.ended);
+    if retries.is_empty() && told.iter().any(|call| call.values.is_empty()) {
+        let (from, to) = (first.ended, end_of_wait(first));
+        let (baseline, calls) = (Baseline::of(facts), facts.between(from, to).len());
+        let expected = baseline.as_ref().map(|baseline| baseline.expected(from, to));
+        if let Some(expected) = expected.filter(|expected| calls as f64 > expected.high + 1.0) {
+            return Finding::new(
+                Code::RetriedTooEarly,
+                text::too_many_in_wait(first, calls, expected.middle),
+            );
+        }
+        let is_exact = baseline.is_some_and(|baseline| baseline.is_exact());
+        doubt = doubt.or((!is_exact).then(|| (Code::TooUncertain, text::ALIKE.into())));
+    }
+    conclude(0, Code::RetriedTooEarly, text::waited(told.len(), retries.len()), doubt)
+}

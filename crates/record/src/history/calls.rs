@@ -1,0 +1,227 @@
+//! The calls that nodes have made to their dependencies. Of a call's content, only hashes and the drill's own values
+//! are kept.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Call, Time};
+use crate::inventory::NodeId;
+
+/// The numbers in a value of the drill: its key, and then its element, or the sender and the sequence of its message.
+pub type Value = Vec<i64>;
+
+/// The value that an operation writes, if it is unique.
+pub fn value_of(call: &Call) -> Option<Value> {
+    match *call {
+        Call::Insert { key, element } | Call::Enqueue { key, element } => {
+            Some(vec![key.into(), element])
+        }
+        Call::Append { key, message } => {
+            Some([key, message.sender, message.sequence].map(i64::from).into())
+        }
+        _ => None,
+    }
+}
+
+/// Where a request has the key by which a dependency recognizes its repetitions.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum IdempotencyKey {
+    /// In this header.
+    Header(String),
+    /// In this field of a JSON body, such as `notification.event_id`.
+    Json(String),
+}
+
+/// A request. If its protocol is not HTTP, it is the data that the caller sent before the next answer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct DependencyCall {
+    /// The name of the dependency.
+    pub to: String,
+    /// Its start.
+    pub at: Time,
+    /// When the caller got its answer, or the call ended without one.
+    pub ended: Time,
+    /// Its protocol.
+    pub protocol: Protocol,
+    /// The IDs of the rules of faults that have affected it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<u32>,
+    /// The IDs of the rules that need HTTP, and so could not affect it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped_rules: Vec<u32>,
+    /// What the caller got.
+    pub answer: Answer,
+    /// What the dependency did.
+    pub acceptance: Acceptance,
+    /// How long the answer told the caller to wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after: Option<Duration>,
+    /// The drill's values in it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<Value>,
+    /// Whether a part of it could not be searched for them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
+    /// A hash of its idempotency key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<u64>,
+    /// A hash of its method, its path and its body.
+    pub hash: u64,
+}
+
+/// The protocol of a call.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Protocol {
+    /// HTTP/1, HTTP/2 or gRPC in clear text.
+    #[default]
+    Http,
+    /// Any protocol inside TLS.
+    Tls,
+    /// Another one.
+    Other,
+}
+
+/// What a caller got.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Answer {
+    /// Nothing: the caller gave up, or its connection ended.
+    #[default]
+    None,
+    /// This status of HTTP.
+    Status(u16),
+    /// This status of gRPC.
+    Grpc(u8),
+}
+
+impl Answer {
+    /// Whether it reports a success.
+    pub fn is_success(self) -> bool {
+        matches!(self, Answer::Status(200..300) | Answer::Grpc(0))
+    }
+}
+
+/// Whether a dependency has accepted a call.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Acceptance {
+    /// The call did not reach it, or it answered with an error.
+    #[default]
+    No,
+    /// The call was sent, and no answer came.
+    Unknown,
+    /// It answered with a success, even if the caller did not get that.
+    Yes,
+}
+
+/// What was seen at one caller.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant says what its fields are")]
+pub enum CallFact {
+    /// A call.
+    Call(DependencyCall),
+    /// firedrill has reset this `count` of open connections or streams `to` a dependency, to affect or to see them.
+    Reset { to: String, at: Time, count: u32 },
+    /// Calls between these times may be missing.
+    Gap { from: Time, until: Time },
+}
+
+impl CallFact {
+    /// Moves its times to the drill's clock, which shows `now` when their own clock has this `age`.
+    pub fn shift(&mut self, now: Time, age: Duration) {
+        let times = match self {
+            CallFact::Call(call) => vec![&mut call.at, &mut call.ended],
+            CallFact::Reset { at, .. } => vec![at],
+            CallFact::Gap { from, until } => vec![from, until],
+        };
+        times.into_iter().for_each(|time| *time = now + time.since(Time::ZERO) - age);
+    }
+}
+
+/// A line of the record about calls.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "each variant says what its fields are")]
+pub enum CallObservation {
+    /// All calls `to` this dependency are recorded, with this `key`.
+    Watch { to: String, key: Option<IdempotencyKey> },
+    /// The `fault` at this position of the plan is the `rule` with this ID, for the calls `to` a dependency.
+    Rule { fault: u32, rule: u32, to: String },
+    /// What was seen at a `node`.
+    Facts { node: NodeId, facts: Vec<CallFact> },
+    /// The observation ends at this time.
+    End(Time),
+}
+
+/// All that a run has recorded about calls.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Calls {
+    /// The dependencies whose calls were all recorded, each with the place of its idempotency key.
+    pub watches: BTreeMap<String, Option<IdempotencyKey>>,
+    /// The rule and the dependency of each fault `dependency`, by its position in the plan.
+    pub rules: BTreeMap<u32, (u32, String)>,
+    /// The facts, each with its caller.
+    pub facts: Vec<(NodeId, CallFact)>,
+    /// The end of the observation. `None`: the drill ended early.
+    pub ended: Option<Time>,
+}
+
+impl Calls {
+    /// Adds a line.
+    pub fn add(&mut self, observation: CallObservation) {
+        match observation {
+            CallObservation::Watch { to, key } => drop(self.watches.insert(to, key)),
+            CallObservation::Rule { fault, rule, to } => drop(self.rules.insert(fault, (rule, to))),
+            CallObservation::Facts { node, facts } => {
+                self.facts.extend(facts.into_iter().map(|fact| (node.clone(), fact)));
+            }
+            CallObservation::End(at) => self.ended = Some(at),
+        }
+    }
+
+    /// The calls to a dependency with their callers, in the order of their starts.
+    pub fn to(&self, name: &str) -> Vec<(&NodeId, &DependencyCall)> {
+        let all = self.facts.iter().filter_map(|(node, fact)| match fact {
+            CallFact::Call(call) if call.to == name => Some((node, call)),
+            _ => None,
+        });
+        let mut all = Vec::from_iter(all);
+        all.sort_by_key(|(_, call)| call.at);
+        all
+    }
+
+    /// How many connections to a dependency firedrill has reset between two times.
+    pub fn resets(&self, name: &str, from: Time, until: Time) -> usize {
+        let counts = self.facts.iter().map(|(_, fact)| match fact {
+            CallFact::Reset { to, at, count } if to == name && (from..=until).contains(at) => {
+                *count as usize
+            }
+            _ => 0,
+        });
+        counts.sum()
+    }
+
+    /// A node whose calls may be missing at some time between these two.
+    pub fn gap(&self, start: Time, end: Time) -> Option<&NodeId> {
+        let overlaps = |fact: &CallFact| match fact {
+            CallFact::Gap { from, until } => *from <= end && *until >= start,
+            _ => false,
+        };
+        self.facts.iter().find(|(_, fact)| overlaps(fact)).map(|(node, _)| node)
+    }
+}

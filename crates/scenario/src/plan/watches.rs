@@ -1,0 +1,56 @@
+//! The conditions with which nodes record their calls for the check `calls`.
+
+use std::collections::BTreeMap;
+
+use super::UnsupportedReason;
+use crate::Scenario;
+use crate::error::{FaultError, PlanError};
+use crate::fault::{At, Leaders, Place, SeededRng};
+use firedrill_core::condition::{Calls, Condition, Watch};
+use firedrill_judge::calls::CallsCheck;
+use firedrill_record::inventory::{Inventory, NodeId};
+
+type Conditions = BTreeMap<NodeId, Condition>;
+
+/// Those of one check. Their marks are empty, because only the drill knows them.
+pub(super) fn of(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    (place, check): (Place, &CallsCheck),
+) -> Result<Conditions, FaultError> {
+    let (leaders, name) = (Leaders::new(), At { value: check.to.clone(), place });
+    let (to, _, callers) =
+        scenario.selector(inventory, &leaders, SeededRng::new(0, "")).dependency(&name)?;
+    let mut same = scenario.call_checks().filter(|(_, other)| other.to == check.to);
+    let key = same.find_map(|(_, other)| other.idempotency_key.clone());
+    let calls =
+        Calls { watches: [Watch { to, mark: String::new(), key }].into(), ..Calls::default() };
+    let condition = Condition { calls, ..Condition::default() };
+    Ok(callers.into_iter().map(|node| (node, condition.clone())).collect())
+}
+
+/// Those of all checks. Adds an error for each that the target does not support.
+pub(super) fn all(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    unsupported: &UnsupportedReason,
+    errors: &mut Vec<(Place, PlanError)>,
+) -> Conditions {
+    let mut all = Conditions::new();
+    for (place, check) in scenario.call_checks() {
+        // An unknown group has an error of its own.
+        let conditions = of(scenario, inventory, (place, check)).unwrap_or_default();
+        if let Some(reason) =
+            conditions.iter().find_map(|(node, condition)| unsupported(node, condition))
+        {
+            let error =
+                FaultError::Unsupported { target: scenario.target.kind().to_string(), reason };
+            errors.push((place, PlanError::Fault { fault: "calls", error }));
+        }
+        for (node, condition) in conditions {
+            let known = all.remove(&node).unwrap_or_default();
+            all.insert(node, known.join(condition));
+        }
+    }
+    all
+}

@@ -1,0 +1,226 @@
+//! An API that calls a provider once for each write, in the background. The provider answers with errors, or loses its
+//! answers. Its calls are simulated whenever the drill changes or reads something.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+use firedrill::condition::{CallAction, CallFault, Condition};
+use firedrill::drill::Options;
+use firedrill::history::calls::{Acceptance, Answer, CallFact, DependencyCall, Value, value_of};
+use firedrill::history::run::Run;
+use firedrill::history::{Call, Reply, Time};
+use firedrill::inventory::NodeId;
+
+use super::platform::{Behavior, Platform};
+use crate::simulator::dice::Dice;
+use crate::simulator::drill::{self, Drill};
+use crate::simulator::truth::{Reality, Truth};
+use crate::simulator::{self, Millis, Simulation, duration};
+
+const FAULT_AT: Millis = 5_000.0;
+/// How long the API waits for an answer, and how long a fault tells it to wait.
+const TIMEOUT: Millis = 500.0;
+const RETRY_AFTER: Millis = 2_000.0;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Defect {
+    RetriesWithoutPause,
+    /// It pauses, but for less than it was told.
+    IgnoresRetryAfter,
+    NoRetry,
+    NoKey,
+    NewKeyForEachAttempt,
+    SameKeyForAll,
+}
+
+pub const DEFECTS: [Defect; 6] = [
+    Defect::RetriesWithoutPause,
+    Defect::IgnoresRetryAfter,
+    Defect::NoRetry,
+    Defect::NoKey,
+    Defect::NewKeyForEachAttempt,
+    Defect::SameKeyForAll,
+];
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    seed: u64,
+    defect: Option<Defect>,
+    rate: f64,
+    length: Millis,
+    loses_answers: bool,
+    /// Whether the calls have the values of their writes. If not, nothing tells them apart.
+    has_values: bool,
+    at_most: f64,
+}
+
+#[derive(Default)]
+struct State {
+    fault: Option<CallFault>,
+    /// The values to send, by the times of their next attempts and their numbers.
+    queue: BTreeMap<(u64, u64), Value>,
+    /// How often the provider has carried out each write.
+    counts: Vec<usize>,
+    keys: BTreeSet<u64>,
+    attempts: u64,
+    early_retries: usize,
+    /// The calls and the writes during the fault.
+    during: [f64; 2],
+    facts: Vec<CallFact>,
+}
+
+struct Api(Setup, Mutex<State>);
+
+impl State {
+    fn advance(&mut self, setup: &Setup, now: Millis) {
+        while let Some(next) = self.queue.first_entry().filter(|next| next.key().0 as Millis <= now)
+        {
+            let ((at, write), value) = next.remove_entry();
+            self.attempts += 1;
+            let key = match setup.defect {
+                Some(Defect::NoKey) => None,
+                Some(Defect::NewKeyForEachAttempt) => Some(self.attempts),
+                Some(Defect::SameKeyForAll) => Some(0),
+                _ => Some(write),
+            };
+            let mut call = DependencyCall::default();
+            (call.to, call.at, call.key) =
+                ("push".into(), Time(at * 1_000_000), key.filter(|_| setup.has_values));
+            (call.ended, call.rules) = (call.at, self.fault.iter().map(CallFault::id).collect());
+            call.values.extend(setup.has_values.then(|| value.clone()));
+            match self.fault.as_ref().map(|fault| &fault.action) {
+                Some(CallAction::Answer(_)) => {
+                    (call.answer, call.retry_after) =
+                        (Answer::Status(429), Some(duration(RETRY_AFTER)))
+                }
+                action => {
+                    call.acceptance = Acceptance::Yes;
+                    call.answer = if action.is_none() { Answer::Status(200) } else { Answer::None };
+                    self.counts[write as usize] +=
+                        usize::from(key.is_none_or(|key| self.keys.insert(key)));
+                }
+            }
+            let pause = match setup.defect {
+                Some(Defect::RetriesWithoutPause) => 100.0,
+                Some(Defect::IgnoresRetryAfter) => 0.6 * RETRY_AFTER,
+                _ => RETRY_AFTER,
+            };
+            if self.fault.is_some() && setup.defect != Some(Defect::NoRetry) {
+                let wait = if call.answer == Answer::None { TIMEOUT + pause } else { pause };
+                self.early_retries += usize::from(call.retry_after.is_some() && wait < RETRY_AFTER);
+                self.queue.insert((at + wait as u64, write), value);
+            }
+            self.during[0] += f64::from(self.fault.is_some());
+            self.facts.push(CallFact::Call(call));
+        }
+    }
+}
+
+impl Behavior for Api {
+    fn execute(&self, platform: &Platform, call: &Call, _: Millis) -> Reply {
+        let state = &mut *self.1.lock().unwrap();
+        let Some(value) = value_of(call) else { return Reply::Values(vec![]) };
+        state.queue.insert((platform.now() as u64, state.counts.len() as u64), value);
+        state.counts.push(0);
+        state.during[1] += f64::from(state.fault.is_some());
+        Reply::Done
+    }
+
+    fn change(&self, _: &NodeId, condition: &Condition, now: Millis) {
+        let state = &mut *self.1.lock().unwrap();
+        state.advance(&self.0, now);
+        state.fault = condition.calls.faults.first().cloned();
+    }
+
+    fn calls(&self, now: Millis) -> Vec<CallFact> {
+        let state = &mut *self.1.lock().unwrap();
+        state.advance(&self.0, now);
+        std::mem::take(&mut state.facts)
+    }
+}
+
+impl Simulation for Setup {
+    fn draw(seed: u64) -> Setup {
+        let dice = &mut Dice::new(seed);
+        Setup {
+            seed,
+            defect: dice.chance(0.6).then(|| dice.pick(&DEFECTS)),
+            rate: dice.between(8.0, 40.0),
+            length: dice.between(2_500.0, 9_000.0),
+            loses_answers: dice.chance(0.4),
+            has_values: dice.chance(0.7),
+            at_most: dice.between(2.0, 6.0),
+        }
+    }
+
+    fn yaml(&self) -> String {
+        let Setup { seed, rate, length, at_most, .. } = self;
+        let action = if self.loses_answers {
+            "lose: answer"
+        } else {
+            "status: 429, headers: {Retry-After: 2}"
+        };
+        let checks = [
+            Some(format!("at_most: {at_most}x")),
+            self.has_values
+                .then(|| "guarantee: exactly-once, idempotency_key: {header: Key}".into()),
+            (!self.loses_answers).then(|| "retry_after: true".into()),
+        ];
+        let checks = String::from_iter(
+            checks.into_iter().flatten().map(|check| format!("  - calls: {{to: push, {check}}}\n")),
+        );
+        format!(
+            "name: simulated\nseed: {seed}\n\
+             target: {{local: {{groups: {{api: {{command: [a]}}, push: {{command: [b]}}}}}}}}\n\
+             dependencies: {{push: {{group: push}}}}\n\
+             workload: {{client: store, group: api, model: set, rate: {rate}/s}}\nrecover: 5s\n\
+             faults: [{{at: {FAULT_AT}ms, for: {length}ms, inject: {{dependency: {{to: push, {action}}}}}}}]\n\
+             checks:\n{checks}"
+        )
+    }
+
+    fn defect(&self) -> Option<simulator::Defect> {
+        self.defect.map(simulator::Defect::Dependencies)
+    }
+
+    fn run(&self) -> (Drill, Reality) {
+        let api = Arc::new(Api(self.clone(), Mutex::default()));
+        let (drill, ()) = drill::run(
+            &self.yaml(),
+            None,
+            |options: &mut Options| Platform::new(options, api.clone()),
+            |_| (),
+        );
+        let state = api.1.lock().unwrap();
+        // The writes just before the fault count, too, and the retries after the heal add one call for each write.
+        let factor = state.during[0] / state.during[1];
+        let (best, worst, limit) = (
+            state.during[0] / (state.during[1] + 0.1 * self.rate + 2.0),
+            factor + 1.2,
+            self.at_most,
+        );
+        let wrong = state.counts.iter().filter(|count| **count != 1).count();
+        let truths = [
+            Some(Truth { best, worst, limit, is_clear: worst < limit, figures: vec![] }),
+            self.has_values.then(|| Truth::of_count(wrong, wrong, 0)),
+            (!self.loses_answers)
+                .then(|| Truth::of_count(state.early_retries, state.early_retries, 0)),
+        ];
+        let truths = truths.into_iter().flatten().map(|truth| ("calls", truth)).collect();
+        let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);
+        (drill, Reality { truths, is_well_designed, description })
+    }
+
+    fn stricter(&self) -> Setup {
+        Setup { at_most: (self.at_most * 0.6).max(1.0), ..self.clone() }
+    }
+
+    fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
+        let from = run.record.faults[0].injected.as_ref().unwrap().effective + duration(200.0);
+        run.calls.facts.retain(|(_, fact)| !matches!(fact, CallFact::Call(call) if call.at > from));
+        run.calls
+            .facts
+            .push((NodeId::new("api"), CallFact::Gap { from, until: run.calls.ended.unwrap() }));
+        "an agent that dies during the fault"
+    }
+}

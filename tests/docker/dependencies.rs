@@ -1,0 +1,105 @@
+//! Faults of dependencies in containers.
+
+use crate::recovery::{command, home};
+use firedrill_testkit::containers::{Nodes, Outsider, docker, engine};
+use firedrill_testkit::{Home, RunOutput, eventually};
+
+const SHIPPED: &str = "scenarios/chat-api/dependencies.yaml";
+
+fn run(home: &Home, defect: &str, settings: &[&str]) -> RunOutput {
+    home.run_until_conclusive(|| {
+        let mut command = command(home, SHIPPED, settings);
+        command
+            .args(["--set", "steady_state={success: 50%, rate: 30%}", "--json", "j.json"])
+            .env("DEFECT", defect);
+        command
+    })
+}
+
+#[test]
+fn chat_survives_its_dependencies() {
+    let Some(home) = home() else { return };
+    let expected = [
+        "the outside host sms.example.com:443",
+        "ok    fault 1 dependency: calls",
+        "ok    calls to users",
+        "had one accepted call",
+    ];
+    run(&home, "", &["checks.0.latency.p99=5s"]).expect(0, &expected);
+}
+
+/// Sends a request from the network of a container, with a program of this machine. Returns its status and its time.
+fn request(container: &str, url: &str) -> (String, f64) {
+    let pid = docker(&format!("inspect --format {{{{.State.Pid}}}} {container}"));
+    let mut curl = std::process::Command::new("nsenter");
+    curl.args([
+        "--target",
+        pid.trim(),
+        "--net",
+        "curl",
+        "--noproxy",
+        "*",
+        "-s",
+        "-m",
+        "20",
+        "-w",
+        "%{http_code} %{time_total}",
+        url,
+    ]);
+    let output = String::from_utf8(curl.output().unwrap().stdout).unwrap();
+    let (status, time) = output.split_once(' ').unwrap();
+    (status.into(), time.parse().unwrap())
+}
+
+#[test]
+fn injected_fault_of_an_outside_host_ends_with_its_agent() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    let outsider = Outsider::next_to(&nodes);
+    let host = docker(&format!(
+        "inspect --format {{{{range.NetworkSettings.Networks}}}}{{{{.IPAddress}}}}{{{{end}}}} {}",
+        outsider.0
+    ));
+    let (host, project) = (host.trim(), nodes.project.as_ref().unwrap());
+    let call = |node| request(&nodes.container(node), &format!("http://{host}:443/"));
+    let inject = |fault: String| {
+        let mut command = nodes.home.command(&format!("inject --project {project}"));
+        command.arg(fault);
+        let mut drill = nodes.home.start_command(command);
+        drill.wait_for("Enter or Ctrl-C heals");
+        drill
+    };
+    let drill = inject(format!("latency: {{nodes: n1, outside: [{host}], latency: 400ms}}"));
+    assert!(call("n1").1 >= 0.4);
+    drill.interrupt().expect(0, &["fault 1: healed"]);
+    let call = |node| request(&nodes.container(node), &format!("http://{host}:80/")).0;
+    let drill = inject(format!("dependency: {{to: '{host}:80', from: n1, status: 503}}"));
+    assert_eq!([call("n1"), call("n2")], ["503", "000"]);
+    drill.interrupt().expect(0, &["fault 1: healed"]);
+    let mut drill = inject(format!("dependency: {{to: '{host}:80', from: n1, status: 503}}"));
+    drill.signal(rustix::process::Signal::KILL);
+    eventually("calls take their normal way", || {
+        Some(()).filter(|()| call("n1") == "000").ok_or(String::new())
+    });
+    nodes.assert_no_run_containers();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn each_defect_of_the_chat_fails_with_its_code() {
+        let Some(home) = home() else { return };
+        for (defect, code) in [
+            ("no-timeout", "latency-too-high"),
+            ("endless-retries", "too-many-calls"),
+            ("no-retry", "lost-call"),
+            ("no-idempotency-key", "duplicate-call"),
+        ] {
+            run(&home, defect, &[]).expect(1, &[]);
+            assert!(home.read("j.json").contains(&format!("\"{code}\"")), "{defect}");
+        }
+    }
+}
