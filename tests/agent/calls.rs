@@ -81,14 +81,17 @@ impl Bench {
 
     /// Waits for the next call that is accepted by `matches`.
     fn call(&self, matches: impl Fn(&DependencyCall) -> bool) -> DependencyCall {
+        let mut found = None;
         eventually("the call is recorded", || {
             let mut calls =
                 self.proxy.take(false).facts.into_iter().filter_map(|fact| match fact {
                     CallFact::Call(call) => Some(call),
                     _ => None,
                 });
-            calls.find(&matches).ok_or(String::new())
-        })
+            found = calls.find(&matches);
+            found.as_ref().map(drop).ok_or(String::new())
+        });
+        found.unwrap()
     }
 }
 

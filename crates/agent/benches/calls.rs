@@ -92,7 +92,8 @@ async fn main() -> Result<()> {
         let proxy = shared.clone();
         async move { proxy.serve(caller, address, Box::pin(TcpStream::connect(server))).await }
     })?;
-    let calls = json!({"watches": [{"to": {"name": "push", "server": {"host": "push"}}, "mark": "fd12345678v"}]});
+    let to = json!({"name": "push", "server": {"host": "push"}});
+    let calls = json!({"watches": [{"to": to, "mark": "fd12345678v"}]});
     let routes = vec![Route { name: "push".into(), host: None, addresses: [own].into() }];
     proxy.set(Rules { calls: serde_json::from_value(calls)?, routes });
     let (_toxiproxy, other) = start_toxiproxy(server).await?;

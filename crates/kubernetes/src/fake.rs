@@ -143,6 +143,7 @@ pub(super) fn running_target(
     shutdown.cancel();
     Arc::new(RunningTarget {
         traffic: Default::default(),
+        calls: Default::default(),
         started_at: tokio::time::Instant::now(),
         event_queue: Mutex::default(),
         members: found.map(member).collect(),

@@ -5,12 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::Scenario;
 use crate::error::DependencyError as Invalid;
-use crate::fault::{At, Place, Spec, validate_host};
+use crate::host::validate_host;
+use crate::place::At;
 use firedrill_core::condition::Port;
-use firedrill_judge::RunCheck;
-use firedrill_judge::calls::CallsCheck;
 
 /// The dependencies by their names.
 pub type Dependencies = BTreeMap<String, At<Dependency>>;
@@ -73,45 +71,5 @@ impl Dependency {
             (None, Some(_)) => None,
             _ => Some(Invalid::HostOrGroup),
         }
-    }
-}
-
-impl Scenario {
-    /// The host and the port of each dependency that is no group.
-    pub fn dependency_hosts(&self) -> BTreeMap<String, (String, u16)> {
-        let all = self.dependencies.iter();
-        all.filter_map(|(name, dependency)| Some((name.clone(), dependency.address()?))).collect()
-    }
-
-    /// Names each outside host whose calls a fault changes.
-    pub fn describe_outside_calls(&self) -> Vec<String> {
-        let mut hosts = BTreeMap::<_, bool>::new();
-        for (_, fault) in self.all_faults() {
-            let Spec::Dependency(fault) = &fault.value else { continue };
-            let listed = self.dependencies.get(fault.to.as_str()).map(|found| found.value.clone());
-            let found = listed.or_else(|| {
-                Dependency::from_address(&fault.to, |name| self.members.contains_key(name))
-            });
-            let Some(address) = found.and_then(|found| found.address()) else { continue };
-            *hosts.entry(address).or_default() |=
-                fault.lose.is_some() || fault.latency.is_some() || fault.hang;
-        }
-        let describe = |((host, port), may_repeat)| {
-            let risk = if may_repeat {
-                "; it may carry out a call twice, if the caller repeats it"
-            } else {
-                ""
-            };
-            format!("faults change the calls to the outside host {host}:{port}{risk}")
-        };
-        hosts.into_iter().map(describe).collect()
-    }
-
-    /// The checks `calls`, each with its position.
-    pub fn call_checks(&self) -> impl Iterator<Item = (Place, &CallsCheck)> {
-        self.checks.iter().filter_map(|check| match &check.value {
-            RunCheck::Calls(calls, _) => Some((check.place, calls)),
-            _ => None,
-        })
     }
 }

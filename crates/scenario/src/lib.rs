@@ -24,6 +24,7 @@
 mod bounds;
 mod brokers;
 pub mod calendar;
+mod calls;
 mod check;
 mod config;
 mod decode;
@@ -35,6 +36,7 @@ mod explore;
 pub mod fault;
 pub mod forecast;
 mod group;
+mod host;
 mod http;
 mod initialize;
 mod json;

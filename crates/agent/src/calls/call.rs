@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::connection::Context;
 use super::content::Content;
+use super::ends::Context;
 use super::rules::{Effect, Request, Table};
 use firedrill_core::condition::Response;
 use firedrill_record::history::Time;

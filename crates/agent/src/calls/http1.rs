@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::body::Body;
 use super::call::{Call, Outcome, headers_of};
-use super::connection::{BUFFER_MAX, Context, Reader, Side, Upstream};
+use super::ends::{BUFFER_MAX, Context, Reader, Side, Upstream};
 use super::rules::Request;
 use super::stream::Stream;
 use firedrill_core::condition::{CallAction, Response};

@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::time::timeout;
 
 use super::call::{Call, Outcome, headers_of};
-use super::connection::{Context, Side, Upstream};
+use super::ends::{Context, Side, Upstream};
 use super::rules::Request;
 use firedrill_core::condition::{CallAction, Response};
 use firedrill_record::history::calls::Answer;

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `rules` | which dependency and which faults a request has |
 //! | `log`, `call`, `content` | the facts for the record, one call, and what is kept of its content |
-//! | `connection`, `tls` | find out the protocol of a connection |
+//! | `connection`, `tls`, `ends` | find out the protocol of a connection, and hold its ends |
 //! | `http1`, `body` | HTTP/1. It forwards the bytes as they are |
 //! | `http2` | HTTP/2 and gRPC. It ends the connection and opens another, because headers depend on earlier ones |
 //! | `stream` | all other protocols |
@@ -17,6 +17,7 @@ mod body;
 mod call;
 mod connection;
 mod content;
+mod ends;
 mod http1;
 mod http2;
 mod log;
@@ -29,7 +30,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-pub use connection::Connect;
+pub use ends::Connect;
 use log::Log;
 pub use log::{Batch, Report};
 use rules::Table;

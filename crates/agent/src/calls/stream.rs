@@ -14,7 +14,7 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::connection::{BUFFER_MAX, Context, Reader, Side, Upstream};
+use super::ends::{BUFFER_MAX, Context, Reader, Side, Upstream};
 use super::rules::{Effect, Request, Table};
 use super::tls::Records;
 use firedrill_core::condition::{CallAction, CallFault};

@@ -4,7 +4,6 @@
 //! Invariant: a fault counts as active only after a measurement, not because an agent has confirmed the order. The
 //! targets start the agents.
 
-mod calls;
 mod client_side;
 mod connection;
 mod disks;
@@ -17,14 +16,13 @@ mod resources;
 mod shaping;
 mod traffic;
 
-pub use calls::CallCollector;
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
 pub use disks::{DiskAgent, DiskProtocol};
 pub use kernel::is_old as is_old_kernel;
 pub use network::{Agent, NetworkProtocol};
 pub use node_network::{
-    ClusterPaths, NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork, ProvenRevisions,
-    Topology, Wiring,
+    CallCollector, ClusterPaths, NetworkLocation, NetworkNode, NodeAddresses, NodeNetwork,
+    ProvenRevisions, Topology, Wiring,
 };
 pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};

@@ -5,32 +5,19 @@
 
 use std::time::Duration;
 
-use super::baseline::{Baseline, Expected};
+use super::baseline::Baseline;
+use super::measures::{Expected, Period};
 use super::{Facts, text};
 use crate::claim::{Claim, combine};
 use crate::window::{Window, next_injection};
 use crate::{Code, Finding};
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::Time;
 
 const STEP: Duration = Duration::from_secs(1);
 /// The most periods for each fault. Later ones are further apart.
 const PERIODS_MAX: u32 = 200;
 /// A period after a heal counts if it has this many expected calls.
 const EXPECTED_MIN: f64 = 10.0;
-
-/// The calls of a period.
-pub(super) struct Period<'a> {
-    pub fault: &'a FaultSpan,
-    pub is_after: bool,
-    pub calls: usize,
-    pub expected: Expected,
-}
-
-impl Period<'_> {
-    pub fn factor(&self, expected: f64) -> f64 {
-        self.calls as f64 / expected.max(1.0)
-    }
-}
 
 fn periods<'a>(facts: &Facts, baseline: &Baseline, window: Window<'a>) -> Vec<Period<'a>> {
     let (fault, start) = (window.fault, window.injected.issued);

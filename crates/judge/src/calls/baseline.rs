@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Facts;
+use super::measures::Expected;
 use crate::load::Point;
 use firedrill_record::history::{Operation, Time};
 
@@ -16,14 +17,6 @@ const LAG: Duration = Duration::from_millis(100);
 const KINDS_MAX: usize = 8;
 /// The fewest calls from which a fixed number follows.
 const CALLS_MIN: usize = 10;
-
-/// A range of numbers.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Expected {
-    pub low: f64,
-    pub middle: f64,
-    pub high: f64,
-}
 
 pub(super) struct Baseline {
     /// The operations that cause calls: their starts, and the times of their outcomes. Sorted.

@@ -1,8 +1,9 @@
 //! `guarantee`: how often the dependency has accepted a call with the value of each write.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use super::faults::CallFault;
+use super::measures::Write;
 use super::{Facts, conclude, text};
 use crate::claim::Doubt;
 use crate::delivery::DeliveryGuarantee;
@@ -11,24 +12,6 @@ use crate::window::{Window, last_active};
 use crate::{Code, Finding};
 use firedrill_record::history::calls::{Acceptance, DependencyCall, Value, value_of};
 use firedrill_record::history::{Operation, Stage, Time};
-
-/// A write, and the calls with its value that the dependency may have carried out.
-pub(super) struct Write<'a> {
-    pub operation: &'a Operation,
-    pub calls: Vec<&'a DependencyCall>,
-}
-
-impl Write<'_> {
-    pub fn accepted(&self) -> impl Iterator<Item = &&DependencyCall> {
-        self.calls.iter().filter(|call| call.acceptance == Acceptance::Yes)
-    }
-
-    /// How often the dependency may have carried it out.
-    fn at_most(&self, has_key: bool) -> usize {
-        let keys = self.calls.iter().map(|call| call.key.filter(|_| has_key));
-        BTreeSet::from_iter(keys.clone().flatten()).len() + keys.filter(Option::is_none).count()
-    }
-}
 
 /// A dependency ignores a call whose key it has accepted before, whatever its values are.
 fn writes<'a>(facts: &Facts<'a>) -> Vec<Write<'a>> {

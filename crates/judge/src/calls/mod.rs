@@ -10,6 +10,7 @@ mod amplification;
 mod baseline;
 mod faults;
 mod guarantee;
+mod measures;
 mod text;
 mod waits;
 
@@ -152,7 +153,7 @@ impl Requirement for CallsCheck {
     }
 
     fn case_name(&self) -> String {
-        format!("calls to {}", self.to)
+        text::case_name(&self.to)
     }
 
     fn needs_fault(&self) -> bool {

@@ -1,9 +1,7 @@
 //! The sentences of `calls`, and of the cases of the fault `dependency`.
 
 use super::Facts;
-use super::amplification::Period;
-use super::guarantee::Write;
-use super::waits::Retry;
+use super::measures::{Period, Retry, Write};
 use crate::Code;
 use crate::describe::{self, count, millis};
 use firedrill_record::history::Record;
@@ -25,6 +23,10 @@ pub const PARTIAL: &str = "a call was larger than 4 MiB or compressed with anoth
 pub const NO_WRITE: &str = "no write was acknowledged";
 pub const SPARED: &str = "no fault of this dependency met a call for a write; check its `path`, \
     `method` and `from`, or make it longer";
+
+pub fn case_name(to: &str) -> String {
+    format!("calls to {to}")
+}
 
 pub fn invalid_factor(written: &str) -> String {
     format!("expected a factor of at least 1x, such as 3x, found `{written}`")

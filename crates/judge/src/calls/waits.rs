@@ -7,6 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use super::baseline::Baseline;
+use super::measures::Retry;
 use super::{Facts, conclude, text};
 use crate::describe;
 use crate::{Code, Finding};
@@ -25,9 +26,6 @@ enum Identity<'a> {
     Content(u64),
 }
 
-/// A call that was told to wait, and its next repetition.
-pub(super) type Retry<'a> = (&'a DependencyCall, &'a DependencyCall);
-
 fn retries<'a>(facts: &Facts<'a>) -> Vec<Retry<'a>> {
     let (mut seen, mut recurring) = (BTreeSet::new(), BTreeSet::new());
     for call in facts.calls.iter().filter(|call| call.answer.is_success()) {
@@ -35,14 +33,14 @@ fn retries<'a>(facts: &Facts<'a>) -> Vec<Retry<'a>> {
     }
     let (mut waiting, mut all) = (HashMap::<Identity, &DependencyCall>::new(), vec![]);
     for call in facts.calls.iter().copied() {
-        let is_unique = call.values.is_empty()
-            && recurring.len() <= RECURRING_MAX
-            && !recurring.contains(&call.hash);
+        let is_unique = recurring.len() <= RECURRING_MAX && !recurring.contains(&call.hash);
+        let content = is_unique.then_some(Identity::Content(call.hash));
         let others = call
             .key
             .map(Identity::Key)
             .into_iter()
-            .chain(is_unique.then_some(Identity::Content(call.hash)));
+            .chain(content)
+            .filter(|_| call.values.is_empty());
         let mut earlier = None;
         for identity in call.values.iter().map(Identity::Value).chain(others) {
             // A call that started before the answer does not follow from it.

@@ -53,7 +53,6 @@ pub use link_faults::Direction;
 pub use machine::{RolloutRestart, Scale, TaintFault};
 pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
-pub(crate) use partition::validate_host;
 pub use partition::{Partition, Shape};
 pub use process::{Eviction, NodeRestart, Process, Restart, RollingRestart};
 pub use resources::{

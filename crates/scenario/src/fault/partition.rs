@@ -13,6 +13,7 @@ use super::nodes::{Nodes, Zone};
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
+use crate::host::validate_host;
 use crate::place::At;
 use firedrill_core::condition::{Link, Peer, Port};
 use firedrill_record::inventory::NodeId;
@@ -121,20 +122,6 @@ impl TryFrom<RawPartition> for Partition {
             return Err(ValueError::OutsideWithClients);
         }
         Ok(Partition { shape, direction, clients, ports })
-    }
-}
-
-/// Checks that the text is a valid host name (RFC 1123) or address. The host is only resolved when the fault is
-/// injected.
-pub(crate) fn validate_host(text: &str) -> Result<(), ValueError> {
-    let label = |label: &str| {
-        let plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
-        (1..=63).contains(&label.len()) && label.chars().all(plain)
-    };
-    let name = text.len() <= 253 && text.trim_end_matches('.').split('.').all(label);
-    match name || text.parse::<std::net::IpAddr>().is_ok() {
-        true => Ok(()),
-        false => Err(ValueError::InvalidHost(text.into())),
     }
 }
 

@@ -486,15 +486,9 @@ fn scaling_down_removes_highest_numbers() {
     let inventory = Inventory::new((0..11).map(node).collect());
     let scaled = |to: u32| {
         let draw = SeededRng::new(1, "test");
-        let (groups, leaders) = &Default::default();
-        let mut selector = Selector {
-            inventory: &inventory,
-            dependencies: &Default::default(),
-            groups,
-            leaders,
-            clients_in: None,
-            draw,
-        };
+        let (inventory, (groups, dependencies, leaders)) = (&inventory, &Default::default());
+        let mut selector =
+            Selector { inventory, groups, dependencies, leaders, clients_in: None, draw };
         spec(serde_json::json!({"scale": {"to": to}})).effect(&mut selector).unwrap()
     };
     assert_eq!(names_of(&scaled(9)), ["etcd-9", "etcd-10"]);

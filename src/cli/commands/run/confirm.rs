@@ -63,7 +63,7 @@ pub fn declined(prepared: &Prepared) -> RunReport {
     not_run(prepared, "not run: the drill was not confirmed")
 }
 
-/// Shows which faults will affect targets that are not local, and asks for confirmation if a user can answer. Calls
+/// Shows which faults will affect more than local nodes, and asks for confirmation if a user can answer. Calls
 /// `declined` before asking, so that the reports are correct even if the program is killed at the prompt.
 ///
 /// `until`: what ends the drills, if their plans do not.
@@ -75,8 +75,11 @@ pub fn to_drill(
     declined: impl FnOnce() -> Result<(), CliError>,
 ) -> Result<bool, CliError> {
     let asks = asks(yes);
-    let shared: Vec<&&Prepared> =
-        drills.iter().filter(|i| !matches!(i.scenario.target.value, Target::Local(_))).collect();
+    let is_shared = |Prepared { scenario, .. }: &Prepared| {
+        !matches!(scenario.target.value, Target::Local(_))
+            || !scenario.describe_outside_calls().is_empty()
+    };
+    let shared: Vec<&&Prepared> = drills.iter().filter(|drill| is_shared(drill)).collect();
     if shared.is_empty() || !asks && verbosity.quiet {
         return Ok(true);
     }

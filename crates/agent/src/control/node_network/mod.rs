@@ -5,12 +5,14 @@
 
 mod calls;
 mod cluster_paths;
+mod collector;
 mod dns;
 mod partial_cuts;
 mod prove;
 mod wiring;
 
 pub use cluster_paths::ClusterPaths;
+pub use collector::CallCollector;
 pub use prove::{NetworkNode, Topology};
 pub use wiring::{NodeAddresses, Wiring};
 

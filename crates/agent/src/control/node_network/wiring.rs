@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
 
+use super::collector::CallCollector;
 use super::{ClusterPaths, NetworkLocation, NodeNetwork};
-use crate::control::CallCollector;
 use crate::control::network::Agent;
 use crate::control::shaping::{received, sent};
 use crate::error::ControlError;

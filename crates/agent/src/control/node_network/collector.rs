@@ -10,8 +10,9 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Agent, Topology};
+use super::prove::Topology;
 use crate::calls::{Batch, Report};
+use crate::control::network::Agent;
 use crate::network::protocol::{Done, Order};
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::CallFact;
