@@ -58,7 +58,7 @@ recover: 15s
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 10s}
   - redundancy: {within: 60s}

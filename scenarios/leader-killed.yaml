@@ -21,7 +21,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 5s}
   - redundancy: {within: 10s}     # every node is healthy and caught up again after the heal

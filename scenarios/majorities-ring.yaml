@@ -24,7 +24,7 @@ faults:
 
 checks:
   - list-append
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 8s, from: heal}
   - availability: {at_least: 20%}

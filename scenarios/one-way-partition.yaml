@@ -24,7 +24,7 @@ faults:
 
 checks:
   - set
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 5s, from: heal}
   - availability: {at_least: 30%}

@@ -42,7 +42,7 @@ recover: 12s
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - availability: {at_least: 30%}
 

@@ -24,7 +24,7 @@ faults:
 
 checks:
   - log
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 4s}
   - availability: {at_least: 60%}

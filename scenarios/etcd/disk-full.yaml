@@ -28,12 +28,12 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 15s, from: heal}
   - availability: {at_least: 50%}
   # etcd exits by itself when the disk is full. This check counts each of these exits.
-  - node-deaths: {max: 20}
+  - node-deaths: {at_most: 20}
 
 recover: 30s
 blast_radius: {nodes: 1, zones: 1}

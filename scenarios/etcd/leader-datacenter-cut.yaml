@@ -25,7 +25,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   # A client of an isolated member times out once, then switches to the next member.
   - recovery: {within: 15s, from: heal}

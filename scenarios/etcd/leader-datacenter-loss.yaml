@@ -23,7 +23,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   # Followers start an election after 1 s to 2 s without a heartbeat (election-timeout), and again after a split vote.
   - recovery: {within: 10s}

@@ -23,7 +23,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - recovery: {within: 10s, from: heal}
   - availability: {at_least: 70%}

@@ -26,7 +26,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - recovery: {within: 4s}
   - exec: {command: [python3, scenarios/exec/check.py]}
 

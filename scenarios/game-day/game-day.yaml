@@ -26,7 +26,7 @@ on_demand:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - recovery: {within: 5s}
   - availability: {at_least: 60%}
 guards:

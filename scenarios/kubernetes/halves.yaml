@@ -28,7 +28,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - redundancy: {within: 60s}
   # Followers start an election after 1 s to 2 s without a heartbeat (election-timeout), and again after a split vote.

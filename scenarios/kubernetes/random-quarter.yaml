@@ -52,7 +52,7 @@ blast_radius: {nodes: 1}
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - redundancy: {within: 60s}
   - availability: {at_least: 30%}

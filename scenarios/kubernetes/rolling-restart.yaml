@@ -28,7 +28,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - redundancy: {within: 60s}
   - availability: {at_least: 50%}

@@ -30,7 +30,7 @@ recover: 15s
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - redundancy: {within: 60s}
   - availability: {at_least: 50%}

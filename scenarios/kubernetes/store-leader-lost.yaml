@@ -34,7 +34,7 @@ recover: 10s
 
 checks:
   - linearizable
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   - redundancy: {within: 60s}
   - recovery: {within: 10s}

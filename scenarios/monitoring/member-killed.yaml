@@ -57,6 +57,6 @@ checks:
   - probe: {name: replicas, at_least: 3, within: 15s, from: injection}
   - probe: {name: error-ratio, at_most: 1%, when: recovered}
   - recovery: {within: 5s}
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
 
 blast_radius: {nodes: 1}

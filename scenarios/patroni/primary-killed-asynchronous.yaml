@@ -27,7 +27,7 @@ faults:
   - {at: 5s, for: 40s, inject: {kill: {nodes: leader}}}
 
 checks:
-  - lost-writes: {max: 20}
+  - lost-writes: {at_most: 20}
   - convergence
   # The leader key in etcd expires after 20 s (ttl). Only then can a replica take over.
   - recovery: {within: 35s}

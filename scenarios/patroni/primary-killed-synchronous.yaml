@@ -26,7 +26,7 @@ faults:
   - {at: 5s, for: 50s, inject: {kill: {nodes: leader}}}
 
 checks:
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   # The leader key in etcd expires after 20 s (ttl). Only then can a replica take over. It acknowledges commits after
   # Patroni has made the other replica its synchronous standby.

@@ -30,7 +30,7 @@ faults:
   - {at: 10s, for: 40s, inject: {kill: {nodes: leader}}}
 
 checks:
-  - lost-writes: {max: 0}
+  - lost-writes: {at_most: 0}
   - convergence
   # The leader key in etcd expires after 20 s (ttl). Only then can a replica take over.
   - recovery: {within: 35s}

@@ -26,7 +26,7 @@ faults:
   - {at: 5s, for: 15s, inject: {datacenter-partition: {zone: leader, clients: everywhere}}}
 
 checks:
-  - lost-writes: {max: 0}       # fails
+  - lost-writes: {at_most: 0}   # fails
   - convergence
   - recovery: {within: 30s, from: heal}
 

@@ -24,7 +24,7 @@ faults:
   - {at: 5s, for: 15s, inject: {kill: {nodes: leader}}}
 
 checks:
-  - lost-writes: {max: 20}
+  - lost-writes: {at_most: 20}
   - convergence
   # The Sentinels wait 2 s for the primary (down-after), agree that it is down, and promote a replica.
   - recovery: {within: 10s}

@@ -12,7 +12,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 
 pub use self::args::internal as inner_args;
 use self::args::{Cli, Command};
@@ -30,7 +30,8 @@ use firedrill_target::TargetError;
 
 /// Runs the program with the process's arguments. Invalid arguments end the process with exit code 2.
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let matches = args::help::with_groups(Cli::command()).get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let logs = logs::init(cli.verbosity);
     match dispatch(cli, &logs) {
         Ok(exit) => exit.into(),
@@ -60,6 +61,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Check(args) => {
             check::subprocess::in_child().unwrap_or_else(|| check::check(args, cli.verbosity))
         }
+        Command::Explain { code } => commands::explain::explain(code.as_deref()),
         Command::Report(args) => report::report(args),
         Command::History(args) => history::history(args),
         Command::Compare(args) => compare::compare(args),

@@ -302,7 +302,7 @@ fn random_scenario_depends_only_on_the_seed() {
 #[test]
 fn every_fault_is_documented_and_injected() {
     let read = |path: &Path| fs::read_to_string(path).unwrap();
-    let reference = read(Path::new("docs/scenario.md"));
+    let reference = read(Path::new("docs/faults.md"));
     let folders = [
         "tests/local",
         "tests/docker",
@@ -316,7 +316,7 @@ fn every_fault_is_documented_and_injected() {
     let all: String = files.map(|path| read(&path)).collect();
     for fault in firedrill::fault::catalogue() {
         let name = fault.name;
-        assert!(reference.contains(&format!("{name}:")), "docs/scenario.md lacks {name}");
+        assert!(reference.contains(&format!("{name}:")), "docs/faults.md lacks {name}");
         assert!(all.contains(&format!("{name}: ")), "nothing injects {name}");
     }
 }

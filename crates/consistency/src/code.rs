@@ -1,4 +1,4 @@
-//! The codes of findings. Programs compare them instead of the summary, whose wording can change. `docs/report.md`
+//! The codes of findings. Programs compare them instead of the summary, whose wording can change. `docs/codes.md`
 //! lists them.
 
 use std::fmt;

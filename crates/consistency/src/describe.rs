@@ -111,7 +111,9 @@ pub fn place(record: &Record, at: Time) -> String {
         record.faults.iter().filter(is_later).min_by_key(|f| f.injected.as_ref().map(|c| c.issued));
     match next.and_then(|f| f.injected.as_ref().map(|c| (f, c.issued.since(at)))) {
         Some((f, before)) => format!("{} before {}", millis(before.as_secs_f64() * 1e3), fault(f)),
-        None if record.faults.iter().all(|f| f.injected.is_none()) => "no fault".into(),
+        None if record.faults.iter().all(|f| f.injected.is_none()) => {
+            "with no fault injected".into()
+        }
         None => "after the last fault".into(),
     }
 }

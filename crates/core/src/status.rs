@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// A shorter time without a successful operation is not shown as an outage.
+pub const OUTAGE_MIN: Duration = Duration::from_millis(500);
+
 /// What is about to happen, and how close the guards are.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Status {

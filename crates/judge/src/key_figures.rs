@@ -10,6 +10,7 @@ use super::load::{Load, Point};
 use super::protection::ProtectionCheck;
 use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
+use super::service;
 use super::spec::{self, Since, When};
 use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
 use firedrill_record::history::run::Run;
@@ -132,6 +133,21 @@ impl KeyFigures {
             faults.map(|at| slowest(all.iter().map(|times| times[at]))).collect();
     }
 
+    /// Whether the recovery time counts from the heal, and so is not the outage.
+    pub fn counts_from_heal(&self) -> bool {
+        self.conditions.get("recovery").is_some_and(|rule| rule.contains("from the heal"))
+    }
+
+    /// The name of a figure in tables, as on the page of a run.
+    pub fn label(&self, metric: Metric) -> &'static str {
+        match metric {
+            Metric::Recovery if self.counts_from_heal() => "recovery after heal",
+            Metric::Recovery => "outage",
+            Metric::Loss => "data loss",
+            other => other.label(),
+        }
+    }
+
     fn set_condition(&mut self, name: &str, value: String) {
         self.conditions.insert(name.into(), value);
     }
@@ -175,6 +191,13 @@ pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTim
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
     let times = Recovery(rule.clone()).times(record).into_iter();
     slowest(times.map(|time| Some(time?.figure)))
+}
+
+/// The start and the end of each time in which no client was served.
+pub fn outages(record: &Record) -> Vec<(Time, Time)> {
+    let Some(load) = Load::from_record(record) else { return vec![] };
+    let all = service::outages(&load, service::Rule::default().window);
+    all.iter().map(|outage| (outage.from, outage.to)).collect()
 }
 
 /// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.

@@ -65,7 +65,7 @@ pub enum Spec {
 #[serde(deny_unknown_fields)]
 pub struct Queue {
     /// The delivery guarantee of the queue.
-    #[serde(default)]
+    #[serde(default, rename(deserialize = "guarantee"), alias = "delivery")]
     pub delivery: Delivery,
 }
 
@@ -83,7 +83,7 @@ pub struct SessionGuarantees {
 #[serde(deny_unknown_fields)]
 pub struct LostWrites {
     /// The maximum number of acknowledged writes that may be lost.
-    #[serde(default)]
+    #[serde(default, rename(deserialize = "at_most"), alias = "max")]
     pub max: u64,
 }
 
@@ -328,6 +328,7 @@ pub struct Exec {
 #[serde(deny_unknown_fields)]
 pub struct NodeDeaths {
     /// The maximum number of node deaths.
+    #[serde(rename(deserialize = "at_most"), alias = "max")]
     pub max: u64,
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use firedrill_core::condition::{Condition, Delivery, Life, Link, Links, Peer, Power};
+use firedrill_core::condition::{Closed, Condition, Delivery, Life, Link, Links, Peer, Power};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::inventory::NodeId;
@@ -75,6 +75,7 @@ fn describe(condition: &Condition) -> String {
         let traffic = |(what, all)| format!("traffic {direction} {} {what}", peers(&all));
         parts.extend(by_link.into_iter().map(traffic));
     }
+    let taints = Vec::from_iter(machine.taints.iter().map(|taint| taint.key.as_str()));
     let others = [
         ("ports cut from", !links.ports_from.is_empty(), fields(&links.ports_from)),
         ("ports cut to", !links.ports_to.is_empty(), fields(&links.ports_to)),
@@ -85,7 +86,11 @@ fn describe(condition: &Condition) -> String {
         ("a file damaged", condition.drive.is_damaged, String::new()),
         ("clock", !clock.is_none(), fields(clock)),
         ("DNS", !dns.is_healthy(), fields(dns)),
-        ("Kubernetes node", !machine.is_healthy(), fields(machine)),
+        ("Kubernetes node cordoned", machine.closed == Closed::Machine, String::new()),
+        ("no replacement may start in its zone", machine.closed == Closed::Zone, String::new()),
+        ("Kubernetes node tainted with", !machine.taints.is_empty(), taints.join(", ")),
+        ("Kubernetes node disconnected", machine.power == Power::Cut, String::new()),
+        ("Kubernetes node powered off", machine.power == Power::Off, String::new()),
         ("controller", !controller.is_healthy(), fields(controller)),
     ];
     let others = others.into_iter().filter(|(_, is_changed, _)| *is_changed);

@@ -43,6 +43,9 @@ pub struct Limit {
     pub status: Status,
     /// The limit, and the check's own figure if that is not the headline's.
     pub text: String,
+    /// The name of the check's case.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub case: Option<String>,
 }
 
 /// An issue or a page to which a result was sent.

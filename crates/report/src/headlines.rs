@@ -53,7 +53,8 @@ fn limit(case: &Case, mut text: String, usual_name: &str, figure: Option<String>
     }
     text.extend(figure.map(|figure| format!("; measured {figure}")));
     let is_skipped = case.finding.code == Code::NotApplicable;
-    Limit { status: if is_skipped { Status::Skipped } else { case.finding.verdict.into() }, text }
+    let status = if is_skipped { Status::Skipped } else { case.finding.verdict.into() };
+    Limit { status, text, case: Some(case.name.clone()) }
 }
 
 /// The checks `regression` that this figure keeps from passing.
@@ -121,7 +122,13 @@ fn outage(
     let injected = record.faults.iter().filter(|fault| fault.injected.is_some()).count();
     let (value, note) = match figure {
         _ if injected == 0 => ("not measured".into(), "no fault was injected".into()),
-        None => ("unknown".into(), "the record does not show when the service was back".into()),
+        None => match longest_known(record, &of_all_faults) {
+            Some(ms) => (
+                format!("at least {}", format(ms)),
+                "the record does not show the whole outage of each fault".into(),
+            ),
+            None => ("unknown".into(), "the record does not show when the service was back".into()),
+        },
         Some(Figure { at_least: true, value, .. }) if !has_clients => (
             format!("over {}", format(value)),
             "a probe was not good again within its limit".into(),
@@ -153,6 +160,15 @@ fn outage(
     });
     let limits = limits.chain(regressions(judged, Metric::Recovery));
     Headline { label: "Outage".into(), limits: limits.collect(), value, note }
+}
+
+/// The longest outage that the record shows after the first injection, in milliseconds.
+fn longest_known(record: &Record, rule: &spec::Recovery) -> Option<f64> {
+    let first = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min()?;
+    let times = key_figures::recovery_times(record, rule).into_iter().map(|time| time.figure.value);
+    let outages = key_figures::outages(record).into_iter().filter(|(_, to)| *to > first);
+    let gaps = outages.map(|(from, to)| to.since(from.max(first)).as_secs_f64() * 1e3);
+    times.chain(gaps).reduce(f64::max)
 }
 
 /// How many losses a check allows. `None`: it does not count them.

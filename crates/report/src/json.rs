@@ -64,22 +64,6 @@ mod tests {
     }
 
     #[test]
-    fn documentation_lists_all_codes() {
-        let page = include_str!("../../../docs/report.md").replace("\r\n", "\n");
-        let rows = Code::all().map(|code| {
-            let status = match code {
-                Code::Other => "any",
-                Code::Skipped => "skipped",
-                code => Status::from(code.verdict()).name(),
-            };
-            let meaning = code.meaning().trim_end_matches('.');
-            format!("| `{code}` | {status} | {meaning} |\n")
-        });
-        let table = rows.collect::<String>();
-        assert!(page.contains(&table), "write this table to docs/report.md:\n{table}");
-    }
-
-    #[test]
     fn documentation_example_is_current() {
         let page = include_str!("../../../docs/report.md").replace("\r\n", "\n");
         let example = page.split_once("```json\n").and_then(|(_, rest)| rest.split_once("```"));

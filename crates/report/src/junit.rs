@@ -13,7 +13,8 @@ use junit_report::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
 use super::plain::one_line;
 use super::run::{CaseReport, RunReport, Status};
-use super::{ReportError, plain, suite_names, text, unique};
+use super::{ReportError, explain, plain, suite_names, text, unique};
+use firedrill_judge::Code;
 
 /// Renders all runs as one file, in order.
 pub fn render(runs: &[RunReport]) -> Result<String, ReportError> {
@@ -49,7 +50,10 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
         suite.add_test_case(test_case(run, case, class, &name));
     }
     // Jenkins and GitLab do not show the properties.
-    let not_tested = run.not_tested.iter().map(|e| format!("not tested: {}\n", e.describe()));
+    let not_tested = run.not_tested.iter().map(|entry| {
+        let hint = explain::find(&entry.code).map(|entry| format!("  {}\n", entry.hint()));
+        format!("not tested: {}\n{}", entry.describe(), hint.unwrap_or_default())
+    });
     suite.set_system_out(plain(&(not_tested.collect::<String>() + &text::timeline(run))));
     suite
 }
@@ -99,6 +103,8 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
 fn details(case: &CaseReport) -> String {
     let mut lines = vec![case.summary.clone()];
     lines.extend(case.evidence.iter().cloned());
+    let entry = explain::find(case.code.name()).filter(|_| case.code != Code::Other);
+    lines.extend(entry.filter(|_| case.status > Status::Pass).map(|entry| entry.hint()));
     lines.join("\n")
 }
 

@@ -9,6 +9,7 @@
 //! | `run`, `status`, `context` | the [`RunReport`] |
 //! | `from_record`, `headlines`, `detection_times`, `not_tested` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
+//! | [`explain`], `causes` | what a code means; which case is the cause of the others |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
 //! | [`traffic`] | the measured traffic as tables |
@@ -19,11 +20,13 @@
 pub mod actions;
 pub mod annotations;
 pub mod ask_text;
+mod causes;
 pub mod changes;
 mod commands;
 mod context;
 mod detection_times;
 mod error;
+pub mod explain;
 mod from_record;
 mod headlines;
 pub mod html;

@@ -6,12 +6,13 @@ use anstyle::Style;
 use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 
+use super::causes::first_clause;
 use super::commands::{next_steps, shell_quote};
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status, WorkloadReport};
 use super::runs::repetitions;
-use super::{operations, plain, suite_names};
+use super::{explain, operations, plain, suite_names};
 
 pub use super::layout::Colour;
 
@@ -62,14 +63,24 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     let (mut problems, passed): (Vec<_>, Vec<_>) =
         run.cases.iter().partition(|case| case.status != Status::Pass);
     problems.sort_by_key(|case| std::cmp::Reverse(case.status));
+    let following = problems.extract_if(.., |case| !is_full && run.follows_from_early_end(case));
+    let following = following.count();
     let (listed, counted): (Vec<_>, Vec<_>) = passed.into_iter().partition(|case| {
         let has_results =
             [DISKS_CASE_SUFFIX, VERSIONS_CASE_SUFFIX].iter().any(|end| case.name.ends_with(end));
         is_full || case.kind == CaseKind::Check || has_results
     });
     let render = |cases: Vec<&CaseReport>| -> Vec<String> {
-        cases.into_iter().flat_map(|case| case_lines(case, colour)).collect()
+        cases.into_iter().flat_map(|case| case_lines(run, case, colour)).collect()
     };
+    let mut problems = render(problems);
+    if following > 0 {
+        let text = format!(
+            "{} without a result because the drill ended early (-v lists all)",
+            plural(following, "case")
+        );
+        problems.push(format!("{}  {text}", colour.paint(WARNING, "??  ")));
+    }
     let mut passed = render(listed);
     if !counted.is_empty() {
         let text =
@@ -81,7 +92,7 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     measured.extend(if is_full { figures(run) } else { vec![] });
     let timeline = timeline_with(run, is_full).lines().map(String::from).collect();
     let end = [verdict(run, name, colour), next_steps(run)].concat();
-    let parts = [head(run, name, colour), render(problems), measured, passed, timeline, end];
+    let parts = [head(run, name, colour), problems, measured, passed, timeline, end];
     let parts = parts.iter().filter(|lines| !lines.is_empty());
     parts.map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n")
 }
@@ -96,8 +107,8 @@ fn headlines(run: &RunReport) -> Vec<String> {
 fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
     let is_problem =
         |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
-    let cases = run.cases.iter().filter(is_problem);
-    let mut lines: Vec<String> = cases.flat_map(|case| case_lines(case, colour)).collect();
+    let cases = run.cases.iter().filter(is_problem).filter(|c| !run.follows_from_early_end(c));
+    let mut lines: Vec<String> = cases.flat_map(|case| case_lines(run, case, colour)).collect();
     lines.extend(verdict(run, name, colour));
     if matches!(run.verdict, Status::Fail | Status::Inconclusive) {
         lines.extend(next_steps(run));
@@ -154,7 +165,8 @@ fn timeline_with(run: &RunReport, all_proofs: bool) -> String {
     }
     rows.extend(run.events.iter().map(|e| (e.at_s, one_line(&e.what), vec![])));
     if let Some(reason) = &run.aborted {
-        rows.push((run.seconds, format!("aborted: {}", one_line(reason)), vec![]));
+        let reason = if all_proofs { reason.clone() } else { first_clause(reason).0 };
+        rows.push((run.seconds, format!("aborted: {}", one_line(&reason)), vec![]));
     }
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut out = String::new();
@@ -209,7 +221,7 @@ pub(super) fn mark(status: Status) -> (&'static str, Style) {
     }
 }
 
-fn case_lines(case: &CaseReport, colour: Colour) -> Vec<String> {
+fn case_lines(run: &RunReport, case: &CaseReport, colour: Colour) -> Vec<String> {
     let (mark, style) = mark(case.status);
     let name = one_line(&case.name);
     let line = case.line.map(|l| format!(" (line {l})")).unwrap_or_default();
@@ -229,6 +241,7 @@ fn case_lines(case: &CaseReport, colour: Colour) -> Vec<String> {
         });
         lines.extend(evidence);
     }
+    lines.extend(run.explanation(case).iter().flat_map(|entry| wrap("      = ", &entry.hint())));
     lines
 }
 
@@ -246,8 +259,12 @@ fn figures(run: &RunReport) -> Vec<String> {
 }
 
 fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
-    let not_tested = run.not_tested.iter().map(|entry| one_line(&entry.describe()));
-    let mut lines: Vec<String> = not_tested.flat_map(|text| wrap("not tested  ", &text)).collect();
+    let mut lines = vec![];
+    for entry in &run.not_tested {
+        lines.extend(wrap("not tested  ", &one_line(&entry.describe())));
+        let explanation = explain::find(&entry.code);
+        lines.extend(explanation.iter().flat_map(|entry| wrap("            = ", &entry.hint())));
+    }
     if !run.left_behind.is_empty() {
         let again = run.folder.as_deref().map(|folder| shell_quote(&one_line(folder)));
         let again = again.map(|folder| format!("to try again, run `firedrill heal {folder}`; "));
@@ -271,7 +288,8 @@ fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
 /// For example: `2 of 9 failed (recovery, linearizable)`.
 pub(super) fn describe_verdict(run: &RunReport) -> String {
     let names_with = |status: Status| -> Vec<String> {
-        let cases = run.cases.iter().filter(|c| c.status == status);
+        let cases =
+            run.cases.iter().filter(|c| c.status == status && !run.follows_from_early_end(c));
         cases.map(|c| one_line(&c.name)).collect()
     };
     let (failed, inconclusive, skipped) =
@@ -284,6 +302,10 @@ pub(super) fn describe_verdict(run: &RunReport) -> String {
         if !names.is_empty() {
             parts.push(format!("{} of {all} {word} ({})", names.len(), names.join(", ")));
         }
+    }
+    let following = run.cases.iter().filter(|case| run.follows_from_early_end(case)).count();
+    if following > 0 {
+        parts.push(format!("{following} more without a result"));
     }
     if parts.is_empty() {
         let checked = run.cases.iter().any(|c| c.kind == CaseKind::Check);

@@ -56,6 +56,7 @@ pub mod programs;
 mod providers;
 mod public_text;
 pub mod record;
+pub mod refused;
 pub mod reports;
 mod restore_nodes;
 mod run;

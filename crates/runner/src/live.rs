@@ -30,6 +30,8 @@ pub struct Snapshot {
     pub blind_timeline: String,
     /// The checks.
     pub checks: Vec<LiveCheck>,
+    /// The start and the end of each outage.
+    pub outages: Vec<(Time, Time)>,
 }
 
 /// Whether a check takes little time, and says something before the final reads.
@@ -81,7 +83,10 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
         (vec![], Inventory::default(), vec![]);
     run.actions.retain(|action| is_public(&action.kind));
     let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
-    Some(Snapshot { timeline, blind_timeline, checks })
+    // The record is a moment behind `now`, so only an outage with an end is certain.
+    let mut outages = check::key_figures::outages(&run.record);
+    outages.retain(|(_, to)| *to < now);
+    Some(Snapshot { timeline, blind_timeline, checks, outages })
 }
 
 /// Whether people who must not know the faults may see this action.

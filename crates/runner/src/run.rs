@@ -101,7 +101,9 @@ impl Runner {
             Ok(admitted) => admitted,
             Err(reason) => {
                 commands.reject_waiting();
-                return notifier.finish(not_run(prepared, &reason), &commands.stop.hard).await;
+                let report = not_run(prepared, &reason);
+                crate::refused::add(&options.out, &report);
+                return notifier.finish(report, &commands.stop.hard).await;
             }
         };
         permit.registration.attach(&paths.folder);

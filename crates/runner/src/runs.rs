@@ -19,9 +19,11 @@ use crate::reports::{self, HTML_FILE, JSON_FILE};
 use firedrill_judge::Code;
 use firedrill_record::history::run::find_history;
 use firedrill_report::runs::{RunSummary, by_scenario};
-use firedrill_report::{Link, Status};
+use firedrill_report::{Link, RunReport, Status};
 
 const INDEX_FILE: &str = ".history-index.json";
+/// Changes when a summary gets a new field.
+const INDEX_FORMAT: u32 = 2;
 /// How many earlier runs of a scenario are searched for links.
 const RECENT_RUNS: usize = 20;
 
@@ -44,7 +46,7 @@ pub fn is_run(folder: &Path) -> bool {
 pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     let entries =
         fs::read_dir(out).map_err(|source| Error::ReadFolder { path: out.into(), source })?;
-    let version = env!("CARGO_PKG_VERSION").to_string();
+    let version = format!("{}, format {INDEX_FORMAT}", env!("CARGO_PKG_VERSION"));
     let old = serde_json::from_slice::<Index>(&fs::read(out.join(INDEX_FILE)).unwrap_or_default());
     let mut old = old.ok().filter(|index| index.version == version).unwrap_or_default().runs;
     let (mut index, mut runs, mut has_new) = (Index { version, ..Index::default() }, vec![], false);
@@ -91,10 +93,14 @@ fn located(summary: RunSummary, folder: &Path) -> RunSummary {
 /// Also returns whether the summary stays the same until the run's files change.
 fn summarize(folder: &Path) -> (RunSummary, bool) {
     #[derive(Deserialize)]
-    struct Document {
-        runs: [RunSummary; 1],
+    struct Document<T> {
+        runs: [T; 1],
     }
     let stored = fs::read(folder.join(JSON_FILE)).unwrap_or_default();
+    if let Ok(Document::<RunReport> { runs: [report] }) = serde_json::from_slice(&stored) {
+        return ((&report).into(), true);
+    }
+    // The report of a later version may have results that this one cannot read.
     if let Ok(Document { runs: [summary] }) = serde_json::from_slice(&stored) {
         return (summary, true);
     }

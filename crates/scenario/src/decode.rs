@@ -16,6 +16,9 @@ use crate::place::{PLACE, Place};
 use access::{Fields, Items, PlaceAndValue, Variant};
 use firedrill_core::secret::TEXT_OR_REFERENCE;
 
+/// Names of fields that still work, each with the name that messages show.
+const EARLIER_NAMES: [(&str, &str); 2] = [("max", "at_most"), ("delivery", "guarantee")];
+
 /// An error in a node.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DecodeError {
@@ -71,7 +74,12 @@ impl de::Error for DecodeError {
         Self::invalid_type(found, expected)
     }
     fn unknown_field(field: &str, known: &'static [&'static str]) -> Self {
-        let help = suggest::name_hint(field, known);
+        let is_earlier =
+            |name: &&str| EARLIER_NAMES.iter().any(|(old, new)| old == name && known.contains(new));
+        let help = suggest::name_hint(
+            field,
+            &Vec::from_iter(known.iter().copied().filter(|name| !is_earlier(name))),
+        );
         DecodeError { help, ..DecodeError::new(format!("unknown field `{field}`")) }
     }
     fn unknown_variant(variant: &str, known: &'static [&'static str]) -> Self {

@@ -308,7 +308,7 @@ impl Draft {
         if components.any(|one| !["", "no"].contains(&one.restart.as_str())) {
             self.text += "  # Programs may exit while another one is down, and are then \
                 restarted. Lower it to what you accept.\n";
-            self.text += &format!("  - node-deaths: {{max: {}}}\n", 5 * count);
+            self.text += &format!("  - node-deaths: {{at_most: {}}}\n", 5 * count);
         }
         for (_, group) in groups[..count].iter().filter(|(_, group)| group.is_cluster()) {
             self.text +=

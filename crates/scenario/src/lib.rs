@@ -111,7 +111,7 @@ pub use starter::{Starter, System, starter, template};
 pub use status::StatusCodes;
 pub use steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
 pub use step::{Step, When};
-pub use suggest::name_hint;
+pub use suggest::{name_hint, nearest};
 pub use target::{
     ComposeFiles, ContainerGroup, ContainerPort, Docker, EnvValue, Kubernetes, LabelSelector,
     Local, LocalGroup, PodClients, PodGroup, PodSet, PullPolicy, Ready, Target, TargetKind,

@@ -46,7 +46,7 @@ faults:
 # The requirements. See `firedrill list checks`. A drill without checks never passes.
 checks:
   - linearizable                # clients see the data as if there were a single copy
-  - lost-writes: {max: 0}       # all acknowledged writes exist at the end
+  - lost-writes: {at_most: 0}   # all acknowledged writes exist at the end
   - recovery: {within: 5s}      # from the proven injection until the success rate is back to normal
   - availability: {at_least: 60%}
 

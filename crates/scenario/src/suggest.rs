@@ -19,7 +19,8 @@ pub fn name_hint<S: AsRef<str>>(unknown: &str, known: &[S]) -> Option<String> {
     })
 }
 
-fn nearest<'a, S: AsRef<str>>(unknown: &str, known: &'a [S]) -> Option<&'a str> {
+/// The valid name that is most similar to an unknown one, if any is similar.
+pub fn nearest<'a, S: AsRef<str>>(unknown: &str, known: &'a [S]) -> Option<&'a str> {
     // Skip the comparison, which takes quadratic time, for names longer than any valid one.
     if unknown.len() > 64 {
         return None;

@@ -3,6 +3,7 @@
 pub mod check;
 pub mod explore;
 pub mod generators;
+pub mod help;
 pub mod internal;
 pub mod runs;
 pub mod steering;
@@ -70,9 +71,14 @@ pub enum Command {
     Status(steering::StatusArgs),
     /// Check a recorded run again, offline
     Check(CheckArgs),
+    /// Explain a code of a report: its meaning, its usual causes, the next step
+    Explain {
+        /// The code, such as stale-read [default: list all codes]
+        code: Option<String>,
+    },
     /// Make the HTML page of a run
     Report(runs::ReportArgs),
-    /// List runs, with the trend of recovery time, loss and availability
+    /// List runs, with the trend of outage, data loss and availability
     History(runs::HistoryArgs),
     /// Compare the figures of two sets of runs
     Compare(runs::CompareArgs),

@@ -5,6 +5,7 @@ pub mod agent;
 pub mod check;
 pub mod compare;
 pub mod completions;
+pub mod explain;
 pub mod explore;
 pub mod guard;
 pub mod halt;

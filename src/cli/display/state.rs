@@ -7,9 +7,10 @@ use super::event_text::{hook_name, one_line, samples};
 use firedrill_core::event::{Event, EventKind, Progress, Start};
 use firedrill_core::status::Status;
 use firedrill_record::history::action::{Action, ActionKind};
-use firedrill_record::history::run::Stage;
+use firedrill_record::history::run::{NodeState, Stage};
 use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
+use firedrill_report::changes;
 
 /// The phase in which faults wait for the steady state.
 const GETTING_READY: &str = "getting ready";
@@ -35,12 +36,14 @@ pub(super) struct Fault {
     pub what: String,
     pub state: FaultState,
     pub unproven: bool,
+    /// The state in which it keeps each node, until it is healed.
+    pub node_states: Vec<(NodeId, NodeState)>,
 }
 
 impl Fault {
     fn planned(span: &FaultSpan) -> Fault {
         let (what, state) = (one_line(&span.what), FaultState::Planned);
-        Fault { planned: span.clone(), what, state, unproven: false }
+        Fault { planned: span.clone(), what, state, unproven: false, node_states: vec![] }
     }
 }
 
@@ -68,6 +71,9 @@ pub(super) struct State {
     /// Time of the latest event.
     pub now: Time,
     pub load_start: Option<Time>,
+    load_end: Option<Time>,
+    /// How far waits and holds have moved the rest of the plan.
+    pub delay: Duration,
     pub faults: Vec<Fault>,
     pub nodes: BTreeMap<NodeId, Node>,
     /// The members of each group with several nodes.
@@ -85,6 +91,7 @@ impl State {
     /// Updates the state with an event.
     pub fn update(&mut self, Event { at, kind }: &Event) {
         self.now = self.now.max(*at);
+        self.delay = self.delay.max(self.delay_of_next_fault());
         match kind {
             EventKind::Started(start) => self.start(start),
             EventKind::Admitted(span) => self.faults.push(Fault::planned(span)),
@@ -102,9 +109,13 @@ impl State {
             EventKind::Injecting { id, what } => {
                 self.fault(*id, what, false, |_| FaultState::Injecting)
             }
-            EventKind::Injected { fault, .. } => {
+            EventKind::Injected { fault, conditions } => {
                 let unproven = fault.injected.iter().any(|change| change.unproven.is_some());
                 self.fault(fault.id, &fault.what, unproven, |_| FaultState::Active(*at));
+                let changes = conditions.iter().flat_map(|all| changes::of_fault(fault, all));
+                let states = changes.filter_map(|change| Some((change.node, change.state?)));
+                let own = self.faults.iter_mut().find(|own| own.planned.id == fault.id);
+                own.into_iter().zip([states]).for_each(|(own, all)| own.node_states.extend(all));
             }
             EventKind::Healed(fault) => {
                 let unproven = fault.healed.iter().any(|change| change.unproven.is_some());
@@ -125,8 +136,10 @@ impl State {
             }
             EventKind::ProbeProgress { latest, .. } => self.observed = Some(samples(latest)),
             EventKind::Aborting(_) => self.phase = "aborting",
-            EventKind::LoadEnded(_) if self.real_traffic() => self.phase = "observed",
-            EventKind::LoadEnded(_) => self.phase = "load ended",
+            EventKind::LoadEnded(_) => {
+                self.load_end = Some(*at);
+                self.phase = if self.real_traffic() { "observed" } else { "load ended" };
+            }
             EventKind::Draining { .. } => self.phase = "draining",
             EventKind::WaitingForMembers { .. } => self.phase = "members",
             EventKind::FinalReads { .. } => self.phase = "final reads",
@@ -141,6 +154,7 @@ impl State {
                 let first = self.faults.iter().map(|fault| fault.planned.planned_at).min();
                 let started = at.since(Time::ZERO).saturating_sub(first.unwrap_or_default());
                 (self.load_start, self.phase) = (Some(Time::ZERO + started), self.under_load());
+                self.delay = Duration::ZERO;
             }
             _ => {}
         }
@@ -211,9 +225,37 @@ impl State {
         if self.real_traffic() { "observing" } else { "load" }
     }
 
-    /// Time since the load began.
+    /// For how long the load has run.
     pub fn elapsed(&self) -> Duration {
-        self.load_start.map(|started| self.now.since(started)).unwrap_or_default()
+        let now = self.load_end.unwrap_or(self.now);
+        self.load_start.map(|started| now.since(started)).unwrap_or_default()
+    }
+
+    /// The expected length of the load.
+    pub fn length(&self) -> Duration {
+        (self.load + self.delay).max(self.elapsed())
+    }
+
+    fn delay_of_next_fault(&self) -> Duration {
+        let planned = self.faults.iter().filter(|fault| fault.state == FaultState::Planned);
+        let next = planned.map(|fault| &fault.planned).min_by_key(|fault| fault.planned_at);
+        let Some(next) = next.filter(|fault| fault.is_planned()) else { return Duration::ZERO };
+        let status = self.status.as_ref().filter(|status| status.is_held);
+        let held = status.and_then(|status| status.next.as_ref()).filter(|n| n.fault == next.id);
+        (self.elapsed() + held.map_or(Duration::ZERO, |n| n.due_in)).saturating_sub(next.planned_at)
+    }
+
+    /// The state of a node in words, with the effects of the active faults. Empty if it is up or unknown.
+    pub fn describe_node(&self, id: &NodeId, node: &Node) -> &'static str {
+        let states = self.active().flat_map(|fault| &fault.node_states);
+        match states.filter(|(other, _)| other == id).map(|(_, state)| *state).max() {
+            _ if !matches!(node.state, "up" | "") => node.state,
+            Some(NodeState::Down) => "down",
+            Some(NodeState::Paused) => "paused",
+            Some(NodeState::CutOff) => "cut off",
+            Some(_) => "impaired",
+            None => "",
+        }
     }
 
     /// The faults that are being injected or active.

@@ -7,7 +7,7 @@ use ratatui::style::{Color, Style};
 use ratatui::text::{Line, Span};
 
 use super::event_text::{clock, millis};
-use super::state::{Fault, FaultState, Node, State};
+use super::state::{Fault, FaultState, State};
 
 /// Height of the view, in lines.
 pub(super) const HEIGHT: u16 = 8;
@@ -31,7 +31,7 @@ pub(super) fn lines(state: &State, width: usize, colour: bool) -> Vec<Line<'stat
         true => Line::default(),
         false => Line::from(fit(&format!("{}  ops/s", sparkline(state, width)), width)),
     });
-    lines.push(nodes(&state.nodes, width, colour));
+    lines.push(nodes(state, width, colour));
     lines.truncate(usize::from(HEIGHT));
     lines
 }
@@ -39,7 +39,7 @@ pub(super) fn lines(state: &State, width: usize, colour: bool) -> Vec<Line<'stat
 fn head(state: &State, width: usize) -> String {
     let left = format!("{}  {}  seed {}", state.scenario, state.target, state.seed);
     let time = match state.load_start {
-        Some(_) => format!("{} / {}", clock(state.elapsed()), clock(state.load)),
+        Some(_) => format!("{} / {}", clock(state.elapsed()), clock(state.length())),
         None => clock(state.now.since(Default::default())),
     };
     let is_held = state.status.as_ref().is_some_and(|status| status.is_held);
@@ -51,7 +51,7 @@ fn head(state: &State, width: usize) -> String {
 
 /// The timeline of the load. Elapsed time is solid, faults are thick, and a mark shows the current time.
 fn bar(state: &State, width: usize, colour: bool) -> Line<'static> {
-    let load = state.load.as_secs_f64();
+    let load = state.length().as_secs_f64();
     if load <= 0.0 || width < 3 {
         return Line::default();
     }
@@ -67,7 +67,9 @@ fn bar(state: &State, width: usize, colour: bool) -> Line<'static> {
         let (text, style) = match (fault, state.load_start.is_some() && from <= now && now < to) {
             (_, true) => ("┃", Style::new().bold()),
             (Some(f), _) if f.unproven => ("▓", Style::new().fg(Color::Red)),
-            (Some(_), _) if done => ("█", Style::new().fg(Color::Yellow)),
+            (Some(f), _) if done && f.state != FaultState::Planned => {
+                ("█", Style::new().fg(Color::Yellow))
+            }
             (Some(_), _) => ("▒", Style::new().fg(Color::Yellow)),
             (None, _) if done => ("━", Style::new().fg(Color::Green)),
             (None, _) => ("─", Style::new().dim()),
@@ -83,7 +85,8 @@ fn extent(state: &State, fault: &Fault) -> (f64, f64) {
     let length = fault.planned.planned_for;
     let (from, to) = match fault.state {
         FaultState::Planned | FaultState::Injecting => {
-            (fault.planned.planned_at, fault.planned.planned_at + length)
+            let from = fault.planned.planned_at + state.delay;
+            (from, from + length)
         }
         FaultState::Active(at) => {
             let from = at.since(started);
@@ -112,7 +115,7 @@ fn active(state: &State, width: usize) -> Vec<(bool, String)> {
         .filter(|f| f.state == FaultState::Planned)
         .min_by_key(|f| f.planned.planned_at);
     if let Some(next) = next.filter(|_| all.len() < ACTIVE) {
-        let left = next.planned.planned_at.saturating_sub(state.elapsed());
+        let left = (next.planned.planned_at + state.delay).saturating_sub(state.elapsed());
         let status = state.status.as_ref().and_then(|status| status.next.as_ref());
         let when = match status.map(|next| (&next.waits, next.due_in)) {
             Some((Some(why), _)) => format!("waits ({why})"),
@@ -165,20 +168,12 @@ fn sparkline(state: &State, width: usize) -> String {
 }
 
 /// Nodes grouped by zone, the leader with a star: `dc1: n1* n2 down | dc2: n3`.
-fn nodes(
-    nodes: &BTreeMap<firedrill_record::inventory::NodeId, Node>,
-    width: usize,
-    colour: bool,
-) -> Line<'static> {
+fn nodes(state: &State, width: usize, colour: bool) -> Line<'static> {
     let mut zones: BTreeMap<&str, Vec<(String, &'static str)>> = BTreeMap::new();
-    for (id, node) in nodes {
-        let leads = if node.leads { "*" } else { "" };
-        let state = if matches!(node.state, "up" | "") {
-            String::new()
-        } else {
-            format!(" {}", node.state)
-        };
-        zones.entry(&node.zone).or_default().push((format!("{id}{leads}{state}"), node.state));
+    for (id, node) in &state.nodes {
+        let (leads, word) = (if node.leads { "*" } else { "" }, state.describe_node(id, node));
+        let text = format!("{id}{leads} {word}").trim_end().into();
+        zones.entry(&node.zone).or_default().push((text, word));
     }
     let mut spans: Vec<Span> = vec![];
     let mut room = width;
@@ -192,8 +187,8 @@ fn nodes(
         for (text, state) in members {
             let style = match state {
                 "died" => Style::new().fg(Color::Red).bold(),
-                "down" | "starting" => Style::new().fg(Color::Yellow),
-                _ => Style::new().fg(Color::Green),
+                "" => Style::new().fg(Color::Green),
+                _ => Style::new().fg(Color::Yellow),
             };
             push(format!(" {text}"), style);
         }
@@ -233,7 +228,7 @@ pub(super) fn wrap(text: &str, width: usize) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::state::tests::{LOAD, at, in_the_middle, injected, started};
+    use super::super::state::tests::{LOAD, at, in_the_middle, injected, progress, started};
     use super::*;
     use firedrill_core::event::EventKind;
     use firedrill_record::history::SampleValue;
@@ -262,6 +257,27 @@ mod tests {
                                                                               █▂▇  ops/s
         dc1: n1 down n2 down | dc2: n3* n4 | dc3: n5 died
         "#);
+    }
+
+    #[test]
+    fn waiting_fault_moves_the_plan() {
+        let mut state = State::default();
+        [at(0, started()), at(0, EventKind::LoadStarted(LOAD)), progress(70_000, 1.0)]
+            .iter()
+            .for_each(|event| state.update(event));
+        let printed = picture(&state, 80);
+        assert!(printed.contains("1:10 / 2:00") && printed.contains("━┃▒"), "{printed}");
+    }
+
+    #[test]
+    fn cut_off_nodes_are_marked() {
+        let mut event = injected(13_001, 1, "isolate n3", None);
+        let EventKind::Injected { conditions, .. } = &mut event.kind else { panic!() };
+        let cut = r#"{"n3": {"links": {"to": {"n4": {"delivery": "drop"}}}}}"#;
+        *conditions = serde_json::from_str(cut).unwrap();
+        let mut state = state();
+        state.update(&event);
+        assert!(picture(&state, 80).contains("dc2: n3* cut off n4 |"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use super::session::Session;
 use super::state::{Fault, FaultState, State};
 use crate::cli::display::event_text::{clock, millis};
 use firedrill_core::runtime;
+use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::Verdict;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
@@ -78,7 +79,7 @@ pub(super) fn render(
         "clock": clock(state.now.since(Time::ZERO)),
         "controls": controls,
         "is_blind": is_blind,
-        "cards": service_cards(&state),
+        "cards": service_cards(&state, snapshot),
         "nodes": state.nodes(is_blind),
         "guards": state.status.guards,
         "log": log,
@@ -104,7 +105,7 @@ fn known_parts(session: &Session, state: &State, snapshot: &Snapshot) -> Value {
     let on_demand = session.on_demand.iter().map(|(fault, what)| {
         json!({"name": fault.name, "what": what, "length": session.length(fault).to_string()})
     });
-    let cards = service_cards(state).into_iter().chain([next_card(state)]);
+    let cards = service_cards(state, snapshot).into_iter().chain([next_card(state)]);
     json!({
         "scenario": session.scenario.name,
         "description": session.scenario.description,
@@ -132,7 +133,7 @@ fn card(label: &str, value: &str, note: &str, is_alarm: bool) -> Value {
     json!({"label": label, "value": value, "note": note, "is_alarm": is_alarm})
 }
 
-fn service_cards(state: &State) -> Vec<Value> {
+fn service_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
     let Some((outage, progress)) = state.status.outage.zip(state.progress.as_ref()) else {
         let Some(probes) = &state.probes else { return vec![] };
         let is_failing = probes.contains(" FAILS: ");
@@ -142,15 +143,20 @@ fn service_cards(state: &State) -> Vec<Value> {
         if outage.is_zero() { "none".into() } else { format!("{:.1} s", outage.as_secs_f64()) };
     let success = progress.success.unwrap_or_default();
     let p99 = progress.p99.map(|time| format!(", p99 {}", millis(time))).unwrap_or_default();
-    vec![
-        card("Current outage", &time, "time without a successful operation", !outage.is_zero()),
-        card(
-            "Success",
-            &format!("{:.0}%", (success.fraction() * 100.0).floor()),
-            &format!("of {:.0} operations/s{p99}", progress.rate),
-            false,
-        ),
-    ]
+    let last = snapshot.outages.iter().rfind(|(from, to)| to.since(*from) >= OUTAGE_MIN);
+    let last = last.map(|(from, to)| {
+        let length = format!("{:.1} s", to.since(*from).as_secs_f64());
+        card("Last outage", &length, &format!("ended at {}", clock(to.since(Time::ZERO))), false)
+    });
+    let success = card(
+        "Success",
+        &format!("{:.0}%", (success.fraction() * 100.0).floor()),
+        &format!("of {:.0} operations/s{p99}", progress.rate),
+        false,
+    );
+    let current =
+        card("Current outage", &time, "time without a successful operation", !outage.is_zero());
+    [current].into_iter().chain(last).chain([success]).collect()
 }
 
 /// A countdown rounds up, so that it shows 0:00 only when the time has come.

@@ -28,7 +28,7 @@ pub fn summary(
     let remedy = match client {
         None => "",
         Some("exec") => "; let your client answer the question `standings` (docs/exec-client.md)",
-        Some(_) => "; use a client that can poll members (docs/scenario.md)",
+        Some(_) => "; use a client that can poll members (docs/checks.md#redundancy)",
     };
     let allowed = Span(within);
     match (deciding, slowest) {

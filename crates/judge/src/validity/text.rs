@@ -12,7 +12,7 @@ pub const NOT_MEASURED: &str =
 pub const NO_END: &str = "the record has no end: the runner died during the drill";
 
 pub const ALLOW_DEATHS: &str = "if nodes are meant to exit and be restarted, add the check \
-     `node-deaths: {max: N}`; with `max: 0`, a death fails the drill";
+     `node-deaths: {at_most: N}`; with `at_most: 0`, a death fails the drill";
 pub const NO_DEATH: &str = "no node died unexpectedly";
 
 pub const NO_OPERATION: &str = "the clients invoked no operation";
@@ -54,7 +54,7 @@ pub fn left_behind(end: &End) -> impl Iterator<Item = String> {
 /// Describes a node death: node, time, cause and fault.
 pub fn death(record: &Record, event: &NodeEvent, cause: &str) -> String {
     let place = describe::place(record, event.at);
-    format!("node {} died at {} of {cause}, {place}", event.node, event.at)
+    format!("node {} died ({cause}) at {}, {place}", event.node, event.at)
 }
 
 /// Says that a check judges the node deaths.

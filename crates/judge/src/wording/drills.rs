@@ -223,7 +223,7 @@ fn redundancy_is_described() {
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s
     already-degraded: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; not full before the first fault either
     members-not-polled: the states of the members were not recorded: the drill had no check `redundancy`, or ended before the load
-    member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; use a client that can poll members (docs/scenario.md)
+    member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; use a client that can poll members (docs/checks.md#redundancy)
     faults-overlap: fault 1: kill n1: another fault was active until the end
     too-short: fault 1: kill n1: no figure, with only 2.000 s until the last poll of the members
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s, its process died at 8.400 s: exit code 1

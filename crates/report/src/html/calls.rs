@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::axis::Axis;
-use super::load::{rate, stacked};
+use super::rates::{complete, load_time, rate, stacked};
 use super::row::Row;
 use firedrill_record::history::calls::{Acceptance, Answer, DependencyCall, Protocol};
 use firedrill_record::history::run::Run;
@@ -13,6 +13,7 @@ const ERROR_COLOURS: [&str; 3] = ["red", "brown", "ink"];
 pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
     let faulted = run.calls.rules.values().map(|(_, name)| name);
     let names = BTreeSet::from_iter(run.calls.watches.keys().chain(faulted));
+    let load = load_time(&run.record);
     let chart = |name: &String| {
         let mut kinds = BTreeMap::<_, Vec<usize>>::new();
         for (_, call) in run
@@ -25,7 +26,11 @@ pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
         }
         let mut errors = ERROR_COLOURS.into_iter().cycle();
         let series = kinds.into_iter().map(|((_, name, colour), events)| {
-            rate(axis, &name, colour.or_else(|| errors.next())?, events)
+            Some(complete(
+                axis,
+                load,
+                rate(axis, &name, colour.or_else(|| errors.next())?, events)?,
+            ))
         });
         let which = if run.calls.watches.contains_key(name) { "Calls" } else { "Affected calls" };
         Row::Chart(stacked(&format!("{which} to {name}"), series.collect(), vec![]))

@@ -9,6 +9,8 @@ use firedrill_record::quantity::Level;
 
 /// The height of the drawing, in its own units. Its width is the number of intervals.
 const HEIGHT: f64 = 1_000.0;
+/// The maximum number of steps between the lines of a scale.
+const STEPS_MAX: f64 = 4.0;
 
 /// Values over time.
 #[derive(Debug, Clone)]
@@ -38,8 +40,8 @@ pub(super) struct Chart {
     /// The unit of the values for the script, and what it multiplies them with.
     unit: (&'static str, f64),
     is_stacked: bool,
-    /// The labels at the top and at the bottom.
-    scale: [String; 2],
+    /// The distance of each line of the scale from the top, in percent, and its label.
+    ticks: Vec<(f64, String)>,
     series: Vec<Drawn>,
     /// The distance of each limit from the top, in percent, and its label.
     limits: Vec<(f64, String)>,
@@ -71,7 +73,8 @@ impl Chart {
             tops.push(values.iter().enumerate().map(|(at, v)| Some((*v)? + base(at))).collect());
         }
         let all = tops.iter().flatten().flatten().copied().chain(limits.iter().map(|l| l.0));
-        let (low, high) = range(all.filter(|value| value.abs() < Level::INFINITY), style);
+        let ticks = ticks(all.filter(|value| value.abs() < Level::INFINITY), style);
+        let (low, high) = (ticks[0], ticks[ticks.len() - 1]);
         let depth = |value: f64| {
             let share = match style {
                 Style::Logarithmic => (value.max(low) / low).ln() / (high / low).ln(),
@@ -94,7 +97,7 @@ impl Chart {
                 Level::Seconds(_) => (" ms", 1e3),
             },
             is_stacked: style == Style::Stacked,
-            scale: [high, low].map(|value| label(unit, value)),
+            ticks: ticks.iter().map(|at| (depth(*at) / 10.0, label(unit, *at))).collect(),
             series: series.into_iter().zip(&tops).map(draw).collect(),
             limits: limits.into_iter().map(|(at, text)| (depth(at) / 10.0, text)).collect(),
         }
@@ -105,22 +108,27 @@ fn label(unit: Level, value: f64) -> String {
     if value.abs() >= 1e7 { format!("{value:.1e}") } else { unit.show(value) }
 }
 
-/// Round ends of a scale that has all values.
-fn range(values: impl Iterator<Item = f64> + Clone, style: Style) -> (f64, f64) {
+/// Two to five round values in rising order. The first and the last enclose all values.
+fn ticks(values: impl Iterator<Item = f64> + Clone, style: Style) -> Vec<f64> {
     let high = values.clone().fold(0.0, f64::max);
     if style == Style::Logarithmic {
         let low = values.filter(|value| *value > 0.0).reduce(f64::min).unwrap_or(1e-3);
-        let low = 10_f64.powi(low.log10().floor() as i32);
-        return (low, round_up(high.max(low) * 1.05));
+        let first = low.log10().floor();
+        let decades = (high.max(low).log10().ceil() - first).max(1.0);
+        let step = (decades / STEPS_MAX).ceil();
+        let steps = 0..=(decades / step).ceil() as u8;
+        return steps.map(|n| 10_f64.powf(first + f64::from(n) * step)).collect();
     }
-    // A scale of 1, 2 and 5 alone would leave more than half of many charts empty.
-    let outward = |value: f64| {
-        let step = round_up(value / 10.0);
-        (value * 1.02 / step).ceil() * step
-    };
     let low = values.fold(0.0, f64::min);
-    let low = if low < 0.0 { -outward(-low) } else { 0.0 };
-    (low, if high > 0.0 { outward(high) } else { f64::from(u8::from(low == 0.0)) })
+    if low == high {
+        return vec![0.0, 1.0];
+    }
+    let mut step = round_up(high / STEPS_MAX - low / STEPS_MAX);
+    if (high / step).ceil() - (low / step).floor() > STEPS_MAX {
+        step = round_up(step * 1.1);
+    }
+    let steps = (low / step).floor() as i8..=(high / step).ceil() as i8;
+    steps.map(|n| (f64::from(n) * step).clamp(f64::MIN, f64::MAX)).collect()
 }
 
 /// Steps at these depths. A missing value interrupts the line.
@@ -163,9 +171,10 @@ mod tests {
 
     #[test]
     fn scale_has_all_values() {
-        let scale = |values: &[f64], style| range(values.iter().copied(), style);
-        assert_eq!(scale(&[], Style::Lines), (0.0, 1.0));
-        assert_eq!(scale(&[-3.0, 230.0], Style::Lines), (-3.5, 250.0));
-        assert_eq!(scale(&[0.0, 0.004, 1.5], Style::Logarithmic), (0.001, 2.0));
+        let scale = |values: &[f64], style| ticks(values.iter().copied(), style);
+        assert_eq!(scale(&[], Style::Lines), [0.0, 1.0]);
+        assert_eq!(scale(&[53.0], Style::Stacked), [0.0, 20.0, 40.0, 60.0]);
+        assert_eq!(scale(&[-3.0, 230.0], Style::Lines), [-100.0, 0.0, 100.0, 200.0, 300.0]);
+        assert_eq!(scale(&[0.0, 0.004, 1.5], Style::Logarithmic), [0.001, 0.01, 0.1, 1.0, 10.0]);
     }
 }

@@ -1,11 +1,12 @@
-//! The charts of the clients: throughput, errors, latency and deliveries. Operations count when they start, and the
-//! totals are those of the report.
+//! The charts of the clients: throughput, errors, latency and deliveries. Operations count when their answer
+//! arrives, and the totals are those of the report.
 
 use std::collections::BTreeMap;
 
 use super::Page;
 use super::axis::Axis;
 use super::chart::{Chart, Series, Style};
+use super::rates::{complete, load_time, rate, stacked};
 use crate::from_record::generalize_reason;
 use crate::layout::{count, millis, number};
 use firedrill_record::history::deliveries::{SubscriberEvent, Subscriptions};
@@ -15,8 +16,6 @@ use firedrill_record::quantity::Level;
 
 /// The colours of the most frequent kinds of errors. The other kinds share one series.
 const ERROR_COLOURS: [&str; 4] = ["red", "orange", "purple", "teal"];
-/// How many characters of an error the legend shows.
-const REASON_MAX: usize = 90;
 const NUMBER: Level = Level::Number(0.0);
 
 /// The intervals in which events took place.
@@ -35,12 +34,14 @@ struct Load<'a> {
     dropped: Events,
 }
 
-fn count_operations<'a>(axis: &Axis, record: &'a Record) -> Load<'a> {
+/// `is_live`: an operation without an answer may still get one.
+fn count_operations<'a>(axis: &Axis, record: &'a Record, is_live: bool) -> Load<'a> {
     let start = record.load.map_or(Time(u64::MAX), |load| load.began);
     let end = record.end_of_plan().unwrap_or(Time(u64::MAX));
     let mut load = Load { latencies: vec![vec![]; axis.intervals], ..Load::default() };
-    for operation in record.operations.iter().filter(|o| o.stage == Stage::Load) {
-        let at = axis.interval(operation.invoked);
+    let all = record.operations.iter().filter(|o| o.stage == Stage::Load);
+    for operation in all.filter(|o| !is_live || o.returned.is_some()) {
+        let at = axis.interval(operation.returned.unwrap_or(operation.invoked));
         let is_counted = operation.invoked >= start && operation.intended <= end;
         match &operation.outcome {
             Outcome::Ok(_) if is_counted => {
@@ -63,39 +64,14 @@ fn count_operations<'a>(axis: &Axis, record: &'a Record) -> Load<'a> {
     load
 }
 
-/// Events per second. `None`: there are none.
-pub(super) fn rate(
-    axis: &Axis,
-    name: &str,
-    colour: &'static str,
-    events: impl IntoIterator<Item = usize>,
-) -> Option<Series> {
-    let mut counts = vec![0_u64; axis.intervals];
-    events.into_iter().for_each(|at| counts[at] += 1);
-    let total = Some(counts.iter().sum()).filter(|total| *total > 0)?;
-    let values = counts.iter().map(|count| Some(*count as f64 / axis.step)).collect();
-    let cut = if name.chars().count() > REASON_MAX { "..." } else { "" };
-    let name =
-        firedrill_core::secret::scrub(name).chars().take(REASON_MAX).collect::<String>() + cut;
-    Some(Series { name, colour, total: Some(count(total)), values })
-}
-
-pub(super) fn stacked(
-    title: &str,
-    series: Vec<Option<Series>>,
-    limits: Vec<(f64, String)>,
-) -> Chart {
-    let series: Vec<Series> = series.into_iter().flatten().collect();
-    let title = format!("{title}{}", if series.is_empty() { ": none" } else { " per second" });
-    Chart::new(title, (Style::Stacked, NUMBER), series, limits)
-}
-
-pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
+/// The first chart shows the successful operations.
+pub(super) fn charts(axis: &Axis, page: Page, run: &Run, is_live: bool) -> Vec<Chart> {
     let workload = &run.record.header.workload;
     if !workload.has_clients() {
         return vec![];
     }
-    let load = count_operations(axis, &run.record);
+    let load = count_operations(axis, &run.record, is_live);
+    let time = load_time(&run.record);
     let offered = workload.rate.per_second();
     let curve = run.record.planned_rate();
     let offered = Vec::from_iter(
@@ -103,10 +79,9 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
     );
     let comparison = curve.map(|curve| offered_and_useful(axis, &run.record, &curve));
     let uncounted = "before or after the plan";
-    let successes = vec![
-        rate(axis, "successful", "blue", load.ok),
-        rate(axis, uncounted, "grey", load.uncounted),
-    ];
+    let successes = [("successful", "blue", load.ok), (uncounted, "grey", load.uncounted)].map(
+        |(name, colour, events)| Some(complete(axis, time, rate(axis, name, colour, events)?)),
+    );
     let mut kinds: Vec<(&str, Events)> = load.errors.into_iter().collect();
     kinds.sort_by_key(|(_, events)| std::cmp::Reverse(events.len()));
     let others = kinds.split_off(kinds.len().min(ERROR_COLOURS.len()));
@@ -119,12 +94,12 @@ pub(super) fn charts(axis: &Axis, page: Page, run: &Run) -> Vec<Chart> {
         rate(axis, uncounted, "grey", load.uncounted_errors),
     ]);
     let mut charts = vec![
-        stacked("Successful operations", successes, offered),
+        stacked("Successful operations", successes.into(), offered),
         stacked("Errors", errors, vec![]),
         latency(page, load.latencies),
     ];
-    charts.splice(..0, comparison);
-    charts.extend(run.subscriptions.iter().flat_map(|all| deliveries(axis, all)));
+    charts.splice(1..1, comparison);
+    charts.extend(run.subscriptions.iter().flat_map(|all| deliveries(axis, time, all)));
     charts
 }
 
@@ -135,15 +110,14 @@ fn offered_and_useful(axis: &Axis, record: &Record, curve: &RateCurve) -> Chart 
     let end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
     let values =
         (0..axis.intervals).map(|i| (at(i) < end).then(|| curve.mean(at(i), at(i + 1)))).collect();
+    let time = load_time(record);
+    let answers = all().filter(|o| o.outcome.is_ok()).filter_map(|o| o.returned);
     let series = [
         Some(Series { name: "planned".into(), colour: "grey", total: None, values }),
-        rate(axis, "offered", "orange", all().map(|o| axis.interval(o.invoked))),
-        rate(
-            axis,
-            "useful",
-            "blue",
-            all().filter(|o| o.outcome.is_ok()).map(|o| axis.interval(o.invoked)),
-        ),
+        rate(axis, "offered", "orange", all().map(|o| axis.interval(o.invoked)))
+            .map(|series| complete(axis, time, series)),
+        rate(axis, "useful", "blue", answers.map(|at| axis.interval(at)))
+            .map(|series| complete(axis, time, series)),
     ];
     let title = "Offered and useful operations per second".into();
     Chart::new(title, (Style::Lines, NUMBER), series.into_iter().flatten().collect(), vec![])
@@ -171,9 +145,10 @@ fn latency(page: Page, mut intervals: Vec<Vec<u64>>) -> Chart {
     Chart::new(title, (Style::Logarithmic, Level::Seconds(0.0)), series, limits.collect())
 }
 
-fn deliveries(axis: &Axis, all: &Subscriptions) -> [Chart; 2] {
+fn deliveries(axis: &Axis, load: Option<(f64, f64)>, all: &Subscriptions) -> [Chart; 2] {
     let received = all.subscribers.iter().flat_map(|subscriber| &subscriber.deliveries);
     let received = rate(axis, "received", "teal", received.map(|d| axis.interval(d.at)));
+    let received = received.map(|series| complete(axis, load, series));
     let mut changes = vec![0.0; axis.intervals];
     for subscriber in &all.subscribers {
         let mut was_subscribed = 0.0;

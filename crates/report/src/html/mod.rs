@@ -2,9 +2,9 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `summary` | the verdict, and the checks with their evidence |
+//! | `summary`, `tiles` | the verdict, the figures, and the checks with their evidence |
 //! | `audit` | who changed what, and the proofs |
-//! | `axis`, `chart`, `lane` | the geometry of the timeline |
+//! | `axis`, `chart`, `rates`, `lane` | the geometry of the timeline |
 //! | `timeline`, `load`, `nodes`, `probes`, `people` | its rows |
 //! | `map` | the traffic between the nodes |
 //!
@@ -26,12 +26,14 @@ mod map;
 mod nodes;
 mod people;
 mod probes;
+mod rates;
 mod restores;
 mod row;
 mod sizes;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod tiles;
 mod timeline;
 
 use minijinja::syntax::SyntaxConfig;
@@ -95,7 +97,8 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "warnings": page.warnings,
             "limit": limit,
             "summary": summary::summary(page, limit),
-            "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit)),
+            "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit, false)),
+            "tiles": tiles::tiles(page.report),
             "map": page.run.and_then(|run| map::map(run, limit, false)),
             "responses": page.run.map(people::responses),
             "deploys": page.run.map(deploys::deploys),
@@ -125,13 +128,13 @@ pub fn live_state(context: &serde_json::Value) -> Result<String, ReportError> {
     render("live_state.html", context)
 }
 
-/// Renders only the map of the latest fault and the timeline of a page. Empty, if nothing was observed.
+/// Renders only the timeline of a page, and the map of the latest fault. Empty, if nothing was observed.
 pub fn live_timeline(page: Page) -> Result<String, ReportError> {
     let map = page.run.and_then(|run| map::map(run, LIST_LIMITS[2], true));
-    let timeline = page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2]));
+    let timeline = page.run.and_then(|run| timeline::timeline(page, run, LIST_LIMITS[2], true));
     let map = map.map(|map| render("map.html", &json!({"map": map})));
     let timeline = timeline.map(|all| render("timeline.html", &json!({"timeline": all})));
-    map.into_iter().chain(timeline).collect()
+    timeline.into_iter().chain(map).collect()
 }
 
 /// The name of a run's page as an attachment.
@@ -163,6 +166,7 @@ pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, Rep
     let mut environment = Environment::new();
     environment.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
     environment.add_filter("date", date);
+    environment.add_filter("spans", |text: &str| Vec::from_iter(text.split('`').map(String::from)));
     environment.set_formatter(|out, state, value| match value.as_str() {
         Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(clean(text))),
         _ if value.is_none() => Ok(()),

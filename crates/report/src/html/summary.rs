@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 
 use super::Page;
 use super::axis::instant;
+use crate::causes::first_clause;
 use crate::layout::plural;
-use crate::{CaseReport, RunReport, Status};
+use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::run::Run;
@@ -18,7 +19,7 @@ const DRAWINGS_MAX: usize = 3;
 /// The verdict in one sentence.
 pub(crate) fn sentence(report: &RunReport) -> String {
     let checks = || report.cases.iter().filter(|case| case.kind == CaseKind::Check);
-    let Some(case) = report.deciding_case() else {
+    let Some(case) = report.cause() else {
         let applied = checks().filter(|case| case.code != Code::NotApplicable).count();
         let faults = match report.faults.len() {
             0 => "without any fault".into(),
@@ -33,17 +34,18 @@ pub(crate) fn sentence(report: &RunReport) -> String {
             _ => format!("There is no verdict: {}.", crate::text::describe_verdict(report)),
         };
     };
-    let summary = case.summary.lines().next().unwrap_or_default().trim_end_matches(['.', ':']);
+    let (clause, _) = first_clause(&case.summary);
+    let summary = if clause.ends_with('.') { clause } else { clause + "." };
     match (case.status, case.kind) {
-        (Status::Fail, _) if case.code != Code::Other => {
-            let mut meaning = case.code.meaning().to_string();
-            meaning.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
-            format!("The system failed the check “{}”: {meaning}", case.name)
-        }
-        (Status::Fail, _) => format!("The system failed the check “{}”: {summary}.", case.name),
-        (Status::Skipped, _) => format!("{summary}."),
-        (_, CaseKind::Drill) => format!("There is no verdict: {summary}."),
-        _ => format!("There is no verdict on “{}”: {summary}.", case.name),
+        (Status::Fail, _) => match report.explanation(case) {
+            Some(entry) => {
+                format!("The system failed the check “{}”. {}", case.name, entry.meaning)
+            }
+            None => format!("The system failed the check “{}”: {summary}", case.name),
+        },
+        (Status::Skipped, _) => summary,
+        (_, CaseKind::Drill) => format!("There is no verdict: {summary}"),
+        _ => format!("There is no verdict on “{}”: {summary}", case.name),
     }
 }
 
@@ -90,7 +92,8 @@ fn when(case: &CaseReport, page: Page) -> Option<String> {
 /// `limit`: the maximum length of lists.
 pub(super) fn summary(page: Page, limit: usize) -> Value {
     let report = page.report;
-    let mut cases: Vec<&CaseReport> = report.cases.iter().collect();
+    let (following, mut cases): (Vec<_>, Vec<_>) =
+        report.cases.iter().partition(|case| report.follows_from_early_end(case));
     cases.sort_by_key(|case| std::cmp::Reverse(case.status));
     let (listed, routine): (Vec<_>, Vec<_>) =
         cases.into_iter().partition(|c| c.status != Status::Pass || c.kind == CaseKind::Check);
@@ -107,7 +110,9 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             "status": case.status,
             "summary": case.summary,
             "line": case.line,
-            "is_deciding": report.deciding_case().is_some_and(|first| first.name == case.name),
+            "is_deciding": report.cause().is_some_and(|first| first.name == case.name),
+            "rest": first_clause(&case.summary).1,
+            "explanation": report.explanation(case),
             "when": when(case, page).filter(|_| case.status != Status::Pass),
             "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),
             "drawings": drawings.collect::<Vec<_>>(),
@@ -117,6 +122,8 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "sentence": sentence(report),
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
+        "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
+        "not_tested": Vec::from_iter(report.not_tested.iter().map(|gap| explain::find(&gap.code))),
         "heal": report.folder.as_deref().map(crate::commands::shell_quote),
     })
 }

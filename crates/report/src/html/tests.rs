@@ -1,8 +1,8 @@
 //! Tests of the page of a run. `tests/cli/pages.rs` opens pages in a browser.
 
 use super::*;
-use crate::fixtures;
-use firedrill_record::history::{Operation, Outcome, Sample, SampleValue, Time};
+use crate::{CaseReport, Headline, Limit, Status, fixtures};
+use firedrill_record::history::{LoadSpan, Operation, Outcome, Sample, SampleValue, Stage, Time};
 
 fn render_run(report: &RunReport, run: &Run, logs: &[LogExcerpt]) -> String {
     page(Page { report, run: Some(run), thresholds: &[], logs, warnings: &[] }).unwrap()
@@ -57,4 +57,64 @@ fn verdict_is_one_sentence() {
     The system failed the check “recovery”: service came back, but later than the limit.
     There is no verdict: etcd: no such program.
     ");
+}
+
+/// 50 operations/s from 2.1 s to 12.5 s. Those from 6 s to 9 s are answered at 9 s.
+fn frozen_run() -> Run {
+    let mut record = fixtures::record();
+    let first = record.operations.iter().find(|o| o.outcome.is_ok()).unwrap().clone();
+    let operation = |id: u64| {
+        let ms = 2_100 + id * 20;
+        let returned = if (6_000..9_000).contains(&ms) { 9_001 } else { ms + 1 };
+        let (at, returned) = (Time(ms * 1_000_000), Some(Time(returned * 1_000_000)));
+        Operation { id, intended: at, invoked: at, returned, stage: Stage::Load, ..first.clone() }
+    };
+    record.operations = (0..=520).map(operation).collect();
+    record.header.workload.rate = "50/s".parse().unwrap();
+    record.load = Some(LoadSpan { began: Time(2_100_000_000), ended: Some(Time(12_500_000_000)) });
+    (record.faults, record.dropped, record.steady) = (vec![], vec![], None);
+    record.into()
+}
+
+#[test]
+fn chart_shows_a_known_outage_and_no_other_drop() {
+    let (report, run) = (fixtures::passed(), frozen_run());
+    let page = Page { report: &report, run: Some(&run), thresholds: &[], logs: &[], warnings: &[] };
+    let timeline = json!(timeline::timeline(page, &run, 9, false));
+    let number = |value: &serde_json::Value| value.as_f64().unwrap();
+    let [from, step, intervals] =
+        ["from", "step", "intervals"].map(|n| number(&timeline["axis"][n]));
+    let values = timeline["rows"][0]["series"][0]["values"].as_str().unwrap();
+    let values: Vec<Option<f64>> = serde_json::from_str(values).unwrap();
+    for (interval, value) in values.iter().enumerate() {
+        let expected = match from + interval as f64 * step {
+            6.0..9.0 => Some(0.0),
+            9.0..9.5 => Some(350.0),
+            12.5.. => None,
+            _ => Some(50.0),
+        };
+        assert_eq!(value.map(f64::round), expected, "interval {interval} of {values:?}");
+    }
+    let [outage] = &timeline["outages"].as_array().unwrap()[..] else { panic!("{timeline}") };
+    let ends = [0, 1].map(|end| from + number(&outage[end]) / 100.0 * step * intervals);
+    assert!((ends[0] - 6.0).abs() < 0.05 && (ends[1] - 9.0).abs() < 0.05, "{ends:?}");
+}
+
+#[test]
+fn first_tile_is_the_failed_check() {
+    let limit =
+        Limit { status: Status::Fail, text: "limit 30s".into(), case: Some("recovery".into()) };
+    let headline = |label: &str, limits| Headline {
+        label: label.into(),
+        value: "1".into(),
+        note: String::new(),
+        limits,
+    };
+    let headlines = vec![headline("Data loss", vec![]), headline("Outage", vec![limit])];
+    let mut report = RunReport { headlines, ..fixtures::failed() };
+    let labels =
+        |report: &RunReport| Vec::from_iter(tiles::tiles(report).into_iter().map(|t| t.label));
+    assert_eq!(labels(&report), ["Outage", "Data loss"]);
+    report.cases.insert(0, CaseReport::new("linearizable", Status::Fail, "stale"));
+    assert_eq!(labels(&report), ["linearizable", "Data loss", "Outage"]);
 }

@@ -4,16 +4,20 @@ use serde::Serialize;
 
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
+use super::rates::load_time;
 use super::row::{Row, active_time};
 use super::{Page, load, nodes, people, probes, summary};
 use crate::Status;
-use firedrill_judge::key_figures::{Metric, RecoveryTime};
+use crate::causes::first_clause;
+use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Stage};
+use firedrill_record::history::{FaultSpan, Record, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
+/// The least width of an outage, in percent, so that a short one is visible.
+const OUTAGE_WIDTH_MIN: f64 = 0.1;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
@@ -21,30 +25,32 @@ pub(super) struct Timeline {
     ticks: Vec<(f64, String)>,
     /// The disjoint parts of the axis with an active fault, in percent.
     bands: Vec<(f64, f64)>,
+    /// The same for the times in which no client was served.
+    outages: Vec<(f64, f64)>,
     rows: Vec<Row>,
 }
 
 /// `limit`: the maximum number of rows of each kind. `None`: nothing was observed.
-pub(super) fn timeline(page: Page, run: &Run, limit: usize) -> Option<Timeline> {
+pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Option<Timeline> {
     let axis = axis(run)?;
     let faults = run.record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
     let faults: Vec<Bar> = faults.collect();
-    let bands = bands(&faults);
+    let outages = merged(outages(&axis, &run.record));
+    let bands = merged(faults.iter().map(|bar| (bar.left, bar.left + bar.width)).collect());
     let recoveries = page.report.recoveries.iter().map(|time| recovery_bar(&axis, time));
-    let lanes = [
-        Lane::captioned("Faults", faults),
-        Lane::captioned("Recovery", recoveries.collect()),
-        Lane::captioned("People", people::bars(&axis, run)),
-        Lane::captioned("Problems", problems(&axis, page, run)),
-    ];
-    let mut rows: Vec<Row> =
-        lanes.into_iter().flat_map(|all| all.into_iter().take(limit)).map(Row::Lane).collect();
-    rows.extend(load::charts(&axis, page, run).into_iter().map(Row::Chart));
+    let lanes = |label, bars| Lane::captioned(label, bars).into_iter().take(limit).map(Row::Lane);
+    let mut charts = load::charts(&axis, page, run, is_live).into_iter().map(Row::Chart);
+    let mut rows = Vec::from_iter(charts.next());
+    rows.extend(lanes("Faults", faults));
+    rows.extend(lanes("Service", recoveries.collect()));
+    rows.extend(lanes("Problems", problems(&axis, page, run)));
+    rows.extend(charts);
+    rows.extend(lanes("People", people::bars(&axis, run)));
     rows.extend(super::calls::rows(&axis, run, limit));
     rows.extend(super::sizes::rows(&axis, run, limit));
     rows.extend(probes::rows(&axis, page, run, limit));
     rows.extend(nodes::rows(&axis, run, limit));
-    Some(Timeline { axis, ticks: axis.ticks(), bands, rows })
+    Some(Timeline { axis, ticks: axis.ticks(), bands, outages, rows })
 }
 
 /// Covers the load, the faults, the samples and the deliveries, but not the start and the end of the nodes.
@@ -77,8 +83,17 @@ fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
     Some(Bar::new(axis, active_time(fault)?, "fault", &text))
 }
 
-fn bands(faults: &[Bar]) -> Vec<(f64, f64)> {
-    let mut all: Vec<_> = faults.iter().map(|bar| (bar.left, bar.left + bar.width)).collect();
+/// The outages in percent of the axis. Those after the last operation are left out, because nothing shows them.
+fn outages(axis: &Axis, record: &Record) -> Vec<(f64, f64)> {
+    let end = load_time(record).map_or(0.0, |(_, end)| end);
+    let all = key_figures::outages(record).into_iter();
+    let all = all.map(|(from, to)| (from.as_secs_f64(), to.as_secs_f64()));
+    let all = all.filter(|(from, to)| *to < end || end - from > axis.step);
+    let all = all.map(|(from, to)| (axis.position(from), axis.position(to.min(end))));
+    all.map(|(from, to)| (from, to.max(from + OUTAGE_WIDTH_MIN))).collect()
+}
+
+fn merged(mut all: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
     all.sort_by(|a, b| a.0.total_cmp(&b.0));
     all.dedup_by(|next, last| {
         let overlaps = next.0 <= last.1;
@@ -90,11 +105,12 @@ fn bands(faults: &[Bar]) -> Vec<(f64, f64)> {
 
 fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     let length = Metric::Recovery.format(time.figure.value);
-    let since = if time.since == Since::Heal { "heal" } else { "fault" };
-    let text = match time.figure.at_least {
-        true => format!("not back {length} after {since} {}", time.fault),
-        false => format!("{length} after {since} {}", time.fault),
+    let (name, since) = match time.since {
+        Since::Heal => ("recovery", "the heal of fault"),
+        _ => ("outage", "fault"),
     };
+    let over = if time.figure.at_least { "over " } else { "" };
+    let text = format!("{name} {over}{length} after {since} {}", time.fault);
     Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
 }
 
@@ -105,10 +121,8 @@ fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
         Some(Bar::new(axis, (at, at), "problem", &format!("{} failed", case.name)))
     });
     let end = axis.end() - axis.step / 2.0;
-    let aborted = page
-        .report
-        .aborted
-        .iter()
-        .map(|why| Bar::new(axis, (end, end), "problem", &format!("ended early: {why}")));
+    let aborted =
+        page.report.aborted.iter().map(|why| format!("ended early: {}", first_clause(why).0));
+    let aborted = aborted.map(|text| Bar::new(axis, (end, end), "problem", &text));
     failed.chain(aborted).collect()
 }

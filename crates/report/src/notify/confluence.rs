@@ -36,6 +36,8 @@ struct Space<'a> {
     key: &'a str,
     /// Its ID in Cloud. `None`: the site is Data Center.
     cloud_id: Option<String>,
+    /// The address for links.
+    site: String,
 }
 
 impl Confluence {
@@ -56,7 +58,7 @@ impl Confluence {
             }
         }
         let id = written?;
-        session.link(format!("{}/pages/viewpage.action?pageId={id}", session.site()), title);
+        session.link(format!("{}/pages/viewpage.action?pageId={id}", space.site), title);
         let Some(page) = &result.page else { return Ok(()) };
         let method = if space.cloud_id.is_some() { Method::Put } else { Method::Post };
         let path = format!("/rest/api/content/{id}/child/attachment");
@@ -111,15 +113,16 @@ impl<'a> Space<'a> {
     /// Only Cloud has version 2 of the API.
     async fn open(session: &'a Session, key: &'a str) -> Result<Space<'a>, DeliveryError> {
         let path = format!("/api/v2/spaces?keys={}", utf8_percent_encode(key, NON_ALPHANUMERIC));
-        let cloud_id = match session.get("find the space", path).await {
+        let (cloud_id, base) = match session.get("find the space", path).await {
             Ok(spaces) => {
                 let space = spaces["results"].get(0);
-                Some(id_of(space.ok_or_else(|| DeliveryError::NoSpace(key.into()))?)?)
+                let id = id_of(space.ok_or_else(|| DeliveryError::NoSpace(key.into()))?)?;
+                (Some(id), spaces["_links"]["base"].clone())
             }
-            Err(error) if matches!(error.status(), Some(300..400 | 404)) => None,
+            Err(error) if matches!(error.status(), Some(300..400 | 404)) => (None, Value::Null),
             Err(error) => return Err(error),
         };
-        Ok(Space { session, key, cloud_id })
+        Ok(Space { session, key, cloud_id, site: session.site(&base) })
     }
 
     /// The page with this title, with its version and its body.

@@ -54,9 +54,11 @@ impl Jira {
             return Ok(());
         }
         let marker = self.marker(result);
-        let open = match self.search(session, &marker).await? {
+        let server = session.get("read the server's type", "/rest/api/2/serverInfo".into()).await?;
+        let browse = format!("{}/browse/", session.site(&server["baseUrl"]));
+        let open = match self.search(session, &server, &marker).await? {
             Some(key) => Some(key),
-            None => recent_issue(session, result, &marker).await,
+            None => recent_issue(session, &server, result, &marker).await,
         };
         let commented = match open {
             Some(key) if !has_failed && has_passed(session, &key).await => return Ok(()),
@@ -77,7 +79,7 @@ impl Jira {
             None if has_failed => self.create(session, result, &marker).await?,
             None => return Ok(()),
         };
-        session.link(format!("{}/browse/{key}", session.site()), marker);
+        session.link(browse + &key, marker);
         let Some(page) = &result.page else { return Ok(()) };
         let path = format!("{ISSUE}/{key}/attachments");
         session.attach((Method::Post, path), &html::file_name(report), page).await
@@ -95,9 +97,9 @@ impl Jira {
     async fn search(
         &self,
         session: &Session,
+        server: &Value,
         marker: &str,
     ) -> Result<Option<String>, DeliveryError> {
-        let server = session.get("read the server's type", "/rest/api/2/serverInfo".into()).await?;
         let is_cloud = server["deploymentType"] == "Cloud";
         let path = if is_cloud { "/rest/api/2/search/jql" } else { "/rest/api/2/search" };
         // `resolution != Done` would omit the issues that have no resolution yet.
@@ -181,10 +183,18 @@ fn is_key(key: &str) -> bool {
 }
 
 /// The issue of a recent run, unless it is done. Cloud's search finds a new issue only after a while.
-async fn recent_issue(session: &Session, result: &Publication, marker: &str) -> Option<String> {
-    let prefix = format!("{}/browse/", session.site());
+async fn recent_issue(
+    session: &Session,
+    server: &Value,
+    result: &Publication,
+    marker: &str,
+) -> Option<String> {
+    let sites = [&server["baseUrl"], &Value::Null].map(|base| session.site(base));
     let mut links = result.recent.iter().filter(|link| link.subject == marker);
-    let key = links.find_map(|link| link.url.strip_prefix(&prefix)).filter(|key| is_key(key))?;
+    let key = links
+        .find_map(|link| link.url.rsplit_once("/browse/"))
+        .filter(|(site, key)| sites.contains(&site.to_string()) && is_key(key))?
+        .1;
     let issue = session.get("read the issue", format!("{ISSUE}/{key}?fields=status")).await;
     let is_done = issue.is_ok_and(|i| i["fields"]["status"]["statusCategory"]["key"] == "done");
     (!is_done).then(|| key.to_string())

@@ -142,9 +142,13 @@ impl Session {
         self.call("attach the report", request, false).await.map(drop)
     }
 
-    /// The receiver's URL, without a login or a final slash.
-    pub fn site(&self) -> String {
-        let url = Url::parse(self.delivery.url.reveal().unwrap_or_default());
+    /// The address for links, without credentials. `base`: the site's own statement of it, because with a scoped
+    /// token the API is at another host than the pages.
+    pub fn site(&self, base: &Value) -> String {
+        let stated = base.as_str().and_then(|base| Url::parse(base).ok());
+        let stated = stated.filter(|url| matches!(url.scheme(), "http" | "https"));
+        let url =
+            stated.or_else(|| Url::parse(self.delivery.url.reveal().unwrap_or_default()).ok());
         let site = url.map(|url| format!("{}{}", url.origin().ascii_serialization(), url.path()));
         site.unwrap_or_default().trim_end_matches('/').into()
     }

@@ -60,6 +60,9 @@ impl Sample {
 /// The comparison of one figure.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Comparison {
+    /// The name of the figure for people.
+    #[serde(skip)]
+    pub label: &'static str,
     #[serde(skip)]
     metric: Metric,
     /// The name of the figure.
@@ -76,6 +79,7 @@ pub struct Comparison {
 
 /// Compares one figure. `None`: no run has it.
 pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> Option<Comparison> {
+    let label = b.last().or(a.last())?.label(metric);
     let figures = |runs: &[&KeyFigures]| -> Vec<Figure> {
         runs.iter().rev().filter_map(|run| run.get(metric)).take(RUNS_MAX).collect()
     };
@@ -102,7 +106,7 @@ pub fn compare_figure(metric: Metric, a: &[&KeyFigures], b: &[&KeyFigures]) -> O
         Some(_) if a.zip(b).is_some_and(is_far_worse) => Difference::TooFewRuns,
         Some(_) => Difference::NoDifferenceSeen,
     };
-    Some(Comparison { metric, figure: metric.name(), result, a, b, interval })
+    Some(Comparison { label, metric, figure: metric.name(), result, a, b, interval })
 }
 
 /// Compares all figures that any run has.
@@ -152,7 +156,7 @@ pub fn text(sets: [(&str, usize); 2], all: &[Comparison], notes: &[String]) -> S
     out
 }
 
-fn row(Comparison { metric, result, a, b, interval, .. }: &Comparison) -> Vec<String> {
+fn row(Comparison { metric, label, result, a, b, interval, .. }: &Comparison) -> Vec<String> {
     let sample = |sample: &Option<Sample>| match sample {
         Some(sample) if sample.runs == 1 => metric.format(sample.median),
         Some(sample) => {
@@ -166,7 +170,7 @@ fn row(Comparison { metric, result, a, b, interval, .. }: &Comparison) -> Vec<St
     };
     let interval = interval.map(|[low, high]| format!("{} to {}", signed(low), signed(high)));
     let interval = interval.unwrap_or("unbounded".into());
-    vec![metric.label().into(), sample(a), sample(b), interval, result.label().into()]
+    vec![(*label).into(), sample(a), sample(b), interval, result.label().into()]
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::comparison::compare_figure;
 use super::{RunSummary, by_scenario, cell};
-use crate::layout::{date, plural, table};
+use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
 use firedrill_judge::key_figures::{KeyFigures, Metric};
@@ -39,6 +39,9 @@ pub struct Document {
     pub format: u32,
     /// The runs.
     pub runs: Vec<RunSummary>,
+    /// The runs that were not allowed to start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub refused: Vec<RunSummary>,
     #[serde(skip_deserializing)]
     scenarios: Vec<Overview>,
 }
@@ -52,8 +55,16 @@ struct Overview {
     last_verdict: &'static str,
     last_run: String,
     last_pass: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    last_failure: Option<Failure>,
     stale: bool,
     trends: Vec<Trend>,
+}
+
+#[derive(Debug, Serialize)]
+struct Failure {
+    began: String,
+    reason: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -62,58 +73,98 @@ struct Trend {
     trend: &'static str,
     #[serde(skip)]
     label: &'static str,
+    /// The latest values, from 0 to 1, each with the verdict of its run.
     #[serde(skip)]
-    latest: String,
-    /// The latest values, from 0 to 1.
-    #[serde(skip)]
-    heights: Vec<f64>,
+    bars: Vec<(f64, Status)>,
 }
 
 fn verdict(run: &RunSummary) -> &'static str {
-    if run.unfinished { "unfinished" } else { run.verdict.name() }
+    match run {
+        RunSummary { unfinished: true, .. } => "unfinished",
+        RunSummary { refused: true, .. } => "refused",
+        _ => run.verdict.name(),
+    }
+}
+
+/// The verdict as one character, so that a strip needs no colour.
+fn sign(run: &RunSummary) -> char {
+    match verdict(run) {
+        "pass" => '✓',
+        "fail" => '✗',
+        "inconclusive" => '?',
+        _ => '-',
+    }
+}
+
+/// The latest runs, for a strip of verdicts.
+fn latest<'a>(runs: &'a [&'a RunSummary]) -> &'a [&'a RunSummary] {
+    &runs[runs.len().saturating_sub(LATEST + EARLIER)..]
+}
+
+/// The run whose result is the current one. A refused run does not hide the result before it.
+fn current<'a>(runs: &[&'a RunSummary]) -> Option<&'a RunSummary> {
+    let started = || runs.iter().copied().filter(|run| !run.refused);
+    started().rfind(|run| !run.unfinished).or(started().next_back()).or(runs.last().copied())
 }
 
 fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
-    let last = runs.iter().rfind(|run| !run.unfinished).or(runs.last())?;
+    let last = current(runs)?;
     let age = options.now.duration_since(last.started_at());
-    let comparable: Vec<&KeyFigures> = runs.iter().filter_map(|run| run.comparable()).collect();
+    let with = |verdict| runs.iter().rfind(|run| run.verdict == verdict);
+    let failure = |run: &&RunSummary| {
+        Some(Failure { began: run.began.clone(), reason: one_line(run.reason.as_ref()?) })
+    };
     Some(Overview {
         scenario: last.scenario.clone(),
         target: last.target.clone(),
-        runs: runs.len(),
+        runs: runs.iter().filter(|run| !run.refused).count(),
         last_verdict: verdict(last),
-        last_run: last.began.clone(),
-        last_pass: runs.iter().rfind(|run| run.verdict == Status::Pass).map(|r| r.began.clone()),
-        stale: Duration::try_from(age).is_ok_and(|age| age > options.stale),
-        trends: TRENDS.iter().filter_map(|metric| trend(*metric, &comparable, last)).collect(),
+        last_run: if last.refused { String::new() } else { last.began.clone() },
+        last_pass: with(Status::Pass).map(|run| run.began.clone()),
+        last_failure: with(Status::Fail).and_then(failure),
+        stale: last.refused || Duration::try_from(age).is_ok_and(|age| age > options.stale),
+        trends: TRENDS.iter().filter_map(|metric| trend(*metric, runs)).collect(),
     })
 }
 
-fn trend(metric: Metric, runs: &[&KeyFigures], last: &RunSummary) -> Option<Trend> {
-    let with_figure = runs.iter().rev().copied().filter(|run| run.get(metric).is_some());
-    let mut runs: Vec<&KeyFigures> = with_figure.take(LATEST + EARLIER).collect();
+fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
+    let measured = runs.iter().filter_map(|run| {
+        let figures = run.comparable()?;
+        Some((figures, (figures.get(metric)?.ranked(), run.verdict)))
+    });
+    let (mut runs, mut values): (Vec<&KeyFigures>, Vec<_>) =
+        measured.rev().take(LATEST + EARLIER).unzip();
     runs.reverse();
+    values.reverse();
     let (earlier, latest) = runs.split_at(runs.len().saturating_sub(LATEST));
-    let trend = compare_figure(metric, earlier, latest)?.result.label();
-    let values: Vec<f64> = runs.iter().filter_map(|run| Some(run.get(metric)?.ranked())).collect();
-    let finite = || values.iter().copied().filter(|value| value.is_finite());
+    let compared = compare_figure(metric, earlier, latest)?;
+    let trend = if earlier.is_empty() { "too few runs" } else { compared.result.label() };
+    let finite = || values.iter().map(|(value, _)| *value).filter(|value| value.is_finite());
     // The scales start at 0, or end at 100 %, so that noise does not look like a change.
     let (low, high) = match metric {
         Metric::Availability => (finite().fold(99.0, f64::min) - 1.0, 100.0),
         _ => (0.0, finite().fold(1.0, f64::max)),
     };
-    let heights = values.iter().map(|value| ((value - low) / (high - low)).clamp(0.0, 1.0));
-    let (label, latest) =
-        (metric.label(), cell(metric, last.comparable().and_then(|f| f.get(metric))));
-    Some(Trend { figure: metric.name(), trend, label, latest, heights: heights.collect() })
+    let bar =
+        |(value, status): &(f64, Status)| (((value - low) / (high - low)).clamp(0.0, 1.0), *status);
+    let (label, bars) = (runs.last()?.label(metric), values.iter().map(bar).collect());
+    Some(Trend { figure: metric.name(), trend, label, bars })
 }
 
-/// Start, verdict, the figures of [`TRENDS`], and name.
+/// The figures of [`TRENDS`] as the page of the run has them.
+fn figures(run: &RunSummary) -> [String; 3] {
+    std::array::from_fn(|at| match run.headline_values.get(at) {
+        Some(value) => one_line(value),
+        None => cell(TRENDS[at], run.comparable().and_then(|figures| figures.get(TRENDS[at]))),
+    })
+}
+
+/// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.
 fn row(run: &RunSummary) -> Vec<String> {
-    let figures = TRENDS.map(|metric| cell(metric, run.comparable().and_then(|f| f.get(metric))));
     let remark = if run.left_behind.is_empty() { "" } else { ", not restored" };
     let first = [date(&run.began), format!("{}{remark}", verdict(run))];
-    first.into_iter().chain(figures).chain([one_line(&run.run)]).collect()
+    let name = run.reason.as_ref().filter(|_| run.refused).unwrap_or(&run.run);
+    first.into_iter().chain(figures(run)).chain([one_line(name)]).collect()
 }
 
 /// Renders a table and the trends for each scenario.
@@ -129,7 +180,7 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
             } else {
                 one_line(&overview.target)
             },
-            plural(runs.len(), "run"),
+            plural(overview.runs, "run"),
             pass.unwrap_or("no pass among them".into()),
             if overview.stale { ", STALE" } else { "" }
         );
@@ -137,16 +188,23 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
         if hidden > 0 {
             out += &format!("({}; --last N lists more)\n", plural(hidden, "earlier run"));
         }
-        let header = ["began (UTC)", "verdict", "recovery", "loss", "availability", "run"];
+        let header = ["began (UTC)", "verdict", "outage", "data loss", "availability", "run"];
         let rows = [header.map(String::from).to_vec()].into_iter();
         out += &table(&rows.chain(runs[hidden..].iter().map(|run| row(run))).collect::<Vec<_>>());
         let line = |trend: &Trend| {
             let bars = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
-            let chart = trend.heights.iter().map(|height| bars[(height * 7.0).round() as usize]);
+            let chart = trend.bars.iter().map(|(height, _)| bars[(height * 7.0).round() as usize]);
             vec![format!("trend of {}", trend.label), chart.collect(), trend.trend.into()]
         };
-        let trends = overview.trends.iter().filter(|trend| trend.heights.len() > 1);
-        Some(out + &table(&trends.map(line).collect::<Vec<_>>()))
+        let trends = overview.trends.iter().filter(|trend| trend.bars.len() > 1);
+        let strip = vec!["verdicts".into(), latest(&runs).iter().map(|run| sign(run)).collect()];
+        let strip = Some(strip).filter(|_| runs.len() > 1);
+        out += &table(&strip.into_iter().chain(trends.map(line)).collect::<Vec<_>>());
+        if let Some(Failure { began, reason }) = &overview.last_failure {
+            out += &(wrap("", &format!("latest failure ({}): {reason}", date(began))).join("\n")
+                + "\n");
+        }
+        Some(out)
     };
     by_scenario(runs).into_iter().filter_map(render).collect::<Vec<_>>().join("\n")
 }
@@ -154,15 +212,16 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
 /// Renders all runs, and the overview of each scenario.
 pub fn json(runs: &[RunSummary], options: &Options) -> Result<String, ReportError> {
     let scenarios = by_scenario(runs).iter().filter_map(|runs| overview(runs, options)).collect();
-    let document = Document { format: 1, runs: runs.to_vec(), scenarios };
+    let (refused, runs) = runs.iter().cloned().partition(|run| run.refused);
+    let document = Document { format: 1, runs, refused, scenarios };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }
 
-/// Renders one line for each run (RFC 4180).
+/// Renders one line for each run that started (RFC 4180).
 pub fn csv(runs: &[RunSummary]) -> String {
     let names = Metric::ALL.iter().map(|metric| metric.name()).collect::<Vec<_>>().join(",");
     let mut out = format!("scenario,target,run,began,verdict,restored,recovered,{names}\r\n");
-    for run in runs {
+    for run in runs.iter().filter(|run| !run.refused) {
         let figure = |metric| run.comparable().and_then(|figures| figures.get(metric));
         let texts = [&run.scenario, &run.target, &run.run, &run.began].map(|text| csv_text(text));
         let recovered = figure(Metric::Recovery).map(|time| (!time.at_least).to_string());
@@ -193,18 +252,29 @@ pub fn page(
         by_scenario(runs).into_iter().filter_map(|r| Some((overview(&r, options)?, r))).collect();
     all.sort_by_key(|(o, _)| (o.last_verdict != "fail", o.last_verdict == "pass", !o.stale));
     let describe = |(overview, runs): &(Overview, Vec<&RunSummary>)| {
-        let listed = runs.iter().rev().take(options.last).map(|run| {
+        let entry = |run: &&RunSummary| {
             let path = run.page.as_ref().and_then(|page| link(Path::new(page)));
             let url = path.map(|path| format!("./{}", utf8_percent_encode(&path, PATH)));
-            serde_json::json!({"cells": row(run), "status": run.verdict, "url": url})
+            serde_json::json!({
+                "cells": row(run), "status": verdict(run), "sign": sign(run), "reason": run.reason,
+                "url": url,
+            })
+        };
+        let values = current(runs).map(figures).unwrap_or_default();
+        let figures = TRENDS.iter().zip(values).map(|(metric, latest)| {
+            let trend = overview.trends.iter().find(|trend| trend.figure == metric.name());
+            let text = trend.map(|Trend { label, trend, .. }| format!("{label}: {trend}"));
+            let (is_worse, bars) =
+                (trend.is_some_and(|t| t.trend == "worse"), trend.map(|t| &t.bars));
+            serde_json::json!({"latest": latest, "trend": text, "is_worse": is_worse, "bars": bars})
         });
-        let trends = TRENDS.map(|metric| {
-            let trend = overview.trends.iter().find(|trend| trend.figure == metric.name())?;
-            let Trend { latest, trend, heights, .. } = trend;
-            Some(serde_json::json!({"latest": latest, "trend": trend, "heights": heights}))
-        });
-        let runs: Vec<_> = listed.collect();
-        serde_json::json!({"overview": overview, "trends": trends, "runs": runs})
+        serde_json::json!({
+            "overview": overview,
+            "count": runs.len(),
+            "figures": Vec::from_iter(figures),
+            "strip": Vec::from_iter(latest(runs).iter().map(entry)),
+            "runs": Vec::from_iter(runs.iter().rev().take(options.last).map(entry)),
+        })
     };
     let context = serde_json::json!({
         "scenarios": all.iter().map(describe).collect::<Vec<_>>(),
@@ -228,7 +298,15 @@ mod tests {
     fn slower_runs_are_a_trend_and_old_ones_are_stale() {
         let ms = |day| if day > 7 { 2_000.0 + day as f64 } else { 500.0 };
         let mut runs: Vec<_> = (1..=12).map(|day| summary(day, ms(day))).collect();
-        runs[11].verdict = Status::Fail;
+        (runs[11].verdict, runs[11].reason) = (Status::Fail, Some("recovery: too slow".into()));
+        let (verdict, reason) = (Status::Inconclusive, Some("not run: blackout".into()));
+        runs.push(RunSummary {
+            refused: true,
+            verdict,
+            reason,
+            key_figures: None,
+            ..summary(23, 0.0)
+        });
         runs.push(RunSummary { scenario: "other".into(), ..summary(23, 1.0) });
         insta::assert_snapshot!(text(&runs, &options()), @r"
         leader-datacenter-loss on local: 12 runs, last pass 2026-12-11 03:00:00, STALE

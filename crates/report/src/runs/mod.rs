@@ -7,7 +7,9 @@ pub mod verdicts;
 
 use serde::{Deserialize, Serialize};
 
+use super::causes::first_clause;
 use super::run::{RunReport, Status};
+use firedrill_judge::CaseKind;
 use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
 
 /// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
@@ -32,6 +34,15 @@ pub struct RunSummary {
     /// Whether the drill has no result yet, and may still be running.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
+    /// Whether the drill was not allowed to start. Then it has no name and no folder.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refused: bool,
+    /// Why it did not pass.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// Its outage, data loss and availability, as its page words them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub headline_values: Vec<String>,
     /// The changes that were not reverted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_behind: Vec<String>,
@@ -65,6 +76,12 @@ impl From<&RunReport> for RunSummary {
             began: report.began.clone().unwrap_or_default(),
             verdict: report.verdict,
             unfinished: false,
+            refused: false,
+            reason: report.cause().map(|case| match (case.kind, first_clause(&case.summary).0) {
+                (CaseKind::Drill, clause) => clause,
+                (_, clause) => format!("{}: {clause}", case.name),
+            }),
+            headline_values: report.headlines.iter().map(|figure| figure.value.clone()).collect(),
             left_behind: report.left_behind.clone(),
             page: report.page.clone(),
             key_figures: report.key_figures.clone(),

@@ -25,6 +25,8 @@ pub struct Repetitions {
 struct Spread {
     #[serde(skip)]
     metric: Metric,
+    #[serde(skip)]
+    label: &'static str,
     figure: &'static str,
     #[serde(flatten)]
     sample: Sample,
@@ -42,7 +44,8 @@ pub(crate) fn summarize(reports: &[RunReport]) -> Vec<Repetitions> {
             let values: Vec<f64> = figures.map(|figure| figure.ranked()).collect();
             let (sample, median) = (Sample::of(metric, &values)?, median(&values)?);
             let (interval, confidence) = ([median.low, median.high], median.confidence);
-            Some(Spread { metric, figure: metric.name(), sample, interval, confidence })
+            let label = comparable.last()?.label(metric);
+            Some(Spread { metric, label, figure: metric.name(), sample, interval, confidence })
         };
         let first = runs.first().filter(|_| comparable.len() > 1)?;
         Some(Repetitions {
@@ -61,17 +64,11 @@ pub(crate) fn text(reports: &[RunReport]) -> String {
     let render = |all: Repetitions| {
         let header = ["figure", "runs", "median", "interval of the median", "worst"];
         let mut rows = vec![header.map(String::from).to_vec()];
-        for Spread { metric, sample, interval, confidence, .. } in &all.figures {
+        for Spread { metric, label, sample, interval, confidence, .. } in &all.figures {
             let [low, high, median, worst] =
                 [interval[0], interval[1], sample.median, sample.worst].map(|v| metric.format(v));
             let interval = format!("{low} to {high} ({:.0}%)", (confidence * 100.0).floor());
-            rows.push(vec![
-                metric.label().into(),
-                sample.runs.to_string(),
-                median,
-                interval,
-                worst,
-            ]);
+            rows.push(vec![(*label).into(), sample.runs.to_string(), median, interval, worst]);
         }
         let left_out = match all.left_out {
             0 => String::new(),

@@ -60,7 +60,11 @@ impl Drill {
                     return Err(Rejection::Fault { id: fault, state: "has not been injected" });
                 }
             }
-            ActionKind::Noticed | ActionKind::Fixed | ActionKind::Note { .. } => {}
+            ActionKind::Fixed => {
+                let has_fault = timeline.spans.values().any(|span| span.injected.is_some());
+                require(has_fault, "there was no fault to fix yet")?;
+            }
+            ActionKind::Noticed | ActionKind::Note { .. } => {}
             _ => return Err(Rejection::Plan("only the drill itself takes this action")),
         }
         self.record_action(Some(by), kind);

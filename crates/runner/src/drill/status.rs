@@ -7,11 +7,8 @@ use humantime::format_duration;
 use super::Drill;
 use super::samples::describe;
 use super::timeline::Timeline;
-use firedrill_core::status::{GuardStatus, Next, Status};
+use firedrill_core::status::{GuardStatus, Next, OUTAGE_MIN, Status};
 use firedrill_record::history::Time;
-
-/// A time without success is an outage if it is longer than this, and than three operations take to become due.
-const OUTAGE_MIN: Duration = Duration::from_millis(500);
 
 impl Drill {
     pub(super) fn status(&self, timeline: &Timeline) -> Status {
@@ -20,7 +17,7 @@ impl Drill {
         let next = next.map(|fault| {
             let blocked = timeline.blocked.clone().filter(|(id, ..)| *id == fault.id);
             let due_in = fault.at.saturating_sub(timeline.elapsed(now));
-            let gate = fault.gate.as_ref().map(|_| "the condition of its step".into());
+            let gate = fault.gate.as_ref().map(|gate| format!("needs {}", gate.condition));
             Next { fault: fault.id, due_in, waits: blocked.map(|(_, why, _)| why).or(gate) }
         });
         let outage = self.options.workload.as_ref().map(|_| {

@@ -46,13 +46,18 @@ impl Gate {
     }
 }
 
+impl fmt::Display for GateCondition {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        match self {
+            GateCondition::Previous => f.write_str("the steady state"),
+            GateCondition::Confirm => f.write_str("a confirmation"),
+            GateCondition::Probe(limits) => write!(f, "probe {}", limits.name),
+        }
+    }
+}
+
 impl fmt::Display for Gate {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        let what = match &self.condition {
-            GateCondition::Previous => "the steady state".into(),
-            GateCondition::Confirm => "a confirmation".into(),
-            GateCondition::Probe(limits) => format!("probe {}", limits.name),
-        };
-        write!(f, "waits up to {} for {what}", Span(self.timeout))
+        write!(f, "waits up to {} for {}", Span(self.timeout), self.condition)
     }
 }

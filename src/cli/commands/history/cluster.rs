@@ -17,14 +17,13 @@ use firedrill_report::runs::history::Document;
 use firedrill_report::{plain, plural};
 use firedrill_target::Refused;
 
-/// The runs on all claims, in the order of their start.
+/// The runs on all claims.
 pub fn list(place: &ClusterArgs) -> Result<Vec<RunSummary>, CliError> {
     let mut all = vec![];
     for_each_claim(place, async |_, runs| {
         all.extend(runs.into_iter().map(|run| RunSummary { page: None, ..run }));
         Ok(())
     })?;
-    all.sort_by_cached_key(RunSummary::started_at);
     Ok(all)
 }
 
@@ -32,7 +31,9 @@ pub fn list(place: &ClusterArgs) -> Result<Vec<RunSummary>, CliError> {
 pub fn fetch(args: FetchArgs) -> Result<Exit, CliError> {
     let (mut unmatched, mut copied, mut present) = (args.names.clone(), 0, 0);
     for_each_claim(&args.place, async |reader, runs| {
-        for RunSummary { run, scenario, unfinished, .. } in runs {
+        for RunSummary { run, scenario, unfinished, .. } in
+            runs.into_iter().filter(|run| !run.refused)
+        {
             let is_named = |name: &String| *name == run || *name == scenario;
             unmatched.retain(|name| !is_named(name));
             let is_plain = Path::new(&run).file_name().is_some_and(|name| *name == *run);
@@ -89,7 +90,7 @@ fn for_each_claim(
                     listed.map_err(|e| CliError::ClaimNotRead(claim.name.clone(), e.into()))?;
                 let document: Document =
                     serde_json::from_slice(&listed).map_err(CliError::failed)?;
-                visit(&reader, document.runs).await
+                visit(&reader, [document.runs, document.refused].concat()).await
             };
             let result = tokio::select! {
                 result = read => result,

@@ -14,7 +14,7 @@ use firedrill_record::history::encoding;
 use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::history::{self, Options};
 use firedrill_runner::folder::replace_file;
-use firedrill_runner::runs;
+use firedrill_runner::{refused, runs};
 use firedrill_scenario::Outline;
 
 pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
@@ -22,13 +22,14 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
     if let Some(file) = args.scenario.as_ref().filter(is_export).filter(|_| args.json || args.csv) {
         return Err(UsageError::ExportToFile(file.clone()).into());
     }
-    let all = match args.cluster {
-        false => list(&args.runs.out)?,
+    let mut all = match args.cluster {
+        false => [list(&args.runs.out)?, refused::list(&args.runs.out)].concat(),
         #[cfg(feature = "kubernetes")]
         true => cluster::list(&args.place)?,
         #[cfg(not(feature = "kubernetes"))]
         true => return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes)),
     };
+    all.sort_by_cached_key(RunSummary::started_at);
     let runs = of_scenario(all, args.scenario.as_deref())?;
     let options = Options { now: Timestamp::now(), stale: args.stale, last: args.last };
     if let Some(file) = &args.html {

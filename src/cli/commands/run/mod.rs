@@ -95,7 +95,9 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
         }
         let notified = |report| runtime.block_on(notify::not_run(drill, report, &commands));
         let report = if let Some(reason) = controller.stop_reason().or(not_due.as_deref()) {
-            notified(not_run(drill, &format!("not run: {reason}")))
+            let report = not_run(drill, &format!("not run: {reason}"));
+            firedrill_runner::refused::add(&args.out, &report);
+            notified(report)
         } else if is_stopped {
             not_run(drill, "interrupted before the drill started")
         } else if let Some(error) = &output_error {

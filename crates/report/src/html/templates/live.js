@@ -101,6 +101,12 @@ find(".people", HTMLFormElement).addEventListener("submit", async (event) => {
   event.preventDefault();
   if (await send("POST", "actions", { action: "note", text: noteInput.value })) noteInput.value = "";
 });
+// Enter in any field would send the form.
+nameInput.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter") return;
+  event.preventDefault();
+  noteInput.focus();
+});
 nameInput.value = localStorage.getItem("name") ?? "";
 nameInput.addEventListener("change", () => localStorage.setItem("name", nameInput.value));
 window.addEventListener("hashchange", () => location.reload());

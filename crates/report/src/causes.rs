@@ -1,0 +1,95 @@
+//! Tells the cause of a result from the cases that only repeat it.
+
+use crate::explain::{self, Entry};
+use crate::{CaseReport, RunReport, Status};
+use firedrill_judge::Code;
+
+/// The maximum length of a first clause, in characters.
+const CLAUSE_MAX: usize = 160;
+
+/// The results that an early end causes, or that its reason repeats.
+const CONSEQUENCES: [Code; 18] = [
+    Code::Aborted,
+    Code::FaultNotInjected,
+    Code::MembersNotPolled,
+    Code::NoDeliveries,
+    Code::NoFault,
+    Code::NoOperations,
+    Code::NoReads,
+    Code::NoSuccess,
+    Code::NotDrained,
+    Code::NotEnoughWork,
+    Code::NotInterrupted,
+    Code::NotReadAtEnd,
+    Code::ProbeWithoutData,
+    Code::QueueNotDrained,
+    Code::ReplicaNotRead,
+    Code::SteadyStateNotHeld,
+    Code::SteadyStateNotMeasured,
+    Code::TooShort,
+];
+
+impl RunReport {
+    /// The case that says why the drill ended early.
+    fn early_end(&self) -> Option<&CaseReport> {
+        self.cases.iter().find(|case| matches!(case.code, Code::Aborted | Code::NoEnd))
+    }
+
+    /// Whether a case is inconclusive only because the drill ended early.
+    pub(crate) fn follows_from_early_end(&self, case: &CaseReport) -> bool {
+        case.status == Status::Inconclusive
+            && self.early_end().is_some_and(|end| end.name != case.name)
+            && match case.code {
+                Code::NodeDied => self.load_began_s.is_none(),
+                code => CONSEQUENCES.contains(&code),
+            }
+    }
+
+    /// The case to show first: the deciding one, or the early end from which it follows.
+    pub(crate) fn cause(&self) -> Option<&CaseReport> {
+        let case = self.deciding_case()?;
+        if self.follows_from_early_end(case) { self.early_end() } else { Some(case) }
+    }
+
+    /// The explanation of a case that failed or is inconclusive.
+    pub(crate) fn explanation(&self, case: &CaseReport) -> Option<Entry> {
+        let is_problem = matches!(case.status, Status::Fail | Status::Inconclusive);
+        // The steady state says more about the next step than the abort that follows from it.
+        let steady = self.cases.iter().find(|other| {
+            other.code == Code::SteadyStateNotHeld && self.follows_from_early_end(other)
+        });
+        let code = steady.filter(|_| case.code == Code::Aborted).unwrap_or(case).code;
+        explain::find(code.name()).filter(|_| is_problem && code != Code::Other)
+    }
+}
+
+/// Splits a message after its first clause. A long clause ends with "...", and then the rest is the whole message.
+pub(crate) fn first_clause(message: &str) -> (String, &str) {
+    let is_outside_code = |at: &usize| message[..*at].matches('`').count().is_multiple_of(2);
+    let semicolon = message.match_indices("; ").map(|(at, _)| at).find(is_outside_code);
+    let end = semicolon.into_iter().chain(message.find('\n')).min().unwrap_or(message.len());
+    let (clause, rest) = message.split_at(end);
+    match clause.char_indices().nth(CLAUSE_MAX) {
+        Some((at, _)) => {
+            let words = clause[..at].rsplit_once(' ').map_or(&clause[..at], |(words, _)| words);
+            (format!("{words}..."), message)
+        }
+        None => {
+            (clause.trim_end_matches(['.', ':']).into(), rest.trim_start_matches([';', ' ', '\n']))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_clause_ends_outside_of_commands() {
+        let (clause, rest) = first_clause("`a; b` ended; check its log");
+        assert_eq!((clause.as_str(), rest), ("`a; b` ended", "check its log"));
+        let long = "wörd ".repeat(50);
+        let (clause, rest) = first_clause(&long);
+        assert!(clause.ends_with("wörd...") && clause.chars().count() < 165 && rest == long);
+    }
+}

@@ -1,0 +1,30 @@
+//! The figures below the verdict of a page.
+
+use crate::causes::first_clause;
+use crate::{Headline, Limit, RunReport, Status};
+use firedrill_judge::Code;
+
+/// The headlines, with the check that failed first. Empty if the load never began.
+pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
+    let mut tiles = report.headlines.clone();
+    let Some(case) = report.cause().filter(|case| case.status == Status::Fail) else {
+        return if report.load_began_s.is_some() { tiles } else { vec![] };
+    };
+    let is_of_case = |limit: &Limit| limit.case.as_ref() == Some(&case.name);
+    let position = tiles.iter().position(|tile| tile.limits.iter().any(is_of_case));
+    let first = position.map(|at| tiles.remove(at)).unwrap_or_else(|| Headline {
+        label: case.name.clone(),
+        value: match case.code {
+            Code::Other => "failed".into(),
+            code => code.name().replace('-', " "),
+        },
+        note: String::new(),
+        limits: vec![Limit {
+            status: Status::Fail,
+            text: first_clause(&case.summary).0,
+            case: None,
+        }],
+    });
+    tiles.insert(0, first);
+    tiles
+}
