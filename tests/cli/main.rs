@@ -9,6 +9,7 @@ mod image;
 mod imported_histories;
 mod junit_schema;
 mod known_histories;
+mod manual;
 mod not_tested;
 mod notify;
 mod pages;

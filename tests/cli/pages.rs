@@ -42,19 +42,15 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
     text.split_once(start).unwrap_or_else(|| panic!("no {start}")).1
 }
 
-/// The sum of all series of a chart of rates, without the operations outside the plan.
+/// The totals in the legend of a chart of rates, without the operations outside the plan.
 fn charted(page: &str, title: &str) -> f64 {
-    let step: f64 = after(page, "data-step=\"").split('"').next().unwrap().parse().unwrap();
     let legend = after(page, &format!("<h3>{title}")).split("</div>").next().unwrap();
     let series = legend
         .split("data-name=\"")
         .skip(1)
         .filter(|series| !series.starts_with("before or after"));
-    let values = series.flat_map(|series| {
-        serde_json::from_str::<Vec<f64>>(after(series, "data-values=\"").split('"').next().unwrap())
-            .unwrap()
-    });
-    (values.sum::<f64>() * step).round()
+    let total = |series| after(series, "<b>").split('<').next().unwrap().replace(',', "");
+    series.map(|series| total(series).parse::<f64>().unwrap()).sum()
 }
 
 #[test]

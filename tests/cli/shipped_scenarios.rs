@@ -104,7 +104,14 @@ fn containers(system: &str) -> Inventory {
         "etcd" => &[("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc2"), ("n5", "dc3")],
         "redis" => &[("redis1", "dc1"), ("redis2", "dc2"), ("redis3", "dc3")],
         "docker" => &[("mongo1", "dc1"), ("mongo2", "dc2"), ("mongo3", "dc3")],
-        "chat-api" => &[("api1", "dc1"), ("api2", "dc1"), ("pg1", "dc1"), ("pg2", "dc1")],
+        "chat-api" => &[
+            ("api1", "dc1"),
+            ("api2", "dc1"),
+            ("pg1", "dc1"),
+            ("pg2", "dc1"),
+            ("users", "dc1"),
+            ("push-gateway", "dc1"),
+        ],
         _ => &[("pg1", "dc1"), ("pg2", "dc2"), ("pg3", "dc3")],
     };
     let node = |(name, zone): &(&str, &str)| Node {
@@ -117,9 +124,16 @@ fn containers(system: &str) -> Inventory {
 
 /// The groups of a system's Compose project.
 fn groups(system: &str) -> Groups {
-    let all = [("api", ["api1", "api2"]), ("db", ["pg1", "pg2"])].into_iter();
+    let all = [
+        ("api", "api1 api2"),
+        ("db", "pg1 pg2"),
+        ("users", "users"),
+        ("push-gateway", "push-gateway"),
+    ]
+    .into_iter();
     let all = all.filter(|_| system == "chat-api");
-    all.map(|(group, members)| (group.into(), members.map(NodeId::new).into())).collect()
+    all.map(|(group, members)| (group.into(), members.split(' ').map(NodeId::new).collect()))
+        .collect()
 }
 
 #[test]

@@ -8,7 +8,7 @@
 //!
 //! A doubt widens the range or removes the witnesses. So it can prevent a pass, but never hides a violation.
 //!
-//! Invariant: no check names a pass itself, which `tests/tidy` enforces.
+//! Invariant: no check of this crate names a pass itself. `tests/tidy` enforces that, and lists the exceptions.
 
 use super::{Code, Finding, Verdict};
 

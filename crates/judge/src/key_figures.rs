@@ -193,11 +193,11 @@ pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure
     slowest(times.map(|time| Some(time?.figure)))
 }
 
-/// The start and the end of each time in which no client was served.
+/// The last answer before each outage, and the first one after it or the end of the load.
 pub fn outages(record: &Record) -> Vec<(Time, Time)> {
     let Some(load) = Load::from_record(record) else { return vec![] };
     let all = service::outages(&load, service::Rule::default().window);
-    all.iter().map(|outage| (outage.from, outage.to)).collect()
+    all.iter().map(|outage| (outage.from, outage.answered)).collect()
 }
 
 /// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.

@@ -51,7 +51,7 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
     }
     // Jenkins and GitLab do not show the properties.
     let not_tested = run.not_tested.iter().map(|entry| {
-        let hint = explain::find(&entry.code).map(|entry| format!("  {}\n", entry.hint()));
+        let hint = explain::find(&entry.code).map(|entry| entry.hint("  ").join("\n") + "\n");
         format!("not tested: {}\n{}", entry.describe(), hint.unwrap_or_default())
     });
     suite.set_system_out(plain(&(not_tested.collect::<String>() + &text::timeline(run))));
@@ -104,7 +104,9 @@ fn details(case: &CaseReport) -> String {
     let mut lines = vec![case.summary.clone()];
     lines.extend(case.evidence.iter().cloned());
     let entry = explain::find(case.code.name()).filter(|_| case.code != Code::Other);
-    lines.extend(entry.filter(|_| case.status > Status::Pass).map(|entry| entry.hint()));
+    lines.extend(
+        entry.filter(|_| case.status > Status::Pass).iter().flat_map(|entry| entry.hint("")),
+    );
     lines.join("\n")
 }
 

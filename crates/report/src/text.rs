@@ -241,7 +241,7 @@ fn case_lines(run: &RunReport, case: &CaseReport, colour: Colour) -> Vec<String>
         });
         lines.extend(evidence);
     }
-    lines.extend(run.explanation(case).iter().flat_map(|entry| wrap("      = ", &entry.hint())));
+    lines.extend(run.explanation(case).iter().flat_map(|entry| entry.hint("      ")));
     lines
 }
 
@@ -263,7 +263,7 @@ fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     for entry in &run.not_tested {
         lines.extend(wrap("not tested  ", &one_line(&entry.describe())));
         let explanation = explain::find(&entry.code);
-        lines.extend(explanation.iter().flat_map(|entry| wrap("            = ", &entry.hint())));
+        lines.extend(explanation.iter().flat_map(|entry| entry.hint("            ")));
     }
     if !run.left_behind.is_empty() {
         let again = run.folder.as_deref().map(|folder| shell_quote(&one_line(folder)));

@@ -8,6 +8,9 @@ use std::time::Duration;
 
 use firedrill_core::secret::{files, scrub_bytes};
 
+/// How the first line of a saved log begins if a part of it is missing.
+pub const INCOMPLETE: &str = "[firedrill: ";
+
 /// A line that reaches this length, in bytes, is searched for secrets in parts.
 const LINE_MAX: usize = 1 << 20;
 /// The maximum size of a saved log, in bytes.
@@ -95,7 +98,7 @@ impl NodeLog {
         }
         let part = self.path.with_extension("log.part");
         let mut whole = files::create(&part)?;
-        writeln!(whole, "[firedrill: {}]", remarks.join("; "))?;
+        writeln!(whole, "{INCOMPLETE}{}]", remarks.join("; "))?;
         self.file.seek(SeekFrom::Start(0))?;
         io::copy(&mut self.file, &mut whole)?;
         std::fs::rename(part, &self.path)

@@ -47,7 +47,8 @@ fn results_are_published(is_cloud: bool) {
     assert_eq!(comments(), [0; 0]);
     site.lock().refuses_labels = !is_cloud;
     site.lock().next_refusal = Some(429);
-    drill(&home, false, "a").expect(1, &["/browse/OPS-1", "pageId=2"]);
+    let link = if is_cloud { "https://site.example.com/browse/OPS-1" } else { "/browse/OPS-1" };
+    drill(&home, false, "a").expect(1, &[link, "pageId=2"]);
     drill(&home, false, "a");
     assert_eq!(comments(), [1]);
     // Other machines have no earlier runs.

@@ -90,7 +90,7 @@ impl Site {
         let issue = index.and_then(|number| self.issues.get_mut(number - 1));
         match (request.method.as_str(), path, issue) {
             ("GET", ["serverInfo"], _) => Response::json(
-                json!({"deploymentType": if self.is_cloud { "Cloud" } else { "Server" }}),
+                json!({"deploymentType": if self.is_cloud { "Cloud" } else { "Server" }, "baseUrl": self.is_cloud.then_some("https://site.example.com")}),
             ),
             ("POST", ["search"], _) if self.is_cloud => Response::status(410),
             ("POST", ["search"], _) => self.search(&request.json()),

@@ -37,6 +37,8 @@ impl Notes {
             let watch = self.table.watches.iter().find(|(watch, _)| watch.to.name == *name);
             if let Some(((watch, marks), content)) = watch.zip(self.content.as_ref()) {
                 content.describe(&mut call, marks, &watch.mark, watch.key.as_ref());
+                call.paths
+                    .extend(watch.paths.iter().filter(|path| content.has_path(path)).cloned());
             }
             call
         };

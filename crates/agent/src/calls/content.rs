@@ -17,8 +17,7 @@ const GZIP_START: [u8; 3] = [0x1f, 0x8b, 0x08];
 /// A request, until its call ends.
 #[derive(Debug, Default)]
 pub(super) struct Content {
-    /// The method and the path.
-    line: String,
+    request: Request,
     /// With names in lower case.
     headers: Vec<(String, Vec<u8>)>,
     body: Vec<u8>,
@@ -32,17 +31,17 @@ impl Content {
     ) -> Content {
         let headers =
             headers.map(|(name, value)| (name.to_ascii_lowercase(), value.into())).collect();
-        Content {
-            line: format!("{} {}", request.method, request.path),
-            headers,
-            ..Content::default()
-        }
+        Content { request: request.clone(), headers, ..Content::default() }
     }
 
     pub fn add(&mut self, data: &[u8]) {
         let room = BODY_MAX - self.body.len();
         self.is_cut_off |= data.len() > room;
         self.body.extend(&data[..data.len().min(room)]);
+    }
+
+    pub fn has_path(&self, pattern: &str) -> bool {
+        self.request.has_path(pattern)
     }
 
     fn header(&self, name: &str) -> Option<&[u8]> {
@@ -52,7 +51,7 @@ impl Content {
             .map(|(_, value)| &value[..])
     }
 
-    /// Sets the values and the hashes of a call. `salt` differs between runs.
+    /// Sets the values and the hashes of a call. `salt` is the start of the values, which differs between runs.
     pub fn describe(
         &self,
         call: &mut DependencyCall,
@@ -80,11 +79,13 @@ impl Content {
         call.is_partial =
             self.is_cut_off || unpacked.len() == BODY_MAX || encoding.is_some_and(is_unknown);
         let headers = self.headers.iter().map(|(_, value)| &value[..]);
-        let parts = headers.chain([self.line.as_bytes(), &self.body, &unpacked]);
+        let line = format!("{} {}", self.request.method, self.request.path);
+        let parts = headers.chain([line.as_bytes(), &self.body, &unpacked]);
         call.values = parts.flat_map(|part| marks.values(part)).collect();
         call.values.sort();
         call.values.dedup();
-        call.hash = hash(&[self.line.as_bytes(), body]);
+        call.marks = memchr::memmem::find_iter(body, salt).count() as u32;
+        call.hash = hash(&[line.as_bytes(), body]);
         let key = match key {
             Some(IdempotencyKey::Header(name)) => self.header(name).map(Vec::from),
             Some(IdempotencyKey::Json(path)) => {

@@ -74,20 +74,24 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Whether a fault selects it. A share is drawn at each call.
-    pub fn is_selected_by(&self, fault: &CallFault) -> bool {
+    /// Whether its path is this one or below it. With `*` at the end, whether it begins so.
+    pub fn has_path(&self, pattern: &str) -> bool {
         let path = self.path.split(['?', '#']).next().unwrap_or_default();
-        let has_path = |pattern: &String| match pattern.strip_suffix('*') {
+        match pattern.strip_suffix('*') {
             Some(start) => path.starts_with(start),
             None => {
                 let rest = path.strip_prefix(pattern.trim_end_matches('/'));
                 rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
             }
-        };
+        }
+    }
+
+    /// Whether a fault selects it. A share is drawn at each call.
+    pub fn is_selected_by(&self, fault: &CallFault) -> bool {
         let needs_grpc =
             matches!(&fault.action, CallAction::Answer(answer) if answer.grpc_status.is_some());
         fault.method.as_ref().is_none_or(|method| method.eq_ignore_ascii_case(&self.method))
-            && fault.path.as_ref().is_none_or(has_path)
+            && fault.path.as_ref().is_none_or(|path| self.has_path(path))
             && (self.is_grpc || !needs_grpc)
             && fault.share.is_none_or(|share| rand::random_bool(share.fraction()))
     }

@@ -98,6 +98,9 @@ pub struct Watch {
     pub mark: String,
     /// Where the calls have their idempotency key.
     pub key: Option<IdempotencyKey>,
+    /// The paths by which checks select calls.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub paths: BTreeSet<String>,
 }
 
 impl Calls {

@@ -164,7 +164,12 @@ fn calls() -> impl Strategy<Value = Calls> {
         let (method, path, share, latency) = Default::default();
         CallFault { to: to(&name), method, path, share, latency, action: CallAction::Hang }
     });
-    let watch = "[ab]".prop_map(move |name| Watch { to: to(&name), mark: "m".into(), key: None });
+    let watch = "[ab]".prop_map(move |name| Watch {
+        to: to(&name),
+        mark: "m".into(),
+        key: None,
+        paths: [].into(),
+    });
     (prop::collection::btree_set(fault, 0..2), prop::collection::btree_set(watch, 0..2))
         .prop_map(|(faults, watches)| Calls { faults, watches })
 }

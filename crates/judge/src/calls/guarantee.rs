@@ -85,23 +85,48 @@ fn partial(calls: &[&DependencyCall]) -> Option<Doubt> {
 fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
     let unanswered =
         writes.iter().any(|write| write.at_most(facts.check.idempotency_key.is_some()) > 1);
+    let accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
+    let last = accepted.flat_map(|call| call.values.iter().map(move |value| (value, call)));
+    let has_lost_answers =
+        HashMap::<_, _>::from_iter(last).values().any(|call| call.has_lost_answer());
     let is_short = Window::all(&facts.run.record)
-        .any(|window| facts.ended.since(window.end()) < facts.check.within());
+        .any(|window| facts.ended.since(window.end()) < facts.check.observation(has_lost_answers));
     facts
         .doubt(facts.load.started_at, facts.ended)
         .or_else(|| unanswered.then(|| (Code::CallsMissed, text::UNANSWERED.into())))
         .or_else(|| is_short.then(|| (Code::TooShort, text::ENDED_EARLY.into())))
         .or_else(|| partial(&facts.calls))
+        .or_else(|| repeated_in_call(facts))
+}
+
+/// A call may have a value several times, as in a title and a text. The steady state shows how often.
+fn repeated_in_call(facts: &Facts) -> Option<Doubt> {
+    let most_copies = |from, to| {
+        let calls = facts.between(from, to).iter();
+        let calls =
+            calls.filter(|call| call.acceptance == Acceptance::Yes && !call.values.is_empty());
+        calls.map(|call| (call.marks as usize).div_ceil(call.values.len())).max()
+    };
+    let steady = most_copies(Time::ZERO, facts.load.first_fault)?;
+    (most_copies(facts.load.first_fault, facts.ended)? > steady)
+        .then(|| (Code::CallsUnreadable, text::REPEATED_IN_CALL.into()))
 }
 
 /// Why the faults would not have shown a violation.
 fn missing_witness(facts: &Facts, acknowledged: usize) -> Option<Doubt> {
     let mut own = CallFault::all(facts.run);
     own.retain(|fault| fault.to == facts.check.to);
-    let is_spared = !own.is_empty()
-        && own.iter().all(|fault| {
-            fault.matched().all(|call| call.values.is_empty() && call.acceptance != Acceptance::No)
-        });
+    // A refused call without a value, such as a login, can block the calls for writes.
+    let has_met_write = |fault: &CallFault| {
+        let of_write = |call: &DependencyCall| !call.values.is_empty() && facts.check.selects(call);
+        let heal = fault.window.fault.healed.as_ref().map_or(facts.ended, |heal| heal.issued);
+        let during = facts.between(fault.window.injected.effective, heal);
+        let is_blocked = !during.iter().any(|call| of_write(call) && call.answer.is_success());
+        fault
+            .matched()
+            .any(|call| of_write(call) || is_blocked && call.acceptance == Acceptance::No)
+    };
+    let is_spared = !own.is_empty() && !own.iter().any(has_met_write);
     let unmet = Window::first_without_witness(&facts.load).map(describe::no_witness);
     let reason = unmet
         .or((acknowledged == 0).then(|| text::NO_WRITE.into()))
@@ -120,6 +145,12 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Finding {
     let acknowledged = writes.iter().filter(|write| write.operation.outcome.is_ok()).count();
     let (mut lost, mut doubt) = losses(facts, &writes);
     let mut repeated = Vec::from_iter(writes.iter().filter(|write| write.accepted().count() > 1));
+    if facts.has_several_calls_for_each_write() {
+        (repeated, doubt) = (vec![], Some((Code::CallsUnreadable, text::SEVERAL_CALLS.into())));
+        if lost.is_empty() || guarantee == DeliveryGuarantee::AtMostOnce {
+            return conclude(0, Code::LostCall, String::new(), doubt);
+        }
+    }
     let figures =
         [("writes", acknowledged), ("lost_calls", lost.len()), ("duplicate_calls", repeated.len())];
     let summary = text::guarantee(facts, acknowledged, &lost, &repeated);

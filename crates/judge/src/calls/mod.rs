@@ -14,6 +14,7 @@ mod measures;
 mod text;
 mod waits;
 
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -31,6 +32,9 @@ use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol}
 use firedrill_record::history::run::Run;
 use firedrill_record::quantity::Span;
 
+/// The longest pause before a repetition that a drill waits for, unless `within` is longer.
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
 /// The parameters of `calls`.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -38,6 +42,8 @@ use firedrill_record::quantity::Span;
 pub struct CallsCheck {
     /// A name in `dependencies`.
     pub to: String,
+    /// Only the calls for this path and those below it. With `*` at its end, all paths that begin so.
+    pub path: Option<String>,
     /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x.
     pub at_most: Option<Factor>,
     /// Callers must wait as long as `Retry-After` tells them to. Default: false.
@@ -74,6 +80,22 @@ impl CallsCheck {
     /// The time in which the call for a write must be accepted.
     pub fn within(&self) -> Duration {
         self.within.map_or(Duration::from_secs(10), |within| within.0)
+    }
+
+    /// For how long after the last heal the calls must be observed. `has_lost_answers`: a caller has not yet repeated a
+    /// call whose answer was lost. Its backoff may be longer than `within`.
+    pub fn observation(&self, has_lost_answers: bool) -> Duration {
+        let forbids_duplicates = self.guarantee != Some(DeliveryGuarantee::AtLeastOnce);
+        if has_lost_answers && forbids_duplicates {
+            self.within().max(BACKOFF_MAX)
+        } else {
+            self.within()
+        }
+    }
+
+    /// Whether it judges this call.
+    pub fn selects(&self, call: &DependencyCall) -> bool {
+        call.to == self.to && self.path.as_ref().is_none_or(|path| call.paths.contains(path))
     }
 }
 
@@ -113,7 +135,11 @@ impl<'a> Facts<'a> {
             check,
             run,
             load,
-            calls: calls.into_iter().map(|(_, call)| call).collect(),
+            calls: calls
+                .into_iter()
+                .map(|(_, call)| call)
+                .filter(|call| check.selects(call))
+                .collect(),
             ended,
             blind,
         })
@@ -124,6 +150,19 @@ impl<'a> Facts<'a> {
         let [from, to] =
             [from, to.max(from)].map(|time| self.calls.partition_point(|call| call.at < time));
         &self.calls[from..to]
+    }
+
+    /// Whether most writes of the steady state cause several different calls, as for several recipients. Then a value
+    /// does not identify a call.
+    fn has_several_calls_for_each_write(&self) -> bool {
+        let mut contents = HashMap::<_, HashSet<_>>::new();
+        let steady = self.between(self.load.started_at, self.load.first_fault);
+        for call in steady.iter().filter(|call| call.answer.is_success()) {
+            for value in &call.values {
+                contents.entry(value).or_default().insert(call.hash);
+            }
+        }
+        2 * contents.values().filter(|all| all.len() > 1).count() > contents.len()
     }
 
     /// Why calls of this time may be missing.
@@ -153,7 +192,7 @@ impl Requirement for CallsCheck {
     }
 
     fn case_name(&self) -> String {
-        text::case_name(&self.to)
+        text::case_name(&self.to, self.path.as_deref())
     }
 
     fn needs_fault(&self) -> bool {
@@ -169,11 +208,21 @@ impl Requirement for CallsCheck {
                 facts.blind.unwrap_or_else(|| (Code::NoCalls, text::no_calls(&self.to)));
             return Finding::new(code, summary);
         }
+        // Health checks and other calls without a value dilute the storm of those that have one.
+        let of_writes = Facts::new(self, drill.run).map(|mut own| {
+            own.calls.retain(|call| !call.values.is_empty());
+            own
+        });
+        let amplification = |limit| {
+            let mut own = of_writes.iter().map(|own| amplification::judge(own, limit));
+            let storm = own.find(|finding| finding.code == Code::TooManyCalls);
+            storm.unwrap_or_else(|| amplification::judge(&facts, limit))
+        };
         let parts = [
             self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
             self.at_most
                 .filter(|_| !drill.run.record.faults.is_empty())
-                .map(|Factor(limit)| amplification::judge(&facts, limit)),
+                .map(|Factor(limit)| amplification(limit)),
             self.retry_after.then(|| waits::judge(&facts)),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());

@@ -3,6 +3,7 @@
 use super::Facts;
 use super::measures::{Period, Retry, Write};
 use crate::Code;
+use crate::delivery::DeliveryGuarantee;
 use crate::describe::{self, count, millis};
 use firedrill_record::history::Record;
 use firedrill_record::history::calls::{DependencyCall, Protocol};
@@ -13,8 +14,8 @@ use firedrill_record::quantity::Span;
 pub const EXAMPLES_MAX: usize = 10;
 
 pub const NONE_INJECTED: &str = "no fault was injected";
-pub const ALIKE: &str = "the calls cannot be told apart, and their number varies, so an early \
-    retry would not show; set `idempotency_key` to a header or field that a retry keeps";
+pub const ALIKE: &str = "no call could be recognized as the repetition of another, so an early one \
+    would not show; set `idempotency_key` to a header or field that a retry keeps";
 pub const UNANSWERED: &str = "a call reached the dependency, and ended before its answer, so it is \
     unknown whether the dependency carried it out; use `lose: answer`, which waits for that";
 pub const ENDED_EARLY: &str = "the drill ended before `within` had passed";
@@ -24,8 +25,13 @@ pub const NO_WRITE: &str = "no write was acknowledged";
 pub const SPARED: &str = "no fault of this dependency met a call for a write; check its `path`, \
     `method` and `from`, or make it longer";
 
-pub fn case_name(to: &str) -> String {
-    format!("calls to {to}")
+pub const SEVERAL_CALLS: &str = "even without a fault, a write causes several different calls, \
+    so a lost or repeated one would not show; select one of them with `path`";
+pub const REPEATED_IN_CALL: &str = "a call had the value of a write more often than any call \
+    before the faults; check whether the caller adds a write to a batch twice";
+
+pub fn case_name(to: &str, path: Option<&str>) -> String {
+    format!("calls to {to}{}", path.map(|path| format!(" {path}")).unwrap_or_default())
 }
 
 pub fn invalid_factor(written: &str) -> String {
@@ -37,7 +43,10 @@ pub fn not_recorded(to: &str) -> String {
 }
 
 pub fn no_calls(to: &str) -> String {
-    format!("no node called {to}; check its host or group, and its port")
+    format!(
+        "no node called {to}; check its group or host, which must be the `Host` of the calls, \
+         its port, and `path`"
+    )
 }
 
 pub fn no_baseline(to: &str) -> String {
@@ -68,8 +77,8 @@ pub fn grown(group: &str) -> String {
 
 pub fn gap(node: &NodeId) -> String {
     format!(
-        "{node} may have made calls while it had no agent, as after its start; drill its \
-         replacement without this check"
+        "{node} may have made calls after its start, before firedrill could see them; move the \
+         faults that restart it to a drill without `calls`"
     )
 }
 
@@ -147,10 +156,11 @@ pub fn nobody_told(to: &str, is_short: bool) -> String {
 }
 
 pub fn waited(told: usize, retries: usize) -> String {
-    format!(
-        "of {} that were told to wait, none came again too early, and {retries} in time",
-        count(told, "call")
-    )
+    let told = count(told, "call");
+    match retries {
+        0 => format!("none of {told} that were told to wait was repeated during its wait"),
+        _ => format!("of {told} that were told to wait, {retries} came again, all after the wait"),
+    }
 }
 
 pub fn no_values(to: &str, calls: usize) -> String {
@@ -167,6 +177,11 @@ pub fn guarantee(
     lost: &[&Write],
     repeated: &[&Write],
 ) -> String {
+    let is_allowed = match facts.check.guarantee {
+        Some(DeliveryGuarantee::AtLeastOnce) => lost.is_empty(),
+        Some(DeliveryGuarantee::AtMostOnce) => repeated.is_empty(),
+        _ => false,
+    };
     let (within, writes) = (Span(facts.check.within()), count(acknowledged, "acknowledged write"));
     let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
     let late = if late > 0 { format!(" ({late} came later)") } else { String::new() };
@@ -181,6 +196,7 @@ pub fn guarantee(
         none if none.is_empty() => {
             format!("each of {writes} had one accepted call within {within}")
         }
+        parts if is_allowed => format!("of {writes}, {parts}, which the guarantee allows"),
         parts => format!("of {writes}, {parts}"),
     }
 }

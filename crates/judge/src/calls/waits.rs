@@ -1,7 +1,7 @@
 //! `retry_after`: a caller repeats a call no earlier than its answer told it to.
 //!
-//! A repetition has the same values, the same idempotency key, or the same content. If calls cannot be told apart, the
-//! first wait must have no more of them than its own operations cause.
+//! A repetition has the same values, the same idempotency key, or the same content. If none can be recognized, their
+//! number can show an early one. A pass then needs a pause of all calls, or no more calls than the operations cause.
 
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
@@ -26,7 +26,8 @@ enum Identity<'a> {
     Content(u64),
 }
 
-fn retries<'a>(facts: &Facts<'a>) -> Vec<Retry<'a>> {
+/// `uses_values`: whether a value identifies a call.
+fn retries<'a>(facts: &Facts<'a>, uses_values: bool) -> Vec<Retry<'a>> {
     let (mut seen, mut recurring) = (BTreeSet::new(), BTreeSet::new());
     for call in facts.calls.iter().filter(|call| call.answer.is_success()) {
         recurring.extend((!seen.insert(call.hash)).then_some(call.hash));
@@ -35,14 +36,11 @@ fn retries<'a>(facts: &Facts<'a>) -> Vec<Retry<'a>> {
     for call in facts.calls.iter().copied() {
         let is_unique = recurring.len() <= RECURRING_MAX && !recurring.contains(&call.hash);
         let content = is_unique.then_some(Identity::Content(call.hash));
-        let others = call
-            .key
-            .map(Identity::Key)
-            .into_iter()
-            .chain(content)
-            .filter(|_| call.values.is_empty());
+        let values = if uses_values { &call.values[..] } else { &[] };
+        let others =
+            call.key.map(Identity::Key).into_iter().chain(content).filter(|_| values.is_empty());
         let mut earlier = None;
-        for identity in call.values.iter().map(Identity::Value).chain(others) {
+        for identity in values.iter().map(Identity::Value).chain(others) {
             // A call that started before the answer does not follow from it.
             earlier =
                 earlier.or(waiting.get(&identity).copied().filter(|told| told.ended <= call.at));
@@ -63,7 +61,8 @@ fn end_of_wait(told: &DependencyCall) -> Time {
 pub(super) fn judge(facts: &Facts) -> Finding {
     let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
     let told = Vec::from_iter(told.filter(|call| call.at >= facts.load.started_at));
-    let retries = retries(facts);
+    let uses_values = !facts.has_several_calls_for_each_write();
+    let retries = retries(facts, uses_values);
     let early = Vec::from_iter(retries.iter().filter(|(told, next)| next.at < end_of_wait(told)));
     if let Some(first) = early.first() {
         let fault = describe::overlapping(facts.load.record, first.0.at, first.0.ended);
@@ -76,7 +75,7 @@ pub(super) fn judge(facts: &Facts) -> Finding {
         return Finding::new(Code::NoCalls, text::nobody_told(&facts.check.to, !told.is_empty()));
     };
     let mut doubt = facts.doubt(first.at, facts.ended);
-    if retries.is_empty() && told.iter().any(|call| call.values.is_empty()) {
+    if retries.is_empty() && told.iter().any(|call| !uses_values || call.values.is_empty()) {
         let (from, to) = (first.ended, end_of_wait(first));
         let (baseline, calls) = (Baseline::of(facts), facts.between(from, to).len());
         let expected = baseline.as_ref().map(|baseline| baseline.expected(from, to));
@@ -86,8 +85,20 @@ pub(super) fn judge(facts: &Facts) -> Finding {
                 text::too_many_in_wait(first, calls, expected.middle),
             );
         }
-        let is_exact = baseline.is_some_and(|baseline| baseline.is_exact());
-        doubt = doubt.or((!is_exact).then(|| (Code::TooUncertain, text::ALIKE.into())));
+        let has_paused =
+            told.iter().all(|call| facts.between(call.ended, end_of_wait(call)).is_empty());
+        // Operations just before the start count as expected, although their calls may have come before it.
+        let is_as_expected = |baseline: &Baseline, to| {
+            let earlier = baseline.expected(from, from).middle;
+            let missing = baseline.expected(from, to).middle - facts.between(from, to).len() as f64;
+            baseline.is_exact()
+                && (0.0..=earlier + 1.0).contains(&missing)
+                && told.len() as f64 > earlier + 1.0
+        };
+        let has_no_retry = baseline
+            .is_some_and(|all| is_as_expected(&all, to) && is_as_expected(&all, facts.ended));
+        doubt = doubt
+            .or((!has_paused && !has_no_retry).then(|| (Code::TooUncertain, text::ALIKE.into())));
     }
     conclude(0, Code::RetriedTooEarly, text::waited(told.len(), retries.len()), doubt)
 }

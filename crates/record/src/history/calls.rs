@@ -66,6 +66,11 @@ pub struct DependencyCall {
     /// The drill's values in it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<Value>,
+    /// How often its body has the start of the drill's values.
+    pub marks: u32,
+    /// The paths of checks that select it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub paths: Vec<String>,
     /// Whether a part of it could not be searched for them.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_partial: bool,
@@ -74,6 +79,13 @@ pub struct DependencyCall {
     pub key: Option<u64>,
     /// A hash of its method, its path and its body.
     pub hash: u64,
+}
+
+impl DependencyCall {
+    /// Whether the dependency has accepted it, but the caller does not know that.
+    pub fn has_lost_answer(&self) -> bool {
+        self.acceptance == Acceptance::Yes && !self.answer.is_success()
+    }
 }
 
 /// The protocol of a call.

@@ -61,9 +61,10 @@ impl Entry {
         parts.map(|lines| lines.join("\n") + "\n").join("\n")
     }
 
-    /// The meaning, and the command that prints the rest.
-    pub(crate) fn hint(&self) -> String {
-        format!("{} See `firedrill explain {}`.", self.meaning, self.code)
+    /// The lines with the meaning, and with the command that prints the rest.
+    pub(crate) fn hint(&self, indent: &str) -> Vec<String> {
+        let command = format!("{indent}  more: firedrill explain {}", self.code);
+        [wrap(&format!("{indent}= "), self.meaning), vec![command]].concat()
     }
 }
 

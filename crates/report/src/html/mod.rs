@@ -166,7 +166,7 @@ pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, Rep
     let mut environment = Environment::new();
     environment.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
     environment.add_filter("date", date);
-    environment.add_filter("spans", |text: &str| Vec::from_iter(text.split('`').map(String::from)));
+    environment.add_filter("spans", spans);
     environment.set_formatter(|out, state, value| match value.as_str() {
         Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(clean(text))),
         _ if value.is_none() => Ok(()),
@@ -174,6 +174,13 @@ pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, Rep
     });
     TEMPLATES.iter().try_for_each(|(name, source)| environment.add_template(name, source))?;
     Ok(environment.get_template(name)?.render(Serde(context))?)
+}
+
+/// Splits a text at its backticks, if they are in pairs. Redacts first, because a secret may have one.
+fn spans(text: &str) -> Vec<String> {
+    let text = clean(text);
+    let parts = Vec::from_iter(text.split('`').map(String::from));
+    if parts.len() % 2 == 1 { parts } else { vec![text] }
 }
 
 /// Redacts before it cuts, because a part of a secret would not be recognised.

@@ -56,7 +56,8 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
 /// Covers the load, the faults, the samples and the deliveries, but not the start and the end of the nodes.
 fn axis(run: &Run) -> Option<Axis> {
     let record = &run.record;
-    let load = record.operations.iter().filter(|o| o.stage == Stage::Load).map(|o| o.invoked);
+    let load = record.operations.iter().filter(|o| o.stage == Stage::Load);
+    let load = load.flat_map(|o| [o.invoked, o.returned.unwrap_or(o.invoked)]);
     let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
     let subscribers = run.subscriptions.iter().flat_map(|all| &all.subscribers);
     let times = load
@@ -89,7 +90,7 @@ fn outages(axis: &Axis, record: &Record) -> Vec<(f64, f64)> {
     let all = key_figures::outages(record).into_iter();
     let all = all.map(|(from, to)| (from.as_secs_f64(), to.as_secs_f64()));
     let all = all.filter(|(from, to)| *to < end || end - from > axis.step);
-    let all = all.map(|(from, to)| (axis.position(from), axis.position(to.min(end))));
+    let all = all.map(|(from, to)| (axis.position(from), axis.position(to)));
     all.map(|(from, to)| (from, to.max(from + OUTAGE_WIDTH_MIN))).collect()
 }
 

@@ -1,6 +1,6 @@
 //! Records the calls of nodes to their dependencies, and waits after the load for those that writes still owe.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -15,7 +15,9 @@ use firedrill_agent::calls::Report;
 use firedrill_core::condition::{Condition, Watch};
 use firedrill_core::event::EventKind;
 use firedrill_judge::calls::CallsCheck;
-use firedrill_record::history::calls::{Acceptance, CallFact, CallObservation, Value};
+use firedrill_record::history::calls::{
+    Acceptance, CallFact, CallObservation, DependencyCall, Value,
+};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 
@@ -26,8 +28,9 @@ const PERIOD: Duration = Duration::from_millis(100);
 pub(super) struct State {
     /// Whether a node has had rules for its calls.
     is_used: AtomicBool,
-    /// The values that each dependency has accepted.
-    accepted: Mutex<BTreeMap<String, HashSet<Value>>>,
+    /// The values that were accepted, by the position of the check in `guarantees`. True: the answer to the latest call
+    /// was lost.
+    accepted: Mutex<BTreeMap<usize, HashMap<Value, bool>>>,
 }
 
 impl Drill {
@@ -98,15 +101,8 @@ impl Drill {
             let now = self.clock.now();
             for fact in &mut facts {
                 fact.shift(now, age);
-                if let CallFact::Call(call) = fact
-                    && call.acceptance == Acceptance::Yes
-                {
-                    self.calls
-                        .accepted
-                        .lock()
-                        .entry(call.to.clone())
-                        .or_default()
-                        .extend(call.values.clone());
+                if let CallFact::Call(call) = fact {
+                    self.note_call(call);
                 }
             }
             if !facts.is_empty() {
@@ -115,20 +111,31 @@ impl Drill {
         }
     }
 
+    fn note_call(&self, call: &DependencyCall) {
+        let mut accepted = self.calls.accepted.lock();
+        for (position, _) in self.guarantees().enumerate().filter(|(_, check)| check.selects(call))
+        {
+            let values = call.values.iter().filter(|_| call.acceptance == Acceptance::Yes);
+            let values = values.map(|value| (value.clone(), call.has_lost_answer()));
+            accepted.entry(position).or_default().extend(values);
+        }
+    }
+
     /// Ends the observation. `waits`: first gives callers the time that the checks allow. Repetitions can come until
     /// that time after the last heal.
     pub(super) async fn end_calls(&self, waits: bool) {
         let (ended, healed) = (self.clock.now(), *self.healed.lock());
         let values = self.monitor.take_values();
-        let is_open = |check: &CallsCheck| {
-            let (now, accepted) = (self.clock.now(), self.calls.accepted.lock());
-            let has_all = accepted
-                .get(&check.to)
-                .is_some_and(|all| values.iter().all(|value| all.contains(value)));
+        let is_open = |(position, check): (usize, &CallsCheck)| {
+            let (now, mut accepted) = (self.clock.now(), self.calls.accepted.lock());
+            let accepted = accepted.entry(position).or_default();
+            let has_all = values.iter().all(|value| accepted.contains_key(value));
+            let after_heal = check.observation(accepted.values().any(|is_lost| *is_lost));
             now <= healed.filter(|_| has_all).unwrap_or(ended) + check.within()
+                || healed.is_some_and(|healed| now <= healed + after_heal)
         };
         while waits
-            && self.guarantees().any(is_open)
+            && self.guarantees().enumerate().any(is_open)
             && self.unless_stopped(sleep(PERIOD)).await.is_ok()
         {
             self.read_calls(false).await;

@@ -48,3 +48,12 @@ pub enum DependencyError {
     #[error("the checks of dependency `{0}` must have the same `idempotency_key`")]
     SeveralKeys(String),
 }
+
+impl DependencyError {
+    /// The error of a `path` that selects calls.
+    pub(crate) fn of_path(path: Option<&String>) -> Option<Self> {
+        path.filter(|path| !path.starts_with('/') || path.contains(['?', ' ']))
+            .cloned()
+            .map(Self::InvalidPath)
+    }
+}

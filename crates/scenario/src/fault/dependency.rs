@@ -132,8 +132,6 @@ impl DependencyFault {
             !is_token(name) || is_framing || value.contains(char::is_control)
         };
         let has_answer = self.status.is_some() || self.grpc_status.is_some();
-        let path =
-            self.path.clone().filter(|path| !path.starts_with('/') || path.contains(['?', ' ']));
         [
             (self.latency.is_some_and(|latency| latency.0.is_zero())
                 || self.share == Some(Ratio::NONE))
@@ -148,7 +146,7 @@ impl DependencyFault {
                 .find(is_invalid)
                 .map(|(name, _)| Invalid::InvalidHeader(name.clone())),
             self.method.clone().filter(|method| !is_token(method)).map(Invalid::InvalidMethod),
-            path.map(Invalid::InvalidPath),
+            Invalid::of_path(self.path.as_ref()),
         ]
         .into_iter()
         .find_map(|error| error)

@@ -21,10 +21,12 @@ pub(super) fn of(
     let (leaders, name) = (Leaders::new(), At { value: check.to.clone(), place });
     let (to, _, callers) =
         scenario.selector(inventory, &leaders, SeededRng::new(0, "")).dependency(&name)?;
-    let mut same = scenario.call_checks().filter(|(_, other)| other.to == check.to);
-    let key = same.find_map(|(_, other)| other.idempotency_key.clone());
-    let calls =
-        Calls { watches: [Watch { to, mark: String::new(), key }].into(), ..Calls::default() };
+    let same =
+        || scenario.call_checks().map(|(_, other)| other).filter(|other| other.to == check.to);
+    let key = same().find_map(|other| other.idempotency_key.clone());
+    let paths = same().filter_map(|other| other.path.clone()).collect();
+    let watch = Watch { to, mark: String::new(), key, paths };
+    let calls = Calls { watches: [watch].into(), ..Calls::default() };
     let condition = Condition { calls, ..Condition::default() };
     Ok(callers.into_iter().map(|node| (node, condition.clone())).collect())
 }

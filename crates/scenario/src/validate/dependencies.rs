@@ -35,6 +35,9 @@ impl Rules<'_> {
             .flat_map(|(_, other)| &other.idempotency_key);
         let has_values =
             matches!(workload.model, Model::Set | Model::Queue | Model::Log | Model::Messages);
+        if let Some(error) = Invalid::of_path(check.path.as_ref()) {
+            return Some(error);
+        }
         match check.guarantee {
             _ if dependency.has_tls() => Some(Invalid::Encrypted { name, what: "`calls`" }),
             Some(_) if !has_values => Some(Invalid::NoUniqueValues(workload.model.name())),

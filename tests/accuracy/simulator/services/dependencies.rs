@@ -27,13 +27,25 @@ pub enum Defect {
     RetriesWithoutPause,
     /// It pauses, but for less than it was told.
     IgnoresRetryAfter,
+    /// It pauses for nearly as long as it was told.
+    RetriesJustTooEarly,
+    /// It repeats a call after a long pause, with a new key.
+    LateRetryWithNewKey,
+    /// A call that only validates a write succeeds, and the real one is not repeated.
+    NoRetryAfterValidation,
+    /// It repeats a call with the value twice in it.
+    TwiceInBatch,
     NoRetry,
     NoKey,
     NewKeyForEachAttempt,
     SameKeyForAll,
 }
 
-pub const DEFECTS: [Defect; 6] = [
+pub const DEFECTS: [Defect; 10] = [
+    Defect::RetriesJustTooEarly,
+    Defect::LateRetryWithNewKey,
+    Defect::NoRetryAfterValidation,
+    Defect::TwiceInBatch,
     Defect::RetriesWithoutPause,
     Defect::IgnoresRetryAfter,
     Defect::NoRetry,
@@ -62,6 +74,8 @@ struct State {
     /// How often the provider has carried out each write.
     counts: Vec<usize>,
     keys: BTreeSet<u64>,
+    /// The writes that had a call.
+    sent: BTreeSet<u64>,
     attempts: u64,
     early_retries: usize,
     /// The calls and the writes during the fault.
@@ -79,7 +93,9 @@ impl State {
             self.attempts += 1;
             let key = match setup.defect {
                 Some(Defect::NoKey) => None,
-                Some(Defect::NewKeyForEachAttempt) => Some(self.attempts),
+                Some(Defect::NewKeyForEachAttempt | Defect::LateRetryWithNewKey) => {
+                    Some(self.attempts)
+                }
                 Some(Defect::SameKeyForAll) => Some(0),
                 _ => Some(write),
             };
@@ -88,6 +104,17 @@ impl State {
                 ("push".into(), Time(at * 1_000_000), key.filter(|_| setup.has_values));
             (call.ended, call.rules) = (call.at, self.fault.iter().map(CallFault::id).collect());
             call.values.extend(setup.has_values.then(|| value.clone()));
+            let is_retry = !self.sent.insert(write);
+            let copies = 1 + u32::from(
+                is_retry && setup.has_values && setup.defect == Some(Defect::TwiceInBatch),
+            );
+            call.marks = copies;
+            if setup.has_values && setup.defect == Some(Defect::NoRetryAfterValidation) {
+                let mut validation = call.clone();
+                (validation.hash, validation.key, validation.rules) = (1, None, vec![]);
+                (validation.acceptance, validation.answer) = (Acceptance::Yes, Answer::Status(200));
+                self.facts.push(CallFact::Call(validation));
+            }
             match self.fault.as_ref().map(|fault| &fault.action) {
                 Some(CallAction::Answer(_)) => {
                     (call.answer, call.retry_after) =
@@ -97,15 +124,19 @@ impl State {
                     call.acceptance = Acceptance::Yes;
                     call.answer = if action.is_none() { Answer::Status(200) } else { Answer::None };
                     self.counts[write as usize] +=
-                        usize::from(key.is_none_or(|key| self.keys.insert(key)));
+                        copies as usize * usize::from(key.is_none_or(|key| self.keys.insert(key)));
                 }
             }
             let pause = match setup.defect {
                 Some(Defect::RetriesWithoutPause) => 100.0,
                 Some(Defect::IgnoresRetryAfter) => 0.6 * RETRY_AFTER,
+                Some(Defect::RetriesJustTooEarly) => 0.95 * RETRY_AFTER,
+                Some(Defect::LateRetryWithNewKey) if setup.loses_answers => 25_000.0,
                 _ => RETRY_AFTER,
             };
-            if self.fault.is_some() && setup.defect != Some(Defect::NoRetry) {
+            if self.fault.is_some()
+                && !matches!(setup.defect, Some(Defect::NoRetry | Defect::NoRetryAfterValidation))
+            {
                 let wait = if call.answer == Answer::None { TIMEOUT + pause } else { pause };
                 self.early_retries += usize::from(call.retry_after.is_some() && wait < RETRY_AFTER);
                 self.queue.insert((at + wait as u64, write), value);
@@ -191,7 +222,14 @@ impl Simulation for Setup {
             |options: &mut Options| Platform::new(options, api.clone()),
             |_| (),
         );
-        let state = api.1.lock().unwrap();
+        let mut state = api.1.lock().unwrap();
+        state.advance(self, 1e6);
+        // Calls that cannot be told apart, and two calls for each write, leave the verdict open.
+        let is_readable = self.has_values && self.defect != Some(Defect::NoRetryAfterValidation);
+        let of_count = |count, is_readable: bool| Truth {
+            is_clear: count == 0 && is_readable,
+            ..Truth::of_count(count, count, 0)
+        };
         // The writes just before the fault count, too, and the retries after the heal add one call for each write.
         let factor = state.during[0] / state.during[1];
         let (best, worst, limit) = (
@@ -202,9 +240,9 @@ impl Simulation for Setup {
         let wrong = state.counts.iter().filter(|count| **count != 1).count();
         let truths = [
             Some(Truth { best, worst, limit, is_clear: worst < limit, figures: vec![] }),
-            self.has_values.then(|| Truth::of_count(wrong, wrong, 0)),
-            (!self.loses_answers)
-                .then(|| Truth::of_count(state.early_retries, state.early_retries, 0)),
+            self.has_values
+                .then(|| of_count(wrong, is_readable && self.defect != Some(Defect::TwiceInBatch))),
+            (!self.loses_answers).then(|| of_count(state.early_retries, is_readable)),
         ];
         let truths = truths.into_iter().flatten().map(|truth| ("calls", truth)).collect();
         let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);

@@ -17,9 +17,8 @@ use crate::log_excerpts::time_of;
 use firedrill_agent::plaintext::{Goal, Scan};
 use firedrill_record::history::protection::Place;
 use firedrill_record::inventory::NodeId;
+use firedrill_target::node_log::INCOMPLETE;
 
-/// How the first line of a saved log begins if a part of it is missing.
-const INCOMPLETE: &[u8] = b"[firedrill: ";
 /// How much earlier than their change the times of files may be.
 const TIME_MARGIN: Duration = Duration::from_secs(1);
 
@@ -82,7 +81,7 @@ impl Drill {
             scan.search_folder(&marks, "", &folder);
             for node in nodes.ids() {
                 match fs::read(folder.join(format!("{node}.log"))) {
-                    Ok(text) if text.starts_with(INCOMPLETE) => {
+                    Ok(text) if text.starts_with(INCOMPLETE.as_bytes()) => {
                         scan.skip(&format!("{node}.log"), "only a part of it was saved")
                     }
                     Ok(text) => has_grown |= has_grown_between(&text, &lengths),
