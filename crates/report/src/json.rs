@@ -45,7 +45,6 @@ pub fn render(runs: &[RunReport], exit_code: u8) -> Result<String, ReportError> 
 mod tests {
     use super::*;
     use crate::fixtures;
-    use firedrill_judge::Code;
 
     #[test]
     fn document_round_trips() {

@@ -216,8 +216,8 @@ impl<'a> Stream<'a> {
                 .front()
                 .filter(|_| effect.action != CallAction::Hang)
                 .map(|(at, _)| *at + latency);
-            if let Some((_, data)) =
-                waiting.pop_front_if(|_| due.is_some_and(|due| due <= Instant::now()))
+            if due.is_some_and(|due| due <= Instant::now())
+                && let Some((_, data)) = waiting.pop_front()
             {
                 size -= data.len();
                 caller.write_all(&data).await?;
