@@ -37,6 +37,9 @@ jobs:
           sudo dpkg --install target/packages/*.deb
           cd "$RUNNER_TEMP"
           firedrill run /usr/share/doc/firedrill/scenarios/leader-killed.yaml
+      - name: Publish install.sh only once
+        if: matrix.architecture != 'amd64'
+        run: rm target/packages/install.sh
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.architecture }}

@@ -20,6 +20,7 @@ mod faults;
 mod groups;
 mod host_unchanged;
 mod image;
+mod install;
 mod installed;
 mod killed;
 mod members;
