@@ -68,7 +68,7 @@ fn retries_with_a_key_notify_once() {
         return;
     };
     run(&home, "s.yaml", &[])
-        .expect(0, &["had one accepted call within 5s", "none came again too early"]);
+        .expect(0, &["had one accepted call within 5s", "all after the wait"]);
     assert_provider_agrees(&home);
     let page = std::fs::read_to_string(home.runs().pop().unwrap().join("report.html")).unwrap();
     assert!(

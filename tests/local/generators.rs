@@ -98,3 +98,72 @@ fn lost_generator_is_inconclusive_and_a_lost_runner_ends_the_others() {
     generators.into_iter().for_each(|generator| drop(generator.end()));
     home.assert_nothing_left();
 }
+
+/// Runs a scenario with generators, and returns its result.
+fn run(scenario: &str, count: usize, code: i32, expected: &[&str]) -> Value {
+    let home = Home::new();
+    home.write("s.yaml", scenario);
+    let (runner, generators) = start(&home, count);
+    runner.end().expect(code, expected);
+    generators.into_iter().for_each(|generator| drop(generator.end().expect(0, &[])));
+    let report = std::fs::read(home.run_folder().join("report.json")).unwrap();
+    serde_json::from_slice::<Value>(&report).unwrap()["runs"][0].take()
+}
+
+const FAILOVER: &str = "name: spread
+target: {local: {zones: {dc1: 3}}}
+workload: {client: store, model: register, rate: 100/s, timeout: 1s}
+steady_state: {wait: 1m}
+faults: [{at: 2s, for: 3s, inject: {partition: {isolate: leader}}}]
+recover: 3s
+checks: [linearizable, lost-writes]
+";
+
+#[test]
+fn generators_find_a_violation_and_follow_a_surge() {
+    run(&FAILOVER.replace("{zones", "{bugs: [stale-reads], zones"), 2, 1, &["FAIL  linearizable"]);
+    let surge = FAILOVER.replace("partition: {isolate: leader}", "surge: {factor: 2}");
+    run(&surge.replace("register", "list-append").replace("linearizable", "list-append"), 2, 0, &[]);
+}
+
+fn messages() -> String {
+    let scenario = FAILOVER.replace("register, rate: 100/s", "messages, rate: 20/s, keys: 2, subscribers: 5");
+    let scenario = scenario.replace("partition: {isolate: leader}", "kill: {nodes: leader}");
+    scenario.replace("linearizable, lost-writes", "{delivery: {guarantee: exactly-once, within: 5s}}")
+}
+
+#[test]
+fn subscribers_run_in_generators() {
+    run(&messages(), 2, 0, &["ok    delivery", "generators ran the subscribers"]);
+}
+
+/// Its last writes are in no batch, and other generators read them.
+#[test]
+fn silent_generator_causes_no_failure() {
+    let of_load = FAILOVER.replace("lost-writes]", "{recovery: {within: 4s}}, {availability: {at_least: 30%}}]");
+    for (scenario, count) in [(of_load.clone(), 2), (of_load, 1), (messages(), 2)] {
+        let home = Home::new();
+        home.write("s.yaml", &scenario);
+        let (mut runner, mut generators) = start(&home, count);
+        runner.wait_for("fault 1: injected");
+        generators[0].signal(Signal::STOP);
+        runner.end().expect(3, &["lost generator 0"]);
+        generators[0].signal(Signal::KILL);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn verdict_and_figures_do_not_depend_on_the_number_of_generators() {
+        let scenario = FAILOVER.replace("100/s", "400/s").replace("partition: {isolate: leader}", "kill: {nodes: follower}");
+        for count in [1, 2, 4, 8] {
+            let result = run(&scenario, count, 0, &["ok    linearizable", "ok    lost-writes"]);
+            let (operations, figures) = (&result["operations"], &result["key_figures"]["values"]);
+            let due = ["invoked", "dropped"].map(|name| operations[name].as_f64().unwrap());
+            assert!((due[0] + due[1] - 8.0 * 400.0).abs() < 200.0, "{operations}");
+            println!("{count}: {due:?} {figures}");
+        }
+    }
+}

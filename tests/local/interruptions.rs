@@ -210,7 +210,7 @@ fn node_killed_from_outside_makes_the_drill_inconclusive() {
     kill_process(pid, Signal::KILL).unwrap();
     drill.wait_for("n2 DIED unexpectedly");
     let ended = drill.end().expect(3, &["n2 died", "INCONCLUSIVE  short"]);
-    assert!(ended.out.contains("node n2 died at"), "{}", ended.out);
+    assert!(ended.out.contains("node n2 died ("), "{}", ended.out);
     home.assert_nothing_left();
 }
 

@@ -336,7 +336,11 @@ mod tests {
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
                     leader` 9,120 times
+              = The service comes back, but users wait longer than allowed.
+                more: firedrill explain recovery-too-slow
         ??    latency: 2 operations after it, 100 needed (line 32)
+              = The drill did not watch for long enough to decide.
+                more: firedrill explain too-short
         skip  fault 3 clock-skew: the local target cannot change a node's clock; docker
               can
 
@@ -398,19 +402,23 @@ mod tests {
     #[test]
     fn quiet_report_shows_only_problems_and_the_result() {
         let runs = [fixtures::passed(), fixtures::failed()];
-        insta::assert_snapshot!(render(&runs, Detail::Problems, Colour::No), @r#"
+        insta::assert_snapshot!(render(&runs, Detail::Problems, Colour::No), @r"
         PASS  leader-datacenter-loss: all of 4 cases passed
         FAIL  recovery: recovery 41.2 s, allowed 30 s (line 31)
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
                     leader` 9,120 times
+              = The service comes back, but users wait longer than allowed.
+                more: firedrill explain recovery-too-slow
         ??    latency: 2 operations after it, 100 needed (line 32)
+              = The drill did not watch for long enough to decide.
+                more: firedrill explain too-short
         FAIL  leader-datacenter-loss #2: 1 of 7 failed (recovery); 1 of 7 inconclusive
               (latency); 1 of 7 skipped (fault 3 clock-skew)
           record  reports/r1
           judge   firedrill check reports/r1
           repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
-        "#);
+        ");
     }
 
     #[test]

@@ -11,6 +11,8 @@ mod baseline;
 mod faults;
 mod guarantee;
 mod measures;
+#[cfg(test)]
+pub(crate) mod tests;
 mod text;
 mod waits;
 
@@ -228,8 +230,8 @@ impl Requirement for CallsCheck {
         let parts = Vec::from_iter(parts.into_iter().flatten());
         let (code, deciding) = combine(&parts, |part| part.code);
         let worst = parts.iter().filter(|part| part.verdict == code.verdict());
-        let mut finding = deciding.cloned().unwrap_or_else(|| Finding::new(code, ""));
-        finding.summary = Vec::from_iter(worst.map(|part| part.summary.as_str())).join("; ");
+        let mut finding = deciding.cloned().unwrap_or_else(|| Finding::new(code, String::new()));
+        finding.summary = text::joined(worst.map(|part| part.summary.as_str()));
         finding.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
         finding.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
         finding.with_figure("calls", facts.calls.len() as f64)

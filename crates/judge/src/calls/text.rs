@@ -34,6 +34,10 @@ pub fn case_name(to: &str, path: Option<&str>) -> String {
     format!("calls to {to}{}", path.map(|path| format!(" {path}")).unwrap_or_default())
 }
 
+pub fn joined<'a>(parts: impl Iterator<Item = &'a str>) -> String {
+    Vec::from_iter(parts).join("; ")
+}
+
 pub fn invalid_factor(written: &str) -> String {
     format!("expected a factor of at least 1x, such as 3x, found `{written}`")
 }

@@ -51,6 +51,7 @@ pub(crate) fn all() -> Vec<Finding> {
         vec![usage(true, &[]), lost(&[]), down()],
         vec![usage(false, &[]), DiskFact::Syncs { count: 3, failed: false }],
         vec![usage(true, &[]), DiskFact::Syncs { count: 0, failed: false }],
+        vec![usage(true, &[]), lost(&[]), DiskFact::OtherSyncs],
         vec![damaged()],
         vec![damaged(), down()],
     ];

@@ -66,7 +66,7 @@ fn drill_findings() -> Vec<Finding> {
 
 #[test]
 fn drill_is_described() {
-    insta::assert_snapshot!(summaries(&drill_findings()), @r#"
+    insta::assert_snapshot!(summaries(&drill_findings()), @r"
     ok: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
     steady-state-not-held: the steady state did not hold: 100% of the operations succeeded, 100.0 returned a second, from 0.000 s to 1.000 s
     steady-state-not-measured: the steady state was not measured: the drill ended before the first fault
@@ -76,14 +76,14 @@ fn drill_is_described() {
     aborted: aborted at 11.000 s: SIGTERM
     not-restored: 1 change could not be restored
     ok: no node died unexpectedly
-    node-died: node n2 died at 4.000 s of signal 6, during fault 1: kill n1
+    node-died: node n2 died (signal 6) at 4.000 s, during fault 1: kill n1
     ok: 1 node death, which the check `node-deaths` judges
     ok: 1000 of 1000 operations succeeded
     no-operations: the clients invoked no operation
     no-success: none of 1000 operations succeeded
     not-enough-work: not enough work: after fault 1: kill n1: 0 operations succeeded, about 500 were offered
     runner-busy: the runner's machine was too busy: 989 of 990 operations began more than 100 ms late; lower `rate`, or stop other programs on it
-    "#);
+    ");
 }
 
 fn faults() -> Vec<Finding> {

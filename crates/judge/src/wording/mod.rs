@@ -66,6 +66,7 @@ fn explanations_are_described() {
 fn every_code_has_a_snapshot() {
     let mut all = [deliveries::all(), drills::all(), objects::all()].concat();
     all.extend(super::actions::tests::all());
+    all.extend(super::calls::tests::all());
     all.extend(super::deploys::tests::all());
     all.extend(super::disks::tests::all());
     all.extend(super::protection::tests::all());

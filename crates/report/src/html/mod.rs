@@ -56,6 +56,8 @@ pub const SIZE_MAX: usize = 5_000_000;
 const LIST_LIMITS: [usize; 5] = [500, 120, 30, 8, 2];
 /// Longer texts are cut, in bytes.
 const TEXT_MAX: usize = 4_000;
+/// The same for the text below the verdict.
+const DETAIL_MAX: usize = 400;
 
 const TEMPLATES: [(&str, &str); 13] = [
     ("base.html", include_str!("templates/base.html")),
@@ -166,6 +168,7 @@ pub(crate) fn render(name: &str, context: &impl Serialize) -> Result<String, Rep
     let mut environment = Environment::new();
     environment.set_syntax(SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).build()?);
     environment.add_filter("date", date);
+    environment.add_filter("shorten", |text: &str| cut(clean(text), DETAIL_MAX));
     environment.add_filter("spans", spans);
     environment.set_formatter(|out, state, value| match value.as_str() {
         Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(clean(text))),
@@ -185,9 +188,12 @@ fn spans(text: &str) -> Vec<String> {
 
 /// Redacts before it cuts, because a part of a secret would not be recognised.
 fn clean(text: &str) -> String {
-    let mut text = plain(&scrub(text));
-    if text.len() > TEXT_MAX {
-        text.truncate(text.floor_char_boundary(TEXT_MAX));
+    cut(plain(&scrub(text)), TEXT_MAX)
+}
+
+fn cut(mut text: String, bytes: usize) -> String {
+    if text.len() > bytes {
+        text.truncate(text.floor_char_boundary(bytes));
         text += "...";
     }
     text

@@ -54,7 +54,7 @@ fn verdict_is_one_sentence() {
         [fixtures::passed(), fixtures::failed(), aborted].map(|report| sentence(&report));
     insta::assert_snapshot!(sentences.join("\n"), @r"
     The system met 1 requirement under 1 fault.
-    The system failed the check “recovery”: service came back, but later than the limit.
+    The system failed the check “recovery”. The service comes back, but users wait longer than allowed.
     There is no verdict: etcd: no such program.
     ");
 }

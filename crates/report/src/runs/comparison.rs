@@ -261,7 +261,7 @@ mod tests {
         B  new: 5 runs
 
         figure        A median (worst)  B median (worst)  B - A, 99% interval   B is
-        recovery      502 ms (504 ms)   903 ms (never)    +397 ms to +infinity  worse
+        outage        502 ms (504 ms)   903 ms (never)    +397 ms to +infinity  worse
         availability  98% (98%)         99% (99%)         +1% to +1%            better
         latency p50   2 ms (2 ms)       2.4 ms (2.4 ms)   +0.4 ms to +0.4 ms    no difference seen
         ");

@@ -310,16 +310,18 @@ mod tests {
         runs.push(RunSummary { scenario: "other".into(), ..summary(23, 1.0) });
         insta::assert_snapshot!(text(&runs, &options()), @r"
         leader-datacenter-loss on local: 12 runs, last pass 2026-12-11 03:00:00, STALE
-        (9 earlier runs; --last N lists more)
-        began (UTC)          verdict  recovery  loss  availability  run
-        2026-12-10 03:00:00  pass     2.01 s    -     -             r10
-        2026-12-11 03:00:00  pass     2.01 s    -     -             r11
-        2026-12-12 03:00:00  fail     2.01 s    -     -             r12
-        trend of recovery  ▃▃▃▃▃▃▃█████  worse
+        (10 earlier runs; --last N lists more)
+        began (UTC)          verdict  outage  data loss  availability  run
+        2026-12-11 03:00:00  pass     2.01 s  -          -             r11
+        2026-12-12 03:00:00  fail     2.01 s  -          -             r12
+        2026-12-23 03:00:00  refused  -       -          -             not run: blackout
+        verdicts         ✓✓✓✓✓✓✓✓✓✓✓✗-
+        trend of outage  ▃▃▃▃▃▃▃█████   worse
+        latest failure (2026-12-12 03:00:00): recovery: too slow
 
         other on local: 1 run, last pass 2026-12-23 03:00:00
-        began (UTC)          verdict  recovery  loss  availability  run
-        2026-12-23 03:00:00  pass     1 ms      -     -             r23
+        began (UTC)          verdict  outage  data loss  availability  run
+        2026-12-23 03:00:00  pass     1 ms    -          -             r23
         ");
     }
 

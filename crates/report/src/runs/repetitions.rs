@@ -94,8 +94,8 @@ mod tests {
         insta::assert_snapshot!(text(&runs), @r"
 
         leader-datacenter-loss: 6 runs, without 1 whose drill was inconclusive
-        figure    runs  median  interval of the median  worst
-        recovery  5     500 ms  400 ms to 2 s (93%)     2 s
+        figure  runs  median  interval of the median  worst
+        outage  5     500 ms  400 ms to 2 s (93%)     2 s
         ");
         assert_eq!(text(&runs[..1]), "");
     }

@@ -7,7 +7,7 @@ use super::blast::{Footprint, excess};
 use super::footprint::footprint;
 use super::groups;
 use super::possible::{all_leaders, sample_effects};
-use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec};
+use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec, UnsupportedReason};
 use crate::error::PlanError;
 use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
@@ -20,9 +20,6 @@ pub const FAULTS_MAX: usize = 2_000;
 
 /// Maximum number of errors to report at once.
 const ERRORS_MAX: usize = 20;
-
-/// Returns why a target cannot apply a condition to a node.
-pub type UnsupportedReason<'a> = dyn Fn(&NodeId, &Condition) -> Option<String> + 'a;
 
 /// Plans a scenario for these nodes. Reports all errors together: unknown nodes and zones, impossible selections,
 /// conflicting times, violations of the blast radius, and faults that the target does not support. `cannot` returns

@@ -35,9 +35,12 @@ use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 pub use crate::error::{BindError, NotAdmitted, PlanError};
 pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
-pub use build::{FAULTS_MAX, UnsupportedReason, build};
+pub use build::{FAULTS_MAX, build};
 pub use gate::{Gate, GateCondition};
 pub use possible::{PossibleFault, possible_faults};
+
+/// Returns why a target cannot apply a condition to a node.
+pub type UnsupportedReason<'a> = dyn Fn(&NodeId, &Condition) -> Option<String> + 'a;
 
 /// The faults of a drill with their times and nodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
