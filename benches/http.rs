@@ -1,6 +1,5 @@
 //! Compares the processor time that firedrill and k6 take for a request to nginx, at 3,000 requests/s over kept
 //! connections. `cargo bench --bench http` prints both. `FIREDRILL_BENCH_BINARY` names another build to measure.
-//! It also prints the time that remains at the runner if a generator sends the requests.
 //!
 //! The time is that of the whole command with its children: for firedrill, also the record, the checks and the report.
 #![allow(clippy::print_stdout)]
@@ -18,7 +17,6 @@ const SECONDS: u32 = 15;
 const ROUNDS: usize = 3;
 /// The unit of the times in `/proc`, in microseconds.
 const TICK: f64 = 10_000.0;
-const TOKEN_VARIABLE: &str = "FIREDRILL_GENERATOR_TOKEN";
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -73,7 +71,6 @@ fn children_time() -> Result<f64> {
 fn measure(folder: &Path, program: &str, arguments: &str, pointer: &str) -> Result<Option<f64>> {
     let before = children_time()?;
     let mut command = Command::new(program);
-    command.env(TOKEN_VARIABLE, "bench");
     let output = command.args(arguments.split(' ')).current_dir(folder).output()?;
     let time = children_time()? - before;
     let failed = || format!("{program}: {}", String::from_utf8_lossy(&output.stderr));
@@ -82,20 +79,6 @@ fn measure(folder: &Path, program: &str, arguments: &str, pointer: &str) -> Resu
     let result: Value = serde_json::from_slice(&result)?;
     let requests = result.pointer(pointer).and_then(Value::as_f64).ok_or_else(failed)?;
     Ok((requests >= 0.95 * f64::from(rate() * SECONDS)).then(|| time / requests))
-}
-
-/// The runner's time for a request. The generator's does not count, because it is reaped after the measurement.
-fn measure_with_generator(folder: &Path, firedrill: &str) -> Result<Option<f64>> {
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let mut command = Command::new(firedrill);
-    command.args(["run", "s.yaml", "--generate-for", &address]).env(TOKEN_VARIABLE, "bench");
-    let mut generator = command.current_dir(folder).spawn()?;
-    let run =
-        format!("run s.yaml --json result.json --await-generators 1 --generator-address {address}");
-    let time = measure(folder, firedrill, &run, "/runs/0/operations/ok");
-    generator.kill()?;
-    generator.wait()?;
-    time
 }
 
 fn is_installed(program: &str) -> bool {
@@ -132,12 +115,6 @@ fn main() -> Result<()> {
     );
     fs::write(folder.join("s.js"), script)?;
     for _ in 0..ROUNDS {
-        if let Some(time) = measure_with_generator(folder, firedrill)? {
-            println!(
-                "with a generator, at the runner: {time:.0} us, so {:.0}/s for each processor",
-                1e6 / time
-            );
-        }
         let own = "run s.yaml --json result.json";
         let own = measure(folder, firedrill, own, "/runs/0/operations/ok")?;
         let k6 = "run --quiet --no-usage-report --address= s.js";

@@ -62,12 +62,15 @@ impl Surroundings {
         let example: Value = serde_yaml::from_str(text).unwrap();
         let first = example.as_object().and_then(|fields| fields.keys().next().cloned());
         let first = first.unwrap_or_else(|| example.as_str().unwrap().into());
-        let mut readings = Vec::from_iter(example.as_object().cloned().map(Value::Object));
+        let mut readings = vec![];
         if firedrill::fault::catalogue().iter().any(|fault| fault.name == first) {
             readings.push(json!({"faults": [{"at": "30s", "for": "60s", "inject": example}]}));
         }
         if scenario::checks().iter().any(|check| check.name == first) {
             readings.push(json!({"checks": [example]}));
+        }
+        if readings.is_empty() {
+            readings.push(example);
         }
         let mut best: Option<Vec<String>> = None;
         for (target, workload, part) in self.combinations() {

@@ -67,8 +67,7 @@ fn retries_with_a_key_notify_once() {
     let Some(home) = chat(&faults, &PUSH.replace("within", "retry_after: true, within")) else {
         return;
     };
-    run(&home, "s.yaml", &[])
-        .expect(0, &["had one accepted call within 5s", "all after the wait"]);
+    run(&home, "s.yaml", &[]).expect(0, &["had one accepted call within 5s", "all after the wait"]);
     assert_provider_agrees(&home);
     let page = std::fs::read_to_string(home.runs().pop().unwrap().join("report.html")).unwrap();
     assert!(

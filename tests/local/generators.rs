@@ -123,13 +123,20 @@ checks: [linearizable, lost-writes]
 fn generators_find_a_violation_and_follow_a_surge() {
     run(&FAILOVER.replace("{zones", "{bugs: [stale-reads], zones"), 2, 1, &["FAIL  linearizable"]);
     let surge = FAILOVER.replace("partition: {isolate: leader}", "surge: {factor: 2}");
-    run(&surge.replace("register", "list-append").replace("linearizable", "list-append"), 2, 0, &[]);
+    run(
+        &surge.replace("register", "list-append").replace("linearizable", "list-append"),
+        2,
+        0,
+        &[],
+    );
 }
 
 fn messages() -> String {
-    let scenario = FAILOVER.replace("register, rate: 100/s", "messages, rate: 20/s, keys: 2, subscribers: 5");
+    let scenario =
+        FAILOVER.replace("register, rate: 100/s", "messages, rate: 20/s, keys: 2, subscribers: 5");
     let scenario = scenario.replace("partition: {isolate: leader}", "kill: {nodes: leader}");
-    scenario.replace("linearizable, lost-writes", "{delivery: {guarantee: exactly-once, within: 5s}}")
+    scenario
+        .replace("linearizable, lost-writes", "{delivery: {guarantee: exactly-once, within: 5s}}")
 }
 
 #[test]
@@ -140,7 +147,8 @@ fn subscribers_run_in_generators() {
 /// Its last writes are in no batch, and other generators read them.
 #[test]
 fn silent_generator_causes_no_failure() {
-    let of_load = FAILOVER.replace("lost-writes]", "{recovery: {within: 4s}}, {availability: {at_least: 30%}}]");
+    let of_load = FAILOVER
+        .replace("lost-writes]", "{recovery: {within: 4s}}, {availability: {at_least: 30%}}]");
     for (scenario, count) in [(of_load.clone(), 2), (of_load, 1), (messages(), 2)] {
         let home = Home::new();
         home.write("s.yaml", &scenario);
@@ -157,7 +165,9 @@ mod long {
 
     #[test]
     fn verdict_and_figures_do_not_depend_on_the_number_of_generators() {
-        let scenario = FAILOVER.replace("100/s", "400/s").replace("partition: {isolate: leader}", "kill: {nodes: follower}");
+        let scenario = FAILOVER
+            .replace("100/s", "400/s")
+            .replace("partition: {isolate: leader}", "kill: {nodes: follower}");
         for count in [1, 2, 4, 8] {
             let result = run(&scenario, count, 0, &["ok    linearizable", "ok    lost-writes"]);
             let (operations, figures) = (&result["operations"], &result["key_figures"]["values"]);

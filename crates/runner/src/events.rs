@@ -1,6 +1,7 @@
 //! Passes the events of a drill to the record and to its subscribers.
 //!
 //! Invariant: an event is in the record when [`Bus::emit`] returns, so a client's call is on file before it is sent.
+//! The operations of load generators come later, in batches.
 //! Subscribers get the same events in the same order, and never wait.
 
 use std::fmt;
@@ -69,6 +70,13 @@ impl Bus {
         state.next_operation += 1;
         state.emit(Event { at: invocation.invoked, kind: EventKind::Invoked { id, invocation } });
         id
+    }
+
+    /// Writes the history of all that a function emits with one system call.
+    pub fn batch(&self, emit: &mut dyn FnMut()) {
+        self.state.lock().recorder.hold(true);
+        emit();
+        self.state.lock().recorder.hold(false);
     }
 
     /// Returns why the record is incomplete, if it is.

@@ -18,10 +18,6 @@ pub enum Unsupported {
     #[error("`erasure` needs the clients in the runner; omit --generators")]
     Erasure,
     #[error(
-        "the client `store` sends a write again only in the runner; omit --generators or `resend`"
-    )]
-    Resend,
-    #[error(
         "generators cannot use port-forward; set `clients: direct`, or allow the drill's pods to \
          reach the nodes"
     )]
@@ -32,9 +28,8 @@ pub enum Unsupported {
 pub fn check(prepared: &Prepared, is_here: bool) -> Result<(), Unsupported> {
     let workload = prepared.scenario.workload.as_ref().ok_or(Unsupported::NoWorkload)?;
     match workload.model {
-        model @ (Model::Messages | Model::Access) => Err(Unsupported::Model(model)),
+        model @ Model::Access => Err(Unsupported::Model(model)),
         _ if prepared.scenario.has_check("erasure") => Err(Unsupported::Erasure),
-        _ if workload.resends() && workload.client.name() == "store" => Err(Unsupported::Resend),
         _ if is_here && prepared.platform.is_forwarded() => Err(Unsupported::Forwarded),
         _ => Ok(()),
     }

@@ -94,6 +94,11 @@ impl Recorder {
         }
     }
 
+    /// See [`file::Writer::hold`].
+    pub fn hold(&self, is_held: bool) {
+        self.history.hold(is_held);
+    }
+
     fn append(&mut self, entry: Entry) {
         if self.run_failure.is_none() {
             self.run_failure = self.run.write(&entry).err();

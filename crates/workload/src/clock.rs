@@ -17,6 +17,10 @@ impl Clock {
     pub fn start() -> Clock {
         Clock { started_at: Instant::now() }
     }
+    /// Returns a clock that shows this time now.
+    pub(crate) fn start_at(now: Time) -> Clock {
+        Clock { started_at: Instant::now() - Duration::from_nanos(now.0) }
+    }
     /// The current time.
     pub fn now(&self) -> Time {
         self.at(Instant::now())

@@ -134,6 +134,10 @@ impl Sink for Ledger {
         self.inner.dropped(intended);
     }
 
+    fn batch(&self, report: &mut dyn FnMut()) {
+        self.inner.batch(report);
+    }
+
     fn saturated(&self, from: Time, to: Time, delay: Duration) {
         self.inner.saturated(from, to, delay);
     }

@@ -10,7 +10,7 @@
 //! | [`final_reads`] | reads all data back after the heal, from the system and from each replica |
 //! | [`messages`] | the subscribers and publishers of the model `messages` |
 //! | [`client`] | the traits for clients and drivers, and one implementation for each kind of system |
-//! | [`remote`] | runs the clients in other processes, the load generators |
+//! | [`remote`] | runs the load in other processes, the load generators, each with a [`Share`] |
 //! | `session` | a worker's process number and client, and their replacement after an unknown outcome |
 //! | `clock` | the drill's [`Clock`] |
 //! | `error` | all errors, and their messages |
@@ -27,10 +27,12 @@ pub mod ledger;
 pub mod messages;
 pub mod remote;
 mod session;
+mod share;
 
 pub use clock::Clock;
 pub use error::Error;
 pub use firedrill_core::model::Model;
+pub use share::Share;
 
 use firedrill_record::history::Outcome;
 use firedrill_record::history::Time;
@@ -52,6 +54,10 @@ pub trait Sink: Send + Sync {
     /// Records an interval in which a client program was slow or did not run, and the delay that it may have added to
     /// each operation.
     fn client_delayed(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
+    /// Runs a function that reports many facts. They need to survive the runner's death only when it has returned.
+    fn batch(&self, report: &mut dyn FnMut()) {
+        report();
+    }
     /// Records observations of the subscribers.
     fn observed(&self, _entry: deliveries::Entry) {}
     /// Reports how many of all subscribers have a subscription now.

@@ -16,6 +16,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 
+use super::Share;
 use super::client::{Client, Driver};
 use firedrill_record::history::{Call, Outcome, Process};
 use firedrill_record::inventory::NodeId;
@@ -34,6 +35,7 @@ type ClientSlot = Result<Box<dyn Client>, Arc<str>>;
 pub(super) struct Sessions {
     driver: Arc<dyn Driver>,
     timeout: Duration,
+    share: Share,
     next: AtomicU32,
     panics: AtomicU64,
     creation_failures: AtomicU64,
@@ -47,15 +49,25 @@ impl Sessions {
         Sessions {
             driver,
             timeout,
+            share: Share::default(),
             next: AtomicU32::new(first),
             panics: AtomicU64::new(0),
             creation_failures: AtomicU64::new(0),
             spares: Mutex::default(),
         }
     }
-    /// The first unused process number.
+    /// Uses only the process numbers of a share.
+    pub(super) fn with_share(self, share: Share) -> Sessions {
+        Sessions { share, ..self }
+    }
+
+    /// A process number above all that are used.
     pub(super) fn next_process(&self) -> Process {
-        self.next.load(Ordering::Relaxed)
+        self.share.process(self.next.load(Ordering::Relaxed))
+    }
+
+    fn take_process(&self) -> Process {
+        self.share.process(self.next.fetch_add(1, Ordering::Relaxed))
     }
     /// The number of times that a client panicked.
     pub(super) fn panics(&self) -> u64 {
@@ -132,7 +144,7 @@ pub(super) struct Session {
 impl Session {
     /// Creates a client with a new process number. If there are spares, it becomes one, and the oldest is used instead.
     pub(super) fn open(sessions: &Arc<Sessions>) -> Session {
-        let process = sessions.next.fetch_add(1, Ordering::Relaxed);
+        let process = sessions.take_process();
         let mut next = (process, sessions.create_client(process));
         let mut spares = sessions.spares();
         if let Some(oldest) = spares.pop_front() {
@@ -141,23 +153,9 @@ impl Session {
         let (process, client) = next;
         Session { sessions: Arc::clone(sessions), process, client }
     }
-    /// Creates the client of a process whose number the runner has chosen.
-    pub(super) fn of_process(sessions: &Arc<Sessions>, process: Process) -> Session {
-        Session { sessions: Arc::clone(sessions), process, client: sessions.create_client(process) }
-    }
-
-    /// Carries out a call for the runner, which has chosen its request, and which replaces retired clients.
-    pub(super) async fn invoke_for_runner(&mut self, call: &Call, request: u32) -> Outcome {
-        if self.client.is_err() {
-            self.client = self.sessions.create_client(self.process);
-        }
-        self.client.iter_mut().for_each(|client| client.use_request(request));
-        self.invoke(call).await
-    }
-
     /// Takes only a process number, for operations that the driver carries out itself.
     pub(super) fn without_client(sessions: &Arc<Sessions>) -> Session {
-        let process = sessions.next.fetch_add(1, Ordering::Relaxed);
+        let process = sessions.take_process();
         Session {
             sessions: Arc::clone(sessions),
             process,

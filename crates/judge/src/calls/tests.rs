@@ -47,7 +47,8 @@ pub(crate) fn all() -> Vec<Finding> {
     let mut unseen = plain(&[]);
     unseen.calls.facts.push(("n1".into(), CallFact::Gap { from: ms(5e3), until: ms(6e3) }));
     let mut validated = plain(&[(0.0, 503)]);
-    let validations = run(&[(0.0, 200)], |call, _| (call.hash, call.paths) = (1, vec!["/a".into()]));
+    let validations =
+        run(&[(0.0, 200)], |call, _| (call.hash, call.paths) = (1, vec!["/a".into()]));
     validated.calls.facts.extend(validations.calls.facts);
     vec![
         judge(once, &plain(&retried)),

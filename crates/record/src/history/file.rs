@@ -1,9 +1,12 @@
 //! Stores a record as JSON lines, with one fact per line, appended during the drill. `docs/history.md` documents the
 //! format.
 //!
-//! Invariant: each line is written by one `write` system call before the caller continues. So the file contains
+//! Invariant: each line is written by one `write` system call before the caller continues, unless the caller
+//! [holds](Writer::hold) the lines of a batch. So the file contains
 //! everything that was acknowledged before the runner was killed, because the page cache survives the death of a
 //! process. An incomplete last line is ignored. Files that end in `.zst` are compressed with Zstandard.
+
+mod compression;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -22,6 +25,7 @@ use super::{
     Stage, Steady, Time, message,
 };
 use crate::inventory::NodeId;
+pub use compression::compress;
 
 /// The version of the format. Readers reject newer versions.
 pub const VERSION: u32 = 1;
@@ -129,9 +133,20 @@ pub struct Writer {
 #[derive(Debug)]
 struct Sink {
     file: File,
-    line: Vec<u8>,
+    /// The lines that are not in the file yet.
+    lines: Vec<u8>,
+    is_held: bool,
     filter: Filter,
     failed: Option<std::io::ErrorKind>,
+}
+
+impl Sink {
+    fn flush(&mut self) {
+        if !self.is_held && self.failed.is_none() {
+            self.failed = self.file.write_all(&self.lines).err().map(|e| e.kind());
+            self.lines.clear();
+        }
+    }
 }
 
 /// Makes new files readable only by their owner, because a record may reveal a lot about the system.
@@ -156,7 +171,7 @@ impl Writer {
     ) -> Result<Writer, HistoryError> {
         let io = |source| HistoryError::Io { path: path.to_path_buf(), source };
         let file = private().append(true).create_new(true).open(path).map_err(io)?;
-        let sink = Sink { file, line: Vec::with_capacity(512), filter, failed: None };
+        let sink = Sink { file, lines: vec![], is_held: false, filter, failed: None };
         let writer =
             Writer { path: path.to_path_buf(), file: Mutex::new(sink), next_id: AtomicU64::new(0) };
         writer.put(&Line::Firedrill { version: VERSION, header: Box::new(header.clone()) });
@@ -171,20 +186,24 @@ impl Writer {
         if sink.failed.is_some() {
             return; // after a gap, later entries would be misleading
         }
-        let Sink { file, line: buffer, filter, failed } = &mut *sink;
-        buffer.clear();
-        let written = serde_json::to_writer(&mut *buffer, line)
-            .map_err(std::io::Error::from)
-            .and_then(|()| {
-                buffer.push(b'\n');
-                match line {
-                    Line::Invoke(_) | Line::Return(Return { o: Outcome::Ok(_), .. }) => {
-                        file.write_all(buffer)
-                    }
-                    _ => file.write_all(&filter(buffer)),
-                }
-            });
-        *failed = written.err().map(|e| e.kind());
+        let start = sink.lines.len();
+        sink.failed = serde_json::to_writer(&mut sink.lines, line)
+            .err()
+            .map(|_| std::io::ErrorKind::InvalidData);
+        sink.lines.push(b'\n');
+        if !matches!(line, Line::Invoke(_) | Line::Return(Return { o: Outcome::Ok(_), .. })) {
+            let line = sink.lines.split_off(start);
+            let filtered = (sink.filter)(&line);
+            sink.lines.extend_from_slice(&filtered);
+        }
+        sink.flush();
+    }
+
+    /// While `is_held` is true, collects the lines. Writes them together when it is false again.
+    pub fn hold(&self, is_held: bool) {
+        let mut sink = self.file.lock().unwrap_or_else(|poisoned| poisoned.into_inner());
+        sink.is_held = is_held;
+        sink.flush();
     }
 
     /// Returns the error that stopped the writer, if any (such as a full disk). Nothing is written after the first
@@ -268,33 +287,6 @@ pub struct Invocation {
 pub fn read(path: &Path) -> Result<Record, HistoryError> {
     let text = open(path);
     parse(path, text.map_err(|source| HistoryError::Io { path: path.to_path_buf(), source })?)
-}
-
-/// Compresses a history to `FILE.zst`. Deletes the original only after the compressed file is complete.
-#[cfg(feature = "zstd")]
-pub fn compress(path: &Path) -> Result<PathBuf, HistoryError> {
-    let io = |source| HistoryError::Io { path: path.to_path_buf(), source };
-    let mut name = path.as_os_str().to_owned();
-    name.push(".zst");
-    let (target, partial) = (PathBuf::from(&name), path.with_extension("zst.partial"));
-    let created = private().write(true).create(true).truncate(true).open(&partial);
-    let written = created.and_then(|out| {
-        zstd::stream::copy_encode(File::open(path)?, &out, 3)?;
-        out.sync_all()?;
-        std::fs::rename(&partial, &target)
-    });
-    if let Err(e) = written {
-        let _ = std::fs::remove_file(&partial); // an incomplete file is useless
-        return Err(io(e));
-    }
-    std::fs::remove_file(path).map_err(io)?;
-    Ok(target)
-}
-
-/// Does nothing, because this program was built without Zstandard.
-#[cfg(not(feature = "zstd"))]
-pub fn compress(path: &Path) -> Result<PathBuf, HistoryError> {
-    Ok(path.to_path_buf())
 }
 
 /// Writes a record as the lines of a history. Reading them returns an equal record.

@@ -42,7 +42,7 @@ pub mod traffic;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -69,6 +69,7 @@ use firedrill_target::Target;
 use firedrill_target::provider::Prepared;
 use firedrill_workload::client::{ClientError, Driver};
 use firedrill_workload::messages::Subscribers;
+use firedrill_workload::remote::RemoteLoad;
 use firedrill_workload::{Clock, engine};
 use guard::Guard;
 use live_checker::{Alarm, LiveChecker};
@@ -241,6 +242,7 @@ pub async fn run(
         calls: Default::default(),
         traffic_sample: Default::default(),
         reserve: Arc::default(),
+        remote: OnceLock::new(),
         pace: Default::default(),
         scaling: Default::default(),
         steady_members: Mutex::default(),
@@ -301,6 +303,8 @@ struct Drill {
     /// The start of the current sample of the traffic. `None`: it is not measured.
     traffic_sample: tokio::sync::Mutex<Option<Time>>,
     reserve: Arc<engine::Reserve>,
+    /// The load generators, if they make the load.
+    remote: OnceLock<Arc<RemoteLoad>>,
     pace: pace::State,
     scaling: scaling::State,
     /// The polls that are part of the steady state.

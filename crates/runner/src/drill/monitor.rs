@@ -261,6 +261,10 @@ impl Sink for Monitor {
         self.bus.emit(EventKind::Observed(entry));
     }
 
+    fn batch(&self, report: &mut dyn FnMut()) {
+        self.bus.batch(report);
+    }
+
     fn subscribed(&self, count: usize, all: usize) {
         self.bus.emit(EventKind::Subscribed { count, all });
     }

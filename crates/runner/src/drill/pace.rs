@@ -112,6 +112,7 @@ impl Drill {
     async fn multiply_rate(&self, factor: f64, limit: Duration, change: Change) -> Change {
         let Some(pace) = self.pace.pace.get() else { return change };
         let effective = pace.multiply(self.clock.now(), factor);
+        self.remote.get().into_iter().for_each(|remote| remote.follow(&pace.curve()));
         self.record_rate(RateCurve::FACTOR, effective, factor);
         self.clock.sleep_until(effective).await;
         let (from, before) = (self.clock.now(), pace.started());

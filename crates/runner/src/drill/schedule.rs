@@ -266,7 +266,10 @@ impl Drill {
                 self.options.probes.iter().for_each(|probing| probing.probe.mark_faults_started());
                 self.measure_output();
                 let injection = Box::pin(self.inject(reconciler, systems, inventory, fault));
-                changes.push(Box::pin(self.reserve.during(injection)));
+                changes.push(match self.remote.get() {
+                    Some(remote) => Box::pin(remote.during(injection)),
+                    None => Box::pin(self.reserve.during(injection)),
+                });
             } else {
                 timeline.reschedule(fault);
             }

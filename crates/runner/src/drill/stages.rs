@@ -19,6 +19,7 @@ use firedrill_core::runtime;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Header, LoadSpan, Membership, Time};
 use firedrill_record::inventory::Inventory;
+use firedrill_workload::remote::RemoteLoad;
 use firedrill_workload::{Sink, engine, final_reads};
 
 /// How long to wait for a leader before the final reads start without one.
@@ -216,20 +217,22 @@ impl Drill {
     ) -> Result<Option<engine::Summary>, Abort> {
         let clock = self.clock;
         let end_of_load = CancellationToken::new();
-        let driver = self.subscribe(&systems.workload.driver).await?;
-        let Header { run, workload, .. } = &self.options.header;
-        let remote = self.options.generators.as_ref();
-        let remote = remote.map(|all| {
-            all.start(driver.clone(), systems.workload.book.clone(), run, workload.timeout.0)
+        let System { driver, book, .. } = &systems.workload;
+        let remote = self.options.generators.clone().map(|all| {
+            RemoteLoad::start(all, driver.clone(), book.clone(), &self.options.header.run, clock)
         });
-        let remote = self
-            .unless_stopped(OptionFuture::from(remote))
-            .await?
-            .transpose()
-            .map_err(Abort::failed)?;
-        let driver = remote.clone().map_or(driver, |remote| remote);
-        let start = |options| engine::Workers::start(options, driver);
-        let workers = OptionFuture::from(self.options.workload.as_ref().map(start));
+        let remote = self.unless_stopped(OptionFuture::from(remote)).await?;
+        let remote = remote.transpose().map_err(Abort::failed)?;
+        let driver = self.subscribe(driver, remote.clone()).await?;
+        // Publishers stay in the runner.
+        let remote_load = remote.clone().filter(|_| self.options.messaging.is_none());
+        if let Some((remote, options)) = remote_load.zip(self.options.workload.as_ref()) {
+            self.unless_stopped(remote.prepare(options)).await?.map_err(Abort::failed)?;
+            self.remote.get_or_init(|| remote);
+        }
+        let local = self.options.workload.as_ref().filter(|_| self.remote.get().is_none());
+        let workers =
+            OptionFuture::from(local.map(|options| engine::Workers::start(options, driver)));
         let workers = self.unless_stopped(workers).await?;
         self.prepare_probes(&end_of_load).await?;
         self.unless_stopped(self.sync_disks()).await??;
@@ -239,11 +242,17 @@ impl Drill {
         self.bus.emit_at(counts_from, EventKind::Stage(Stage::Load));
         self.emit(EventKind::LoadStarted(LoadSpan { began: counts_from, ended: None }));
         self.start_probes(&end_of_load);
-        let work = self.options.workload.clone().zip(workers).map(|(options, workers)| {
+        let work = self.options.workload.clone().and_then(|options| {
             let options = engine::Options { from: counts_from, until: NEVER, ..options };
-            let (sink, workers) = (self.sink(), workers.with_pace(self.start_pace(counts_from)));
-            let workers = workers.with_reserve(self.reserve.clone());
-            runtime::spawn(engine::run_with(workers, options, sink, clock, end_of_load.clone()))
+            let (sink, pace, stop) =
+                (self.sink(), self.start_pace(counts_from), end_of_load.clone());
+            let Some(workers) = workers else {
+                return Some(runtime::spawn(
+                    self.remote.get()?.clone().run(options, pace, sink, stop),
+                ));
+            };
+            let workers = workers.with_pace(pace).with_reserve(self.reserve.clone());
+            Some(runtime::spawn(engine::run_with(workers, options, sink, clock, stop)))
         });
         let schedule = async {
             let scheduled =
@@ -272,14 +281,7 @@ impl Drill {
                 ended.transpose().map_err(Abort::Workload)
             }
         };
-        if let Some(Some(note)) = self
-            .stop
-            .hard
-            .run_until_cancelled(OptionFuture::from(remote.as_ref().map(|r| r.finish())))
-            .await
-        {
-            self.emit(EventKind::Note(note));
-        }
+        remote.iter().for_each(|remote| self.emit(EventKind::Note(remote.note())));
         let resends = self.options.pace.as_ref().is_some_and(|pace| pace.retries.resend);
         if let (Ok(Some(summary)), true) = (&ended, resends) {
             self.emit(EventKind::Note(match summary.resent {
@@ -289,7 +291,9 @@ impl Drill {
                 count => format!("writes of unknown outcome that were sent again: {count}"),
             }));
         }
-        scheduled.and(ended)
+        // A generator may have been lost while the last operations were in flight.
+        let is_complete = self.options.generators.iter().try_for_each(|all| all.check());
+        scheduled.and(is_complete.map_err(Abort::failed)).and(ended)
     }
 
     async fn final_reads(

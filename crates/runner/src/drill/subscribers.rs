@@ -14,6 +14,7 @@ use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 use firedrill_workload::messages::{self, NEWCOMERS_PER_SERVER, Subscribers};
+use firedrill_workload::remote::RemoteLoad;
 
 /// The files that a drill needs in addition to those of its clients.
 const OTHER_FILES: u64 = 256;
@@ -42,7 +43,9 @@ impl Drill {
         let publishers = self.options.header.workload.workers.max(subscribers.keys * 3);
         let newcomers = self.options.plan.inventory.nodes().len() as u32 * NEWCOMERS_PER_SERVER;
         let additional = newcomers + subscribers.keys * (subscribers.offline.each + 1);
-        let connections = u64::from(subscribers.subscribers() + publishers + additional);
+        let is_remote = self.options.generators.is_some() && !is_proxied;
+        let regular = if is_remote { 0 } else { subscribers.subscribers() };
+        let connections = u64::from(regular + publishers + additional);
         let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let limit = maximum.unwrap_or(MAX_FILES).min(MAX_FILES);
@@ -66,10 +69,19 @@ impl Drill {
     pub(super) async fn subscribe(
         &self,
         driver: &Arc<dyn Driver>,
+        remote: Option<Arc<RemoteLoad>>,
     ) -> Result<Arc<dyn Driver>, Abort> {
         let Some(messaging) = &self.options.messaging else { return Ok(Arc::clone(driver)) };
-        let started =
-            Subscribers::start(&messaging.subscribers, driver, self.monitor.clone(), self.clock);
+        let (options, sink) = (&messaging.subscribers, self.monitor.clone());
+        let started = match remote {
+            Some(remote) => {
+                self.unless_stopped(Subscribers::start_with(
+                    remote, options, driver, sink, self.clock,
+                ))
+                .await?
+            }
+            None => Subscribers::start(options, driver, sink, self.clock),
+        };
         let subscribers = started.map_err(Abort::failed)?;
         self.unless_stopped(self.test_subscriptions(subscribers.wait_until_subscribed())).await??;
         Ok(self.subscribers.lock().insert(subscribers).publishers())
@@ -105,14 +117,19 @@ impl Drill {
 
     /// Disconnects the subscribers. After a complete load, they first receive the last messages.
     pub(super) async fn drain(&self, is_complete: bool) -> Result<(), Abort> {
-        let subscribers = self.subscribers.lock().take().filter(|_| is_complete);
-        let Some((subscribers, messaging)) = subscribers.zip(self.options.messaging.as_ref())
+        let subscribers = self.subscribers.lock().take();
+        let Some((mut subscribers, messaging)) = subscribers.zip(self.options.messaging.as_ref())
         else {
             return Ok(());
         };
+        if !is_complete {
+            // The drill already has a reason for its end.
+            let _ = self.stop.hard.run_until_cancelled(subscribers.disconnect()).await;
+            return Ok(());
+        }
         let within = messaging.within;
         self.emit(EventKind::Stage(Stage::Drain));
         self.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
-        self.unless_stopped(subscribers.drain(within)).await
+        self.unless_stopped(subscribers.drain(within)).await?.map_err(Abort::failed)
     }
 }

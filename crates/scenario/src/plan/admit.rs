@@ -5,8 +5,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::PlannedFault;
+use super::UnsupportedReason;
 use super::blast::{Footprint, excess};
-use super::build::{UnsupportedReason, add_fault};
+use super::build::add_fault;
 use super::footprint::footprint;
 use crate::Scenario;
 use crate::error::{NotAdmitted, PlanError};

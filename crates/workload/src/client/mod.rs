@@ -109,8 +109,6 @@ pub trait Client: Send {
     fn choose_request(&mut self) -> u32 {
         0
     }
-    /// Makes the next call send the request that another client has chosen.
-    fn use_request(&mut self, _index: u32) {}
     /// How much longer than the timeout the next call may take, because the client itself is still starting. A slow
     /// start of the client must not count as a slow system.
     fn startup_allowance(&self) -> std::time::Duration {

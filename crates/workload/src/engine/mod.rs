@@ -26,21 +26,21 @@ mod saturation;
 mod schedule;
 #[cfg(test)]
 mod tests;
+mod workers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Driver;
 use super::generate::{Generator, Mix};
 use super::session::{Session, Sessions};
-use super::{Clock, Model, Sink};
+use super::{Clock, Model, Share, Sink};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
 use firedrill_record::quantity::Rate;
@@ -48,9 +48,10 @@ use schedule::{Claim, Schedule};
 
 pub use pace::{Pace, Retries};
 pub use reserve::Reserve;
+pub use workers::Workers;
 
 /// The load to generate.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Options {
     /// The kind of object that the clients work on.
     pub model: Model,
@@ -73,7 +74,7 @@ pub struct Options {
 }
 
 /// The results of a load. `started + dropped` is the number of intended starts from `from` to `ended`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Operations that were started. Each has an outcome.
     pub started: u64,
@@ -102,66 +103,6 @@ pub struct Summary {
     pub final_calls: Vec<Call>,
 }
 
-/// The workers of a load, whose clients have started.
-pub struct Workers {
-    sessions: Arc<Sessions>,
-    ready: Vec<Session>,
-    pace: Option<Arc<Pace>>,
-    reserve: Arc<Reserve>,
-}
-
-impl std::fmt::Debug for Workers {
-    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        f.debug_struct("Workers").field("ready", &self.ready.len()).finish_non_exhaustive()
-    }
-}
-
-impl Workers {
-    /// Creates the clients and their spares, and returns when they have started.
-    pub async fn start(options: &Options, driver: Arc<dyn Driver>) -> Workers {
-        let sessions = Arc::new(Sessions::new(driver, options.timeout, 0));
-        let workers = options.workers.max(1) as usize;
-        // The first client starts alone, as a replacement does, to measure how long that takes.
-        let started_at = Instant::now();
-        let mut ready = vec![Session::open(&sessions)];
-        let mut spares = 0;
-        if ready[0].is_starting() {
-            ready[0].wait_until_started().await;
-            // In an outage, each operation may retire a client.
-            let retired = options.rate.per_second() * started_at.elapsed().as_secs_f64();
-            spares = ((retired * SPARE_MARGIN).ceil() as usize).min(workers * SPARES_PER_WORKER);
-        }
-        ready.resize_with(workers + spares, || Session::open(&sessions));
-        join_all(
-            ready
-                .iter_mut()
-                .filter(|session| session.is_starting())
-                .map(Session::wait_until_started),
-        )
-        .await;
-        ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
-        Workers { sessions, ready, pace: None, reserve: Arc::default() }
-    }
-
-    /// Lets them follow a pace instead of the constant rate.
-    #[must_use]
-    pub fn with_pace(self, pace: Option<Arc<Pace>>) -> Workers {
-        Workers { pace, ..self }
-    }
-
-    /// Lets them spare the object that is reserved for an injection.
-    #[must_use]
-    pub fn with_reserve(self, reserve: Arc<Reserve>) -> Workers {
-        Workers { reserve, ..self }
-    }
-}
-
-/// How much longer than the first client a replacement may take to start, without a lack of spares.
-const SPARE_MARGIN: f64 = 1.25;
-
-/// Limits the number of spares, because each is a process.
-const SPARES_PER_WORKER: usize = 2;
-
 /// Starts the workers and generates the load, see [`run_with`].
 pub async fn run(
     options: Options,
@@ -182,14 +123,15 @@ pub async fn run_with(
     clock: Clock,
     stop: CancellationToken,
 ) -> Summary {
-    let mut shared = Shared::new(&options, workers.sessions, sink, clock);
+    let options = Options { workers: workers.ready.len() as u32, ..options };
+    let mut shared = Shared::new(&options, workers.share, workers.sessions, sink, clock);
     shared.schedule.get_mut().pace.clone_from(&workers.pace);
     let shared = Arc::new(Shared { pace: workers.pace, reserve: workers.reserve, ..shared });
     let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
     for session in workers.ready {
         tasks.spawn(work(Arc::clone(&shared), session));
     }
-    watch.spawn(saturation::watch(Arc::clone(&shared), options.workers.max(1)));
+    watch.spawn(saturation::watch(Arc::clone(&shared), options.workers));
     let mut stopped = false;
     loop {
         let expiry = shared.drop_expired();
@@ -243,14 +185,20 @@ struct Counts {
 }
 
 impl Shared {
-    fn new(options: &Options, sessions: Arc<Sessions>, sink: Arc<dyn Sink>, clock: Clock) -> Self {
+    fn new(
+        options: &Options,
+        share: Share,
+        sessions: Arc<Sessions>,
+        sink: Arc<dyn Sink>,
+        clock: Clock,
+    ) -> Self {
         let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
         Shared {
             sessions,
             sink,
             clock,
-            schedule: Mutex::new(Schedule::new(from, until, rate, workers.max(1))),
-            generator: Mutex::new(Generator::new(model, keys, seed, mix)),
+            schedule: Mutex::new(Schedule::new(from, until, rate, workers).with_share(share)),
+            generator: Mutex::new(Generator::of_share(model, keys, seed, mix, share)),
             closed: CancellationToken::new(),
             counts: Counts::default(),
             reserve: Arc::default(),
@@ -461,7 +409,7 @@ async fn work(shared: Arc<Shared>, mut session: Session) {
     let mut was_busy = false;
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;
-        shared.pace.iter().for_each(|pace| _ = pace.started.fetch_add(1, Ordering::Relaxed));
+        shared.pace.iter().for_each(|pace| pace.add_started(1));
         shared.attempt(&mut session, intended).await;
         // Yield, so that a client that answers at once does not keep other tasks from running.
         tokio::task::coop::consume_budget().await;

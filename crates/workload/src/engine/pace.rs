@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use firedrill_record::history::{RateCurve, Time};
 
@@ -11,7 +12,7 @@ use firedrill_record::history::{RateCurve, Time};
 pub(super) const HORIZON: Duration = Duration::from_millis(50);
 
 /// How clients repeat an operation that did not succeed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retries {
     /// The maximum number of further attempts.
     pub max: u32,
@@ -25,10 +26,10 @@ pub struct Retries {
 #[derive(Debug)]
 pub struct Pace {
     curve: Mutex<RateCurve>,
-    pub(super) retries: Retries,
+    pub(crate) retries: Retries,
     /// Idle workers wait here, so that only the first of them watches the rate.
     pub(super) turn: tokio::sync::Mutex<()>,
-    pub(super) started: AtomicU64,
+    started: AtomicU64,
 }
 
 impl Pace {
@@ -60,6 +61,15 @@ impl Pace {
     /// How many operations have started, without retries.
     pub fn started(&self) -> u64 {
         self.started.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn add_started(&self, count: u64) {
+        self.started.fetch_add(count, Ordering::Relaxed);
+    }
+
+    /// Takes over the curve that the runner has changed.
+    pub(crate) fn follow(&self, curve: RateCurve) {
+        *self.curve.lock() = curve;
     }
 
     pub(super) fn time_of(&self, number: u64) -> Time {

@@ -4,11 +4,16 @@
 //! calls avoid the object with the latest write before an injection. An injection takes time, and a fault loses the
 //! newest writes first, so they also avoid the object with the latest write during it. They return to an object when a
 //! call that was sent after the injection has succeeded there. Other calls still use it, so its outage remains visible.
+//!
+//! Each load generator reserves only the objects of its share. From an injection on, it avoids each other object until
+//! one of its own calls has succeeded there.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::Share;
 use crate::generate::Spared;
 use firedrill_record::history::{Call, Key, Outcome, Reply};
 
@@ -18,6 +23,9 @@ pub struct Reserve(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
+    share: Share,
+    /// The objects of other shares that are free again. `None`: all are.
+    released: Option<Arc<BTreeSet<Key>>>,
     objects: BTreeMap<Key, Object>,
     /// The objects with the latest write before and during an injection.
     reserved: [Option<Key>; 2],
@@ -52,26 +60,42 @@ fn classify(call: &Call) -> Option<(Key, bool)> {
 }
 
 impl Reserve {
+    /// The reserve of a load generator.
+    pub(crate) fn new(share: Share) -> Reserve {
+        Reserve(Mutex::new(State { share, ..State::default() }))
+    }
+
     /// Runs an injection. Reserves the idle object with the latest write, which a fault is most likely to lose.
     pub async fn during<T>(&self, injection: impl Future<Output = T>) -> T {
-        {
-            let mut state = self.0.lock();
-            let written = state.objects.iter().filter(|(_, object)| object.written_at > 0);
-            let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
-            state.reserved[0] = state.reserved[0].or(best.map(|(key, _)| *key));
-            (state.injections, state.is_disturbed) = (state.injections + 1, false);
-        }
+        self.begin_injection();
         let output = injection.await;
+        self.end_injection();
+        output
+    }
+
+    pub(crate) fn begin_injection(&self) {
+        let mut state = self.0.lock();
+        let written = state
+            .objects
+            .iter()
+            .filter(|(key, object)| object.written_at > 0 && state.share.has(**key));
+        let best = written.max_by_key(|(_, object)| (object.in_flight == 0, object.written_at));
+        state.reserved[0] = state.reserved[0].or(best.map(|(key, _)| *key));
+        state.released = (state.share.count > 1).then(Arc::default);
+        (state.injections, state.is_disturbed) = (state.injections + 1, false);
+    }
+
+    pub(crate) fn end_injection(&self) {
         let mut state = self.0.lock();
         state.injections -= 1;
         state.injected_at = state.calls;
-        output
     }
 
     /// Returns the call that `generate` chooses, with its number.
     pub(super) fn start(&self, generate: impl FnOnce(Spared) -> Call) -> (Call, u64) {
         let mut state = self.0.lock();
-        let mut spared = Spared { reserved: state.reserved, busy: vec![] };
+        let mut spared =
+            Spared { reserved: state.reserved, busy: vec![], released: state.released.clone() };
         if state.injections > 0 {
             let busy = state.objects.iter().filter(|(_, object)| object.in_flight > 0);
             spared.busy = busy.map(|(key, _)| *key).collect();
@@ -90,6 +114,7 @@ impl Reserve {
         let mut state = self.0.lock();
         if outcome.is_ok() && state.injections == 0 && number > state.injected_at {
             state.reserved = state.reserved.map(|reserved| reserved.filter(|other| *other != key));
+            state.released.iter_mut().for_each(|all| _ = Arc::make_mut(all).insert(key));
         }
         state.is_disturbed |= !outcome.is_ok();
         if call.is_read() {
@@ -103,7 +128,7 @@ impl Reserve {
             _ => {}
         }
         let is_witness = object.written_at == number && object.in_flight == 0;
-        if is_witness && state.injections > 0 && !state.is_disturbed {
+        if is_witness && state.share.has(key) && state.injections > 0 && !state.is_disturbed {
             state.reserved[1] = Some(key);
         }
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::pace::Pace;
+use crate::Share;
 use firedrill_record::history::Time;
 use firedrill_record::quantity::Rate;
 
@@ -34,6 +35,7 @@ pub(super) struct Schedule {
     rate: f64,
     /// Replaces the constant rate.
     pub(super) pace: Option<Arc<Pace>>,
+    share: Share,
     next: u64,
     is_closed: bool,
     workers: u32,
@@ -62,6 +64,7 @@ impl Schedule {
             end: until,
             rate: rate.per_second(),
             pace: None,
+            share: Share::default(),
             next: 0,
             is_closed: false,
             workers,
@@ -69,6 +72,11 @@ impl Schedule {
             all_busy_since: None,
             busy_periods: VecDeque::new(),
         }
+    }
+
+    /// Has only the starts of a share.
+    pub(super) fn with_share(self, share: Share) -> Schedule {
+        Schedule { share, ..self }
     }
 
     /// Records that a worker has begun an operation.
@@ -108,6 +116,7 @@ impl Schedule {
     }
 
     fn intended(&self, i: u64) -> Time {
+        let i = self.share.nth(i);
         if let Some(pace) = &self.pace {
             return pace.time_of(i);
         }

@@ -4,6 +4,8 @@ use std::sync::atomic::AtomicBool;
 
 use futures::future::BoxFuture;
 
+use tokio::time::Instant;
+
 use super::*;
 use crate::Error;
 use crate::client::{Client, ClientError};

@@ -56,6 +56,9 @@ pub enum Error {
         /// Its last result.
         why: std::sync::Arc<str>,
     },
+    /// The error of a subscriber in a load generator.
+    #[error("{0}")]
+    InGenerator(String),
     /// The scenario has no workload.
     #[error("the drill has no workload")]
     NoWorkload,

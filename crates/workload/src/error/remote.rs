@@ -18,6 +18,10 @@ pub enum GeneratorError {
     Start { name: String, cause: String },
     #[error("lost generator {name}: {cause}")]
     Lost { name: String, cause: Box<GeneratorError> },
+    #[error("cannot encrypt the connection to the runner: {0}; do both have the same token?")]
+    Handshake(String),
+    #[error("its clock has jumped, or runs more than 0.1% faster than the runner's")]
+    FastClock,
     #[error("the connection ended")]
     Closed,
     #[error("no message for {} s", .0.as_secs())]

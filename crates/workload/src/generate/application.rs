@@ -35,7 +35,7 @@ impl GrowingLists {
 impl ModelGenerator for GrowingLists {
     fn next(&mut self, random: &mut Random, process: Process) -> Call {
         let key = random.below(self.keys);
-        let length = self.writes / u64::from(self.keys);
+        let length = random.share.nth(self.writes) / u64::from(self.keys);
         self.since_read += 1;
         if self.since_read >= READ_INTERVAL.max(length / VALUES_PER_OPERATION) {
             self.since_read = 0;
@@ -43,7 +43,7 @@ impl ModelGenerator for GrowingLists {
         }
         self.writes += 1;
         if !self.is_log {
-            return Call::Insert { key, element: self.writes.cast_signed() };
+            return Call::Insert { key, element: random.share.nth(self.writes).cast_signed() };
         }
         let next = self.sequences.entry((process, key)).or_default();
         let message = Message { sender: process, sequence: *next };

@@ -22,7 +22,7 @@ impl Lists {
             return Step::Read { key: self.0.pick(random) };
         }
         let (key, before) = self.0.add(random);
-        Step::Append { key, value: i64::from(before) + 1 }
+        Step::Append { key, value: random.share.value(before.into()) + 1 }
     }
 }
 

@@ -23,16 +23,20 @@ mod requests;
 mod rolling;
 mod set;
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
-use super::Model;
+use super::{Model, Share};
 use application::{GrowingCounters, GrowingLists};
 use firedrill_record::history::{Call, Key, Outcome, Process};
 use firedrill_record::quantity::Ratio;
 
 /// The share of each kind of call.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Mix {
     /// The share of reads among all calls. Queues have no reads and requests have nothing else, so both ignore it.
     pub reads: Ratio,
@@ -43,7 +47,7 @@ pub struct Mix {
 }
 
 /// The arguments that an application's API takes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Application {
     /// Whether an addition has an amount. Otherwise it adds 1.
     pub takes_amount: bool,
@@ -75,6 +79,7 @@ trait ModelGenerator: Send {
 struct Random {
     rng: ChaCha8Rng,
     mix: Mix,
+    share: Share,
     spared: Spared,
 }
 
@@ -85,18 +90,31 @@ pub(crate) struct Spared {
     pub reserved: [Option<Key>; 2],
     /// Those that have such a call in flight, in order.
     pub busy: Vec<Key>,
+    /// If it is set, all objects of other shares except these.
+    pub released: Option<Arc<BTreeSet<Key>>>,
 }
 
 impl Random {
     /// Replaces a spared key with the next free one of all `keys`. If none is free, it spares fewer.
     fn unreserved(&self, key: Key, keys: u32) -> Key {
-        let Spared { reserved, busy } = &self.spared;
+        let Spared { reserved, busy, released } = &self.spared;
+        let all = || (key..keys).chain(0..key);
+        let is_usable = |key: &Key| {
+            released.as_ref().is_none_or(|all| self.share.has(*key) || all.contains(key))
+        };
         let first_free = |reserved: &[Option<Key>], busy: &[Key]| {
-            let mut all = (key..keys).chain(0..key);
-            all.find(|key| !reserved.contains(&Some(*key)) && busy.binary_search(key).is_err())
+            all()
+                .filter(is_usable)
+                .find(|key| !reserved.contains(&Some(*key)) && busy.binary_search(key).is_err())
         };
         let free = first_free(reserved, busy).or_else(|| first_free(reserved, &[]));
-        free.or_else(|| first_free(&reserved[..1], &[])).unwrap_or(key)
+        // With few objects for each share, all give way to the first share.
+        let of_later_share = || first_free(&[], &[]).filter(|_| self.share.index > 0);
+        let not_first = || all().find(|key| *key > 0 && released.is_some());
+        free.or_else(|| first_free(&reserved[..1], &[]))
+            .or_else(of_later_share)
+            .or_else(not_first)
+            .unwrap_or(key)
     }
     /// Returns a random number below `n`, or 0 if `n` is 0.
     fn below(&mut self, n: u32) -> u32 {
@@ -128,6 +146,17 @@ impl std::fmt::Debug for Generator {
 impl Generator {
     /// Returns a generator that uses `keys` objects at a time, or the model's minimum if that is higher.
     pub fn new(model: Model, keys: u32, seed: u64, mix: Mix) -> Generator {
+        Generator::of_share(model, keys, seed, mix, Share::default())
+    }
+
+    /// The same for a share of the load. All shares use the same objects, and no two write the same value.
+    pub(crate) fn of_share(
+        model: Model,
+        keys: u32,
+        seed: u64,
+        mix: Mix,
+        share: Share,
+    ) -> Generator {
         let keys = keys.max(model.min_keys());
         let calls: Box<dyn ModelGenerator> = match model {
             Model::Set if mix.application.is_some() => Box::new(GrowingLists::new(keys, false)),
@@ -149,10 +178,9 @@ impl Generator {
             Model::Access => Box::new(access::Credentials::new(keys)),
             Model::Requests => Box::new(requests::Requests { keys }),
         };
-        Generator {
-            random: Random { rng: ChaCha8Rng::seed_from_u64(seed), mix, spared: Spared::default() },
-            calls,
-        }
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        rng.set_stream(share.index.into());
+        Generator { random: Random { rng, mix, share, spared: Spared::default() }, calls }
     }
 
     /// Returns the next call for this process.
@@ -163,7 +191,10 @@ impl Generator {
     /// Returns a next call that cannot hide a loss of the spared objects, unless there are no others.
     pub(crate) fn next_sparing(&mut self, process: Process, spared: Spared) -> Call {
         self.random.spared = spared;
-        self.calls.next(&mut self.random, process)
+        let call = self.calls.next(&mut self.random, process);
+        // Otherwise the reserve would have to copy the set for its next change.
+        self.random.spared.released = None;
+        call
     }
 
     /// Reports the outcome of a call. This is optional, but makes later calls more useful, for example a

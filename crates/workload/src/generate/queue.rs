@@ -17,7 +17,7 @@ impl ModelGenerator for Queues {
             return Call::Dequeue { key: random.unreserved(key, self.keys) };
         }
         self.next += 1;
-        Call::Enqueue { key, element: self.next }
+        Call::Enqueue { key, element: random.share.value(self.next) }
     }
     fn final_calls(&self) -> Vec<Call> {
         for_each_key(self.keys, |key| Call::Dequeue { key })

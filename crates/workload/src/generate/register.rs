@@ -64,7 +64,7 @@ impl ModelGenerator for Registers {
         let wants_cas = random.with_probability(random.mix.cas);
         let register = &mut self.0[key as usize];
         let from = if wants_cas { register.guess(random) } else { None };
-        let value = register.next_value();
+        let value = random.share.value(register.next_value());
         match from {
             Some(from) => Call::Cas { key, from, to: value },
             None => {

@@ -31,7 +31,7 @@ impl RollingKeys {
     pub(super) fn add(&mut self, random: &mut Random) -> (Key, u32) {
         let index = random.below(self.in_use.len() as u32) as usize;
         let object = &mut self.in_use[index];
-        if object.additions >= self.limit {
+        if object.additions >= self.limit.div_ceil(random.share.count) {
             *object = Object { key: self.next, additions: 0 };
             self.next += 1;
         }

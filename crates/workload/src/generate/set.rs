@@ -26,7 +26,7 @@ impl ModelGenerator for Sets {
         }
         let (key, _) = self.sets.add(random);
         self.next += 1;
-        Call::Insert { key, element: self.next }
+        Call::Insert { key, element: random.share.value(self.next) }
     }
     fn final_calls(&self) -> Vec<Call> {
         self.sets.used().map(|key| Call::Elements { key }).collect()

@@ -1,6 +1,7 @@
 //! The attempts of a subscriber to subscribe, with their time limit and their backoff.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -13,6 +14,9 @@ use crate::client::Driver;
 use crate::client::subscriber::{Inbox, Subscriber};
 use crate::error::MessagingError;
 use firedrill_record::history::Key;
+
+/// The time between the first attempts of two subscribers, so that the start is not a reconnect storm.
+pub(super) const START_INTERVAL: Duration = Duration::from_micros(500);
 
 /// A subscriber with its inbox.
 pub(super) struct Member {

@@ -9,19 +9,24 @@ mod newcomers;
 mod offline;
 mod publishers;
 mod recording;
+mod remote;
 mod subscribers;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use firedrill_record::quantity::Ratio;
 pub use newcomers::NEWCOMERS_PER_SERVER;
 pub use offline::{Faults, Offline};
+pub use remote::{Collector, RemoteSubscribers};
+pub(crate) use remote::{Details, SubscriberShare};
 pub use subscribers::Subscribers;
 
 /// How subscribers behave.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Options {
     /// The number of channels.
     pub keys: u32,

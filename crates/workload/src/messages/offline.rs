@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -19,7 +20,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 const POSTPONEMENT: Duration = Duration::from_secs(1);
 
 /// Which subscribers go offline.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offline {
     /// How many there are for each channel. With 0, there are no late joiners either.
     pub each: u32,

@@ -14,7 +14,7 @@ use firedrill_record::history::{Key, Time};
 /// The time between two batches.
 const PERIOD: Duration = Duration::from_millis(50);
 /// A task that wakes this late shows that the runner has stalled.
-const STALL: Duration = Duration::from_millis(100);
+pub(super) const STALL: Duration = Duration::from_millis(100);
 /// The length of the intervals in which the use of the runtime is judged.
 const WINDOW: Duration = Duration::from_millis(500);
 /// If all threads are busy for this share of an interval, messages may wait in the sockets.

@@ -10,22 +10,21 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::Options;
-use super::attempt::Member;
+use super::attempt::{Member, START_INTERVAL};
 use super::history::{fill_gaps, record_stored};
 use super::newcomers::Newcomers;
 use super::offline::{Absence, Faults, come_and_go};
 use super::publishers::Publishers;
 use super::recording::Recording;
+use super::remote::{Collector, RemoteSubscribers};
 use crate::client::Driver;
 use crate::client::subscriber::Status;
-use crate::error::MessagingError;
+use crate::error::{GeneratorError, MessagingError};
 use crate::{Clock, Error, Sink};
 use firedrill_record::history::deliveries::{Entry, NEWCOMER_GRACE, Role};
 use firedrill_record::history::{Key, Time};
 use firedrill_record::inventory::NodeId;
 
-/// The time between the first attempts of two subscribers, so that the start is not a reconnect storm.
-const START_INTERVAL: Duration = Duration::from_micros(500);
 /// The load starts without the remaining subscribers if no subscription is confirmed for this time. Some servers
 /// answer only with the first message.
 const QUIET: Duration = Duration::from_secs(3);
@@ -44,6 +43,7 @@ pub struct Subscribers {
     /// Whether the first late joiner has started.
     has_joiner: AtomicBool,
     tasks: JoinSet<()>,
+    remote: Option<Arc<dyn RemoteSubscribers>>,
 }
 
 impl std::fmt::Debug for Subscribers {
@@ -60,12 +60,39 @@ impl Subscribers {
         sink: Arc<dyn Sink>,
         clock: Clock,
     ) -> Result<Subscribers, Error> {
+        Subscribers::start_from(0, options, driver, sink, clock)
+    }
+
+    /// The same, with the regular subscribers in load generators.
+    pub async fn start_with(
+        remote: Arc<dyn RemoteSubscribers>,
+        options: &Options,
+        driver: &Arc<dyn Driver>,
+        sink: Arc<dyn Sink>,
+        clock: Clock,
+    ) -> Result<Subscribers, Error> {
+        // So the driver knows whose sessions it has to remove.
+        drop(driver.subscriber(options.subscribers().saturating_sub(1), options.keys - 1)?);
+        let mut all = Subscribers::start_from(options.subscribers(), options, driver, sink, clock)?;
+        let collector = Collector { recording: Arc::clone(&all.recording), each: options.each };
+        let started = all.remote.insert(remote).start(options, collector).await;
+        started.map_err(|error| Error::InGenerator(error.to_string()))?;
+        Ok(all)
+    }
+
+    fn start_from(
+        first: u32,
+        options: &Options,
+        driver: &Arc<dyn Driver>,
+        sink: Arc<dyn Sink>,
+        clock: Clock,
+    ) -> Result<Subscribers, Error> {
         let recording = Arc::new(Recording::new(options.keys, options.each, sink, clock));
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&recording).run());
         let (publishers, absences) =
             (Publishers::new(Arc::clone(driver), clock), watch::Sender::default());
-        let regular = (0..options.subscribers()).map(|number| (number, number / options.each));
+        let regular = (first..options.subscribers()).map(|number| (number, number / options.each));
         let offline = (0..options.keys * options.offline.each).map(|index| {
             let (key, role) = (index / options.offline.each, Role::Offline);
             (recording.add_subscriber(Entry::Additional { key, role }), key)
@@ -97,6 +124,7 @@ impl Subscribers {
             absences,
             has_joiner,
             tasks,
+            remote: None,
         })
     }
 
@@ -230,7 +258,7 @@ impl Subscribers {
     /// Waits until each subscriber has had `within` for the last messages, both after now and after its reconnection.
     /// Waits longer for those that lack the last message, to tell a late message from a lost one. Then reads the
     /// stored messages.
-    pub async fn drain(mut self, within: Duration) {
+    pub async fn drain(mut self, within: Duration) -> Result<(), GeneratorError> {
         let clock = self.recording.clock;
         let limit = clock.now() + self.drain_limit(within);
         self.absences.send_modify(|absence| *absence = absence.cancel());
@@ -259,9 +287,20 @@ impl Subscribers {
             sleep(POLL).await;
         }
         let at = clock.now();
-        self.tasks.shutdown().await;
+        self.disconnect().await?;
         record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
+        Ok(())
+    }
+
+    /// Ends all subscribers. Fails if observations of a generator are missing.
+    pub async fn disconnect(&mut self) -> Result<(), GeneratorError> {
+        self.tasks.shutdown().await;
+        let Some(remote) = &self.remote else { return Ok(()) };
+        remote.stop().await.inspect_err(|_| {
+            let stall = Entry::Stall(remote.complete_until(), self.recording.clock.now());
+            self.recording.flush(|_| Some(stall));
+        })
     }
 }
 

@@ -1,105 +1,134 @@
 //! A generator: carries out the orders of its runner.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures::future::OptionFuture;
+use parking_lot::Mutex;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
-use super::GeneratorError;
-use super::protocol::{self, Answer, Hello, Order, SILENCE_LIMIT, Sender};
+use super::outbox::Outbox;
+use super::protocol::{self, Answer, Order, Report, SILENCE_LIMIT, Sender, Start};
+use super::{GeneratorError, encryption};
+use crate::Share;
 use crate::client::Driver;
-use crate::session::{Session, Sessions};
+use crate::engine::{self, Pace, Reserve, Retries, Summary, Workers};
+use crate::messages::SubscriberShare;
 use firedrill_core::runtime;
 use firedrill_core::secret::scrub;
-use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_record::history::{RateCurve, Time};
 use firedrill_record::inventory::AddressBook;
 
 /// How long the runner may take to listen.
 const CONNECT_LIMIT: Duration = Duration::from_secs(120);
 const CONNECT_PAUSE: Duration = Duration::from_millis(250);
-/// How often a call may wait for the runtime.
-const WAITS_PER_CALL: u32 = 4;
 
 /// Creates the driver for a run with this name.
 pub type DriverFactory<'a> =
     &'a (dyn Fn(&str, &AddressBook) -> Result<Arc<dyn Driver>, String> + Sync);
 
-/// The clients of one drill.
-struct Clients {
-    book: AddressBook,
-    sessions: Arc<Sessions>,
-    /// The calls for each client, with their IDs and requests.
-    queues: HashMap<Process, mpsc::UnboundedSender<(u64, u32, Call)>>,
+/// The time between two batches of each of this number of generators.
+pub(super) fn batch_period(generators: usize) -> Duration {
+    Duration::from_millis(generators.clamp(10, 200) as u64)
 }
 
-/// Runs clients for the runner at this address, until it closes the connection. Fails if it is silent.
+/// A generator's part of one drill.
+struct Part {
+    share: Share,
+    book: AddressBook,
+    driver: Arc<dyn Driver>,
+    outbox: Arc<Outbox>,
+    reserve: Arc<Reserve>,
+    stop: CancellationToken,
+    work: Mutex<Work>,
+}
+
+#[derive(Default)]
+struct Work {
+    workers: Option<(Workers, engine::Options)>,
+    pace: Option<Arc<Pace>>,
+    load: Option<AbortOnDropHandle<Summary>>,
+    subscribers: Option<SubscriberShare>,
+}
+
+/// Makes load for the runner at this address, until it closes the connection. Fails if it is silent.
 pub async fn serve(
     address: &str,
     token: &str,
     name: &str,
     factory: DriverFactory<'_>,
 ) -> Result<(), GeneratorError> {
-    let (mut orders, sender) = protocol::split(connect(address).await?);
-    sender.send(&Hello { token: token.into(), name: name.into() });
-    let mut clients: Option<Clients> = None;
+    let stream = timeout(SILENCE_LIMIT, encryption::connect(connect(address).await?, token)).await;
+    let stream = stream.map_err(|_| GeneratorError::Silent(SILENCE_LIMIT))?;
+    let stream = stream.map_err(|cause| GeneratorError::Handshake(cause.to_string()))?;
+    let (mut orders, sender) = protocol::split(stream);
+    sender.send(&name);
+    // Each client has a connection. Above the limit, their errors say so.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    // The tasks end with their drill.
+    let (mut part, mut tasks) = (None, vec![]);
     loop {
         let order = match orders.next().await {
             Err(GeneratorError::Closed) => return Ok(()),
             order => order?,
         };
-        match (order, &mut clients) {
-            (Order::Start { id, run, book, state, timeout }, _) => {
-                let book = AddressBook::from(book);
-                let driver = factory(&run, &book).and_then(|driver| {
-                    driver
-                        .resume(state)
-                        .map_or(Ok(driver), |resumed| resumed.map_err(|e| e.to_string()))
-                });
-                sender.send(&(
-                    id,
-                    driver
-                        .as_ref()
-                        .map_or_else(|why| Answer::Failed(scrub(why).into()), |_| Answer::Done),
-                ));
-                let sessions =
-                    driver.ok().map(|driver| Arc::new(Sessions::new(driver, timeout, 0)));
-                clients =
-                    sessions.map(|sessions| Clients { book, sessions, queues: HashMap::new() });
+        let answer = |id, answer| sender.send(&Report::Answer(id, answer));
+        match (order, part.clone()) {
+            (Order::Ping { id }, _) => answer(id, Answer::Pong(SystemTime::now())),
+            (Order::Start { id, start }, _) => {
+                let started = Part::new(*start, sender.clone(), factory).map(Arc::new);
+                answer(id, result(started.as_ref()));
+                part = started.ok();
+                tasks = Vec::from_iter(part.clone().map(|part| spawn(part.send_batches())));
             }
-            (Order::Ping { id }, clients) => {
-                let delay =
-                    clients.as_ref().and_then(|all| all.sessions.driver().take_client_delay());
-                let (sender, received_at) = (sender.clone(), Instant::now());
-                runtime::spawn(async move {
-                    tokio::task::yield_now().await;
-                    let delay = delay.unwrap_or_default() + received_at.elapsed() * WAITS_PER_CALL;
-                    sender.send(&(id, Answer::Pong(SystemTime::now(), delay)));
-                });
+            (Order::Addresses(snapshot), Some(part)) => part.book.load(snapshot),
+            (Order::Tick(time), Some(part)) => part.outbox.tick(time),
+            (Order::Prepare { id, options }, Some(part)) => {
+                tasks.push(spawn(answer_later(id, part.prepare(options), sender.clone())));
             }
-            (Order::Addresses(snapshot), Some(all)) => all.book.load(snapshot),
-            (Order::Open { id, process }, Some(all)) => {
-                let (queue, calls) = mpsc::unbounded_channel();
-                all.queues.insert(process, queue);
-                runtime::spawn(work(
-                    Session::of_process(&all.sessions, process),
-                    id,
-                    calls,
-                    sender.clone(),
-                ));
+            (Order::Load { from, corners, retries }, Some(part)) => {
+                part.load(from, corners, retries)
             }
-            (Order::Call { id, process, request, call }, Some(all)) => {
-                all.queues.get(&process).map(|queue| queue.send((id, request, call)));
+            (Order::Curve(corners), Some(part)) => {
+                let both = part.work.lock().pace.clone().zip(RateCurve::new(corners));
+                both.into_iter().for_each(|(pace, curve)| pace.follow(curve));
             }
-            (Order::Close(process), Some(all)) => drop(all.queues.remove(&process)),
-            (Order::State { id }, Some(all)) => {
-                sender.send(&(id, Answer::State(all.sessions.driver().state())))
+            (Order::BeginInjection { id }, Some(part)) => {
+                part.reserve.begin_injection();
+                answer(id, Answer::Done);
+            }
+            (Order::EndInjection, Some(part)) => part.reserve.end_injection(),
+            (Order::Subscribe { id, options }, Some(part)) => {
+                let (sink, clock) = (part.outbox.clone(), part.outbox.clock);
+                let started =
+                    SubscriberShare::start(&options, part.share, &*part.driver, sink, clock);
+                answer(id, result(started.as_ref()));
+                part.work.lock().subscribers = started.ok();
+            }
+            (Order::Stop { id }, Some(part)) => {
+                tasks.push(spawn(answer_later(id, part.stop(), sender.clone())));
             }
             (_, None) => {} // the runner knows that the start has failed
         }
     }
+}
+
+fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
+    AbortOnDropHandle::new(runtime::spawn(task))
+}
+
+async fn answer_later(id: u64, answer: impl Future<Output = Answer>, sender: Sender) {
+    let answer = answer.await;
+    sender.send(&Report::Answer(id, answer));
+}
+
+fn result<T>(result: Result<T, impl ToString>) -> Answer {
+    result.map_or_else(|why| Answer::Failed(scrub(&why.to_string()).into()), |_| Answer::Done)
 }
 
 async fn connect(address: &str) -> Result<TcpStream, GeneratorError> {
@@ -117,24 +146,59 @@ async fn connect(address: &str) -> Result<TcpStream, GeneratorError> {
     }
 }
 
-async fn work(
-    mut session: Session,
-    id: u64,
-    mut calls: mpsc::UnboundedReceiver<(u64, u32, Call)>,
-    sender: Sender,
-) {
-    if session.is_starting() {
-        session.wait_until_started().await;
+impl Part {
+    fn new(start: Start, sender: Sender, factory: DriverFactory) -> Result<Part, String> {
+        let Start { run, now, share, book, state } = start;
+        let (outbox, book) = (Arc::new(Outbox::new(now, sender)), AddressBook::from(book));
+        let driver = factory(&run, &book)?;
+        let driver = driver.resume(state).unwrap_or(Ok(driver)).map_err(|e| e.to_string())?;
+        let (reserve, stop, work) =
+            (Arc::new(Reserve::new(share)), CancellationToken::new(), Mutex::default());
+        Ok(Part { share, book, driver, outbox, reserve, stop, work })
     }
-    sender.send(&(id, Answer::Done));
-    while let Some((id, request, call)) = calls.recv().await {
-        let started_at = Instant::now();
-        // The runner does not know the secrets that this process has learned from its logins.
-        let outcome = match session.invoke_for_runner(&call, request).await {
-            Outcome::Fail(reason) => Outcome::Fail(scrub(&reason).into()),
-            Outcome::Unknown(reason) => Outcome::Unknown(scrub(&reason).into()),
-            ok => ok,
-        };
-        sender.send(&(id, Answer::Returned(outcome, started_at.elapsed().as_micros() as u64)));
+
+    async fn send_batches(self: Arc<Self>) {
+        loop {
+            sleep(batch_period(self.share.count as usize)).await;
+            self.flush();
+        }
+    }
+
+    /// The lock keeps the batches in order.
+    fn flush(&self) {
+        let Work { pace, subscribers, .. } = &mut *self.work.lock();
+        let details = subscribers.as_mut().map(SubscriberShare::flush).unwrap_or_default();
+        let delay = subscribers.as_ref().and_then(|_| self.driver.take_client_delay());
+        self.outbox.flush(|batch| {
+            batch.started = pace.as_ref().map_or(0, |pace| pace.started());
+            batch.client_delay = batch.client_delay.max(delay.unwrap_or_default());
+            batch.details = details;
+        });
+    }
+
+    async fn prepare(self: Arc<Self>, options: engine::Options) -> Answer {
+        let workers = Workers::start_share(&options, self.driver.clone(), self.share).await;
+        self.work.lock().workers = Some((workers, options));
+        Answer::Done
+    }
+
+    fn load(&self, from: Time, corners: Vec<(Time, f64)>, retries: Retries) {
+        let mut work = self.work.lock();
+        let Some((workers, options)) = work.workers.take() else { return };
+        work.pace = RateCurve::new(corners).map(|curve| Arc::new(Pace::new(curve, retries)));
+        let workers = workers.with_pace(work.pace.clone()).with_reserve(self.reserve.clone());
+        let options = engine::Options { from, until: Time(u64::MAX), ..options };
+        let (sink, clock) = (self.outbox.clone(), self.outbox.clock);
+        let load = engine::run_with(workers, options, sink, clock, self.stop.clone());
+        work.load = Some(AbortOnDropHandle::new(runtime::spawn(load)));
+    }
+
+    async fn stop(self: Arc<Self>) -> Answer {
+        self.stop.cancel();
+        let load = self.work.lock().load.take();
+        let summary = OptionFuture::from(load).await.and_then(Result::ok);
+        self.flush();
+        *self.work.lock() = Work::default();
+        Answer::Stopped(summary.map(Box::new), self.driver.state())
     }
 }

@@ -1,4 +1,4 @@
-//! The runner's connection to one generator: matches answers with orders, and measures the delay and the clock.
+//! The runner's connection to one generator: matches answers with orders, passes batches on, and measures the clock.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -11,15 +11,19 @@ use tokio::time::{Instant, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::GeneratorError;
-use super::protocol::{Answer, Order, Receiver, Sender};
+use super::protocol::{Answer, Batch, Order, Receiver, Report, Sender};
 use firedrill_core::runtime;
 
-const PING_PAUSE: Duration = Duration::from_millis(50);
+const PING_PAUSE: Duration = Duration::from_millis(250);
+
+/// Takes a batch at its arrival.
+type Consumer = Box<dyn Fn(Batch) -> Result<(), GeneratorError> + Send>;
 
 pub(super) struct Link {
     pub name: String,
     pub address: IpAddr,
     pub sender: Sender,
+    pub consumer: Mutex<Option<Consumer>>,
     state: Mutex<State>,
 }
 
@@ -28,10 +32,6 @@ struct State {
     next_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Answer>>,
     loss: Option<GeneratorError>,
-    /// The start of the ping that has no answer yet.
-    pinged_at: Option<Instant>,
-    /// The longest delay since it was last taken.
-    delay: Duration,
     /// The shortest round trip, and by how many seconds the generator's clock was ahead in it.
     clock: Option<(Duration, f64)>,
 }
@@ -43,7 +43,8 @@ impl Link {
         address: IpAddr,
         (receiver, sender): (Receiver, Sender),
     ) -> (Arc<Link>, AbortOnDropHandle<()>) {
-        let link = Arc::new(Link { name, address, sender, state: Mutex::default() });
+        let (consumer, state) = Default::default();
+        let link = Arc::new(Link { name, address, sender, consumer, state });
         let served = link.clone();
         let task = runtime::spawn(async move {
             tokio::join!(served.receive(receiver), served.ping());
@@ -66,9 +67,16 @@ impl Link {
 
     async fn receive(&self, mut receiver: Receiver) {
         let cause = loop {
-            match receiver.next::<(u64, Answer)>().await {
-                Ok((id, answer)) => {
+            match receiver.next().await {
+                Ok(Report::Answer(id, answer)) => {
                     drop(self.state.lock().waiting.remove(&id).map(|to| to.send(answer)))
+                }
+                Ok(Report::Batch(batch)) => {
+                    if let Some(Err(cause)) =
+                        self.consumer.lock().as_ref().map(|consume| consume(batch))
+                    {
+                        break cause;
+                    }
                 }
                 Err(cause) => break cause,
             }
@@ -76,15 +84,14 @@ impl Link {
         let mut state = self.state.lock();
         state.loss = Some(GeneratorError::Lost { name: self.name.clone(), cause: cause.into() });
         state.waiting.clear();
+        // It may still be running.
+        self.sender.send(&Order::Stop { id: 0 });
     }
 
     async fn ping(&self) {
         loop {
             let (started_at, own_time) = (Instant::now(), SystemTime::now());
-            self.state.lock().pinged_at = Some(started_at);
-            let Ok(Answer::Pong(time, delay)) = self.ask(|id| Order::Ping { id }).await else {
-                return;
-            };
+            let Ok(Answer::Pong(time)) = self.ask(|id| Order::Ping { id }).await else { return };
             let round_trip = started_at.elapsed();
             let offset = time.duration_since(own_time + round_trip / 2);
             let offset = offset.map_or_else(
@@ -92,12 +99,9 @@ impl Link {
                 |ahead| ahead.as_secs_f64(),
             );
             {
-                let mut state = self.state.lock();
-                (state.pinged_at, state.delay) = (None, state.delay.max(round_trip + delay));
-                state.clock = state
-                    .clock
-                    .filter(|(best, _)| *best < round_trip)
-                    .or(Some((round_trip, offset)));
+                let clock = &mut self.state.lock().clock;
+                *clock =
+                    clock.filter(|(best, _)| *best < round_trip).or(Some((round_trip, offset)));
             }
             sleep(PING_PAUSE).await;
         }
@@ -105,19 +109,6 @@ impl Link {
 
     pub fn loss(&self) -> Option<GeneratorError> {
         self.state.lock().loss.clone()
-    }
-
-    /// Notes the time that a call spent on its way.
-    pub fn add_delay(&self, delay: Duration) {
-        let mut state = self.state.lock();
-        state.delay = state.delay.max(delay);
-    }
-
-    /// The longest delay since the last call. `None`: the generator is lost.
-    pub fn take_delay(&self) -> Option<Duration> {
-        let mut state = self.state.lock();
-        let silence = state.pinged_at.map(|at| at.elapsed()).unwrap_or_default();
-        state.loss.is_none().then(|| std::mem::take(&mut state.delay).max(silence))
     }
 
     /// By how many seconds the generator's clock is ahead, and the largest error of that.

@@ -1,18 +1,32 @@
-//! Load generators: processes on other machines that run the clients for a runner.
+//! Load generators: processes on other machines that make the load of a runner.
 //!
-//! The runner keeps the engine. It chooses each call, sends it to a generator, and records the outcome. So values stay
-//! unique, guards see all operations, and there is one record. A generator does nothing on its own, and ends with its
-//! connection.
+//! Each generator has an engine for its [`Share`](crate::Share) of the starts, the values and the process numbers. It
+//! sends what happened in batches, and the runner writes them to the one record. In the model `messages`, generators
+//! run the regular subscribers instead, and the publishers stay in the runner. A generator ends with its connection.
 //!
-//! Invariant: the runner takes both times of an operation from its own clock, before it sends the call and after it has
-//! the outcome. That interval contains the real one, whatever a generator's clock shows. The time on the way is the
-//! uncertainty; the record has it as the delay of the clients.
+//! | module | content |
+//! |---|---|
+//! | `protocol`, `encryption` | the messages, and the TLS around them |
+//! | `generator`, `outbox` | a generator: its orders, and its batches |
+//! | `pool`, `link` | the runner's connections |
+//! | `load`, `merge` | the runner's side of one drill, and the order in which it records operations |
 //!
-//! Rejected: an engine in each generator, with times that a measured offset corrects. Offsets drift, and checks would
-//! need values that are unique among all generators.
+//! Invariants:
+//! - An operation's recorded interval contains the real one. Its start counts from a time that the runner has sent
+//!   earlier, and its end backwards from the arrival of its batch. So the offset of a generator's clock does not
+//!   matter, and it may be up to [`protocol::DRIFT`] fast, or stand still. The width that this adds is recorded as the
+//!   delay of the clients.
+//! - An answer is recorded only when all generators have reported the operations that began before it. So the record
+//!   has each write that a read has seen, even if a generator is lost.
+//!
+//! Rejected: an engine in the runner that sends each call. That takes the runner half as long as the request itself.
 
+mod encryption;
 mod generator;
 mod link;
+mod load;
+mod merge;
+mod outbox;
 mod pool;
 mod protocol;
 #[cfg(test)]
@@ -20,4 +34,5 @@ mod tests;
 
 pub use crate::error::GeneratorError;
 pub use generator::{DriverFactory, serve};
-pub use pool::{Generators, RemoteDriver};
+pub use load::RemoteLoad;
+pub use pool::Generators;

@@ -67,7 +67,8 @@ fn merge_with_read() -> (Merge, Arc<Lines>) {
         Event::Returned(0, Time(ahead + 1_000), Outcome::Ok(Reply::Value(Some(7)))),
         Event::Invoked(0, None, Time(1_100), Time(1_100), Call::Read { key: 0 }),
     ];
-    let batch = Batch { sent_at: Time(ahead + 2_000), earliest: Time(1_900), events, ..Batch::default() };
+    let batch =
+        Batch { sent_at: Time(ahead + 2_000), earliest: Time(1_900), events, ..Batch::default() };
     merge.add(0, batch, Time(3_000));
     merge.add(0, Batch { earliest: Time(9_000), ..Batch::default() }, Time(9_500));
     (merge, lines)
@@ -78,15 +79,20 @@ fn answer_waits_for_the_writes_that_it_may_have_seen() {
     let (mut merge, lines) = merge_with_read();
     merge.add(1, Batch { earliest: Time(500), ..Batch::default() }, Time(9_600));
     assert_eq!(*lines.0.lock(), ["0 starts"]);
-    let events = vec![Event::Invoked(9, None, Time(600), Time(600), Call::Write { key: 0, value: 7 })];
+    let events =
+        vec![Event::Invoked(9, None, Time(600), Time(600), Call::Write { key: 0, value: 7 })];
     merge.add(1, Batch { earliest: Time(8_000), events, ..Batch::default() }, Time(9_700));
-    assert_eq!(*lines.0.lock(), ["0 starts", "9 starts", "0 at 2001: Ok(Value(Some(7)))", "0 starts"]);
+    assert_eq!(
+        *lines.0.lock(),
+        ["0 starts", "9 starts", "0 at 2001: Ok(Value(Some(7)))", "0 starts"]
+    );
 }
 
 #[test]
 fn answer_that_may_show_a_lost_generators_write_is_unknown() {
     let (mut merge, lines) = merge_with_read();
     merge.finish(Some("lost".into()), Time(9_999));
-    let expected = ["0 starts", "0 at 2001: Unknown(\"lost\")", "0 starts", "0 at 9999: Unknown(\"lost\")"];
+    let expected =
+        ["0 starts", "0 at 2001: Unknown(\"lost\")", "0 starts", "0 at 9999: Unknown(\"lost\")"];
     assert_eq!(*lines.0.lock(), expected);
 }

@@ -139,9 +139,11 @@ impl Exec {
         &self,
         book: &AddressBook,
         is_multiplexed: bool,
+        texts: Texts,
     ) -> Result<Arc<dyn Driver>, ClientError> {
-        let copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
+        let mut copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
             .with_env(self.env.clone());
+        copy.texts = texts;
         if is_multiplexed {
             let (options, env) = (Arc::clone(&copy.options), self.env.clone());
             let start = move || options.start_child(&env, MULTIPLEXED, None);
@@ -287,18 +289,16 @@ impl Driver for Exec {
     }
 
     fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        Some(self.copy(book, self.multiplexer.get().is_some()))
+        Some(self.copy(book, self.multiplexer.get().is_some(), self.texts.clone()))
     }
 
     fn state(&self) -> serde_json::Value {
-        self.multiplexer.get().is_some().into()
+        serde_json::json!((self.multiplexer.get().is_some(), &self.texts))
     }
 
-    fn resume(
-        &self,
-        is_multiplexed: serde_json::Value,
-    ) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        Some(self.copy(&self.options.book, is_multiplexed == true))
+    fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (is_multiplexed, texts) = serde_json::from_value(state).ok()?;
+        Some(self.copy(&self.options.book, is_multiplexed, texts))
     }
 
     fn take_client_delay(&self) -> Option<Duration> {

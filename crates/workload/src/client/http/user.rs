@@ -167,9 +167,6 @@ impl Client for User {
         let index = *self.next_request.insert(self.service.requests.next());
         u32::try_from(index).unwrap_or(u32::MAX)
     }
-    fn use_request(&mut self, index: u32) {
-        self.next_request = Some(index as usize);
-    }
 
     fn paging_allowance(&self, call: &Call) -> Duration {
         let is_read = call.is_read() || matches!(call, Call::Dequeue { .. });

@@ -169,9 +169,18 @@ impl Mqtt {
         options: Options,
         timeout: Duration,
     ) -> Result<Mqtt, ClientError> {
+        Mqtt::with_texts(book, options, timeout, Texts::random())
+    }
+
+    fn with_texts(
+        book: &AddressBook,
+        options: Options,
+        timeout: Duration,
+        texts: Texts,
+    ) -> Result<Mqtt, ClientError> {
         let encryption = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         let encryption = encryption.transpose().map_err(client_error)?;
-        let (book, texts, subscribers) = (book.clone(), Texts::random(), AtomicU32::new(0));
+        let (book, subscribers) = (book.clone(), AtomicU32::new(0));
         Ok(Mqtt(Arc::new(Brokers { book, options, encryption, texts, timeout, subscribers })))
     }
 }
@@ -179,6 +188,18 @@ impl Mqtt {
 impl Driver for Mqtt {
     fn mark(&self) -> Option<String> {
         Some(format!("{}m", self.0.texts.run()))
+    }
+
+    fn state(&self) -> serde_json::Value {
+        serde_json::json!(self.0.texts)
+    }
+
+    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        Some(
+            Mqtt::with_texts(&own.book, own.options.clone(), own.timeout, texts)
+                .map(|driver| Arc::new(driver) as _),
+        )
     }
 
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {

@@ -202,12 +202,22 @@ impl Nats {
         keys: u32,
         timeout: Duration,
     ) -> Result<Nats, ClientError> {
+        Nats::with_texts(book, options, keys, timeout, Texts::random())
+    }
+
+    fn with_texts(
+        book: &AddressBook,
+        options: Options,
+        keys: u32,
+        timeout: Duration,
+        texts: Texts,
+    ) -> Result<Nats, ClientError> {
         let encryption = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         Ok(Nats(Arc::new(Cluster {
             book: book.clone(),
             encryption: encryption.transpose().map_err(client_error)?,
             options,
-            texts: Texts::random(),
+            texts,
             keys,
             timeout,
             subscribers: AtomicU32::new(0),
@@ -221,6 +231,18 @@ impl Nats {
 impl Driver for Nats {
     fn mark(&self) -> Option<String> {
         Some(format!("{}m", self.0.texts.run()))
+    }
+
+    fn state(&self) -> serde_json::Value {
+        serde_json::json!(self.0.texts)
+    }
+
+    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        Some(
+            Nats::with_texts(&own.book, own.options.clone(), own.keys, own.timeout, texts)
+                .map(|driver| Arc::new(driver) as _),
+        )
     }
 
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {

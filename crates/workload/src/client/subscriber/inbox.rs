@@ -55,6 +55,23 @@ pub(crate) struct Observations {
     pub has_damage: bool,
 }
 
+impl Observations {
+    /// Keeps the first cursor of a message, and one that differs.
+    pub fn add_cursor(&mut self, subscriber: u32, at: Time, message: Message, text: &str) {
+        let (hash, is_first) = (hash(text), !self.first_cursors.contains_key(&message));
+        let first = self.first_cursors.entry(message).or_insert(Some(hash));
+        if is_first || first.take_if(|first| *first != hash).is_some() {
+            self.cursors.push(Cursor::new(subscriber, at, message, text.into()));
+        }
+    }
+}
+
+fn hash(text: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    text.hash(&mut hasher);
+    hasher.finish()
+}
+
 /// Receives the observations of one subscriber.
 #[derive(Debug)]
 pub struct Inbox {
@@ -176,15 +193,8 @@ impl Inbox {
         let mut all = self.observations.lock();
         all.statuses[self.number as usize].can_resume = true;
         let ((1, Some(message)), true) = (batch, self.has_comparable_cursors) else { return };
-        let mut hasher = DefaultHasher::new();
-        text.hash(&mut hasher);
-        let hash = hasher.finish();
-        let is_first = !all.first_cursors.contains_key(&message);
-        let first = all.first_cursors.entry(message).or_insert(Some(hash));
-        if is_first || first.take_if(|first| *first != hash).is_some() {
-            let text = if text.len() > CURSOR_LENGTH { format!("#{hash:x}") } else { text.into() };
-            all.cursors.push(Cursor::new(self.number, self.clock.now(), message, text));
-        }
+        let short = (text.len() > CURSOR_LENGTH).then(|| format!("#{:x}", hash(text)));
+        all.add_cursor(self.number, self.clock.now(), message, short.as_deref().unwrap_or(text));
     }
 
     /// Records an answer to a request for events after which a browser would not try again.
