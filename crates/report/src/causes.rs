@@ -2,10 +2,12 @@
 
 use crate::explain::{self, Entry};
 use crate::{CaseReport, RunReport, Status};
-use firedrill_judge::Code;
+use firedrill_judge::{CaseKind, Code};
 
 /// The maximum length of a first clause, in characters.
 const CLAUSE_MAX: usize = 160;
+/// A check with a longer clause is described by the meaning of its code, in bytes.
+const REASON_MAX: usize = 110;
 
 /// The results that an early end causes, or that its reason repeats.
 const CONSEQUENCES: [Code; 18] = [
@@ -49,6 +51,17 @@ impl RunReport {
     pub(crate) fn cause(&self) -> Option<&CaseReport> {
         let case = self.deciding_case()?;
         if self.follows_from_early_end(case) { self.early_end() } else { Some(case) }
+    }
+
+    /// Why the run did not pass, in a few words.
+    pub(crate) fn reason(&self) -> Option<String> {
+        let case = self.cause()?;
+        let (clause, _) = first_clause(&case.summary);
+        let meaning = self.explanation(case).filter(|_| clause.len() > REASON_MAX);
+        Some(match case.kind {
+            CaseKind::Drill => clause,
+            _ => format!("{}: {}", case.name, meaning.map_or(&*clause, |entry| entry.meaning)),
+        })
     }
 
     /// The explanation of a case that failed or is inconclusive.

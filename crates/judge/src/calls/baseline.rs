@@ -1,14 +1,16 @@
 //! How many calls the operations cause in the steady state.
 //!
 //! Usually some kinds of operations each cause a fixed number of calls. The steady state shows that, and the expected
-//! number for any other time is then exact. Otherwise it is an average, with the error of a random count.
+//! number for any other time is then exact. Otherwise it is an average, with the error of a random count
+//! and that of its bursts. Calls may follow their operations with a delay.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use super::Facts;
 use super::measures::Expected;
 use crate::load::Point;
+use firedrill_record::history::calls::{DependencyCall, value_of};
 use firedrill_record::history::{Operation, Time};
 
 /// How long after the start of its operation a call may come, without counting as an irregularity.
@@ -25,6 +27,24 @@ pub(super) struct Baseline {
     factor: f64,
     /// The number of calls from which the factor is estimated. `None`: it is exact.
     sample: Option<f64>,
+    /// By how many calls the steady state was ahead of the average or behind it, at most.
+    burst: f64,
+}
+
+/// The least time from an operation to its call. Without values, only the start of the load shows it.
+fn delay(facts: &Facts, all: &[&Operation]) -> Duration {
+    let starts = all.iter().filter_map(|one| Some((value_of(&one.call)?, one.invoked)));
+    let (starts, calls) =
+        (HashMap::<_, _>::from_iter(starts), facts.between(facts.load.started_at, facts.ended));
+    let delays = calls.iter().flat_map(|call| {
+        call.values.iter().filter_map(|value| Some(call.at.since(*starts.get(value)?)))
+    });
+    let first = || Some(calls.first()?.at.since(all.first()?.invoked));
+    delays
+        .min()
+        .or_else(first)
+        .filter(|delay| *delay > 5 * LAG)
+        .map_or(Duration::ZERO, |delay| delay - LAG / 4)
 }
 
 impl Baseline {
@@ -36,9 +56,10 @@ impl Baseline {
             Point::Dropped(_) => None,
         });
         let all: Vec<&Operation> = started.collect();
+        let delay = delay(facts, &all);
         let (steady, calls) = (
-            &all[..all.partition_point(|operation| operation.invoked < to)],
-            facts.between(from, to),
+            &all[..all.partition_point(|operation| operation.invoked + delay < to)],
+            facts.between(from + delay, to),
         );
         let kind = |operation: &Operation| facts.run.operation_name(&operation.call);
         let kinds =
@@ -50,8 +71,9 @@ impl Baseline {
                 .filter(|at| *at < KINDS_MAX)
                 .map_or(0, |at| 1 << at)
         };
-        let bits =
-            Vec::from_iter(steady.iter().map(|operation| (operation.invoked, bit(operation))));
+        let bits = Vec::from_iter(
+            steady.iter().map(|operation| (operation.invoked + delay, bit(operation))),
+        );
         // By how many calls the counts of a combination differ, beyond those that may still be on their way.
         let fit = |mask: u32| {
             let starts =
@@ -74,9 +96,25 @@ impl Baseline {
         let causes =
             all.iter().filter(|operation| mask.is_none_or(|mask| bit(operation) & mask != 0));
         let causes = causes
-            .map(|operation| (operation.invoked, operation.returned.unwrap_or(facts.ended)))
+            .map(|operation| {
+                (operation.invoked + delay, operation.returned.unwrap_or(facts.ended) + delay)
+            })
             .collect();
-        (!calls.is_empty() && !steady.is_empty()).then_some(Baseline { causes, factor, sample })
+        let deviation = |(before, call): (usize, &&DependencyCall)| {
+            (before as f64 - factor * bits.partition_point(|(at, _)| *at <= call.at) as f64).abs()
+        };
+        let burst = calls
+            .iter()
+            .enumerate()
+            .filter(|_| sample.is_some())
+            .map(deviation)
+            .fold(0.0, f64::max);
+        (!calls.is_empty() && !steady.is_empty()).then_some(Baseline {
+            causes,
+            factor,
+            sample,
+            burst,
+        })
     }
 
     /// Whether the number of calls follows from the operations.
@@ -94,6 +132,6 @@ impl Baseline {
         let error = self
             .sample
             .map_or(1.0, |sample| 1.0 + 2.0 * (1.0 / sample + 1.0 / middle.max(1.0)).sqrt());
-        Expected { low: middle / error, middle, high: middle * error }
+        Expected { low: middle / error, middle, high: middle * error + self.burst }
     }
 }

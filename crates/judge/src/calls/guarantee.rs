@@ -145,12 +145,15 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Finding {
     let acknowledged = writes.iter().filter(|write| write.operation.outcome.is_ok()).count();
     let (mut lost, mut doubt) = losses(facts, &writes);
     let mut repeated = Vec::from_iter(writes.iter().filter(|write| write.accepted().count() > 1));
-    if facts.has_several_calls_for_each_write() {
-        (repeated, doubt) = (vec![], Some((Code::CallsUnreadable, text::SEVERAL_CALLS.into())));
-        if lost.is_empty() || guarantee == DeliveryGuarantee::AtMostOnce {
-            return conclude(0, Code::LostCall, String::new(), doubt);
-        }
-    }
+    // A call with another content is a repetition only if the caller had a reason for one.
+    let (has_several, candidates) = (facts.can_have_several_calls(), repeated.len());
+    repeated.retain(|write| {
+        let contents = HashSet::<_>::from_iter(write.accepted().map(|call| call.hash));
+        contents.len() < write.accepted().count()
+            || !has_several && write.accepted().any(|call| call.has_lost_answer())
+    });
+    let is_open =
+        has_several || repeated.len() < candidates && guarantee != DeliveryGuarantee::AtLeastOnce;
     let figures =
         [("writes", acknowledged), ("lost_calls", lost.len()), ("duplicate_calls", repeated.len())];
     let summary = text::guarantee(facts, acknowledged, &lost, &repeated);
@@ -163,6 +166,7 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Finding {
             doubt = doubt.or_else(|| hidden_duplicates(facts, &writes))
         }
     }
+    let doubt = is_open.then(|| (Code::CallsUnreadable, text::SEVERAL_CALLS.into())).or(doubt);
     let code = if lost.is_empty() { Code::DuplicateCall } else { Code::LostCall };
     let (violations, doubt) =
         ([lost, repeated].concat(), doubt.or_else(|| missing_witness(facts, acknowledged)));

@@ -16,7 +16,7 @@ pub(crate) mod tests;
 mod text;
 mod waits;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -36,6 +36,9 @@ use firedrill_record::quantity::Span;
 
 /// The longest pause before a repetition that a drill waits for, unless `within` is longer.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// The calls for several recipients of a write begin within this time.
+const TOGETHER: Duration = Duration::from_secs(1);
 
 /// The parameters of `calls`.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -154,17 +157,18 @@ impl<'a> Facts<'a> {
         &self.calls[from..to]
     }
 
-    /// Whether most writes of the steady state cause several different calls, as for several recipients. Then a value
-    /// does not identify a call.
-    fn has_several_calls_for_each_write(&self) -> bool {
-        let mut contents = HashMap::<_, HashSet<_>>::new();
-        let steady = self.between(self.load.started_at, self.load.first_fault);
-        for call in steady.iter().filter(|call| call.answer.is_success()) {
-            for value in &call.values {
-                contents.entry(value).or_default().insert(call.hash);
-            }
-        }
-        2 * contents.values().filter(|all| all.len() > 1).count() > contents.len()
+    /// Whether a write can cause several different calls, as for several recipients. Then a value does not identify a
+    /// call. After the steady state, a call that comes much later than an answered one may be a repetition instead.
+    fn can_have_several_calls(&self) -> bool {
+        let mut first = HashMap::<_, &DependencyCall>::new();
+        let mut answered = self.calls.iter().filter(|call| call.answer.is_success());
+        answered.any(|call| {
+            call.values.iter().any(|value| {
+                let first = first.entry(value).or_insert(call);
+                first.hash != call.hash
+                    && (call.at < self.load.first_fault || call.at.since(first.at) < TOGETHER)
+            })
+        })
     }
 
     /// Why calls of this time may be missing.
@@ -206,8 +210,9 @@ impl Requirement for CallsCheck {
             return Finding::new(Code::CallsMissed, text::not_recorded(&self.to));
         };
         if facts.calls.is_empty() {
-            let (code, summary) =
-                facts.blind.unwrap_or_else(|| (Code::NoCalls, text::no_calls(&self.to)));
+            let (code, summary) = facts.blind.unwrap_or_else(|| {
+                (Code::NoCalls, text::no_calls(self, drill.run.calls.to(&self.to).len()))
+            });
             return Finding::new(code, summary);
         }
         // Health checks and other calls without a value dilute the storm of those that have one.
@@ -218,6 +223,10 @@ impl Requirement for CallsCheck {
         let amplification = |limit| {
             let mut own = of_writes.iter().map(|own| amplification::judge(own, limit));
             let storm = own.find(|finding| finding.code == Code::TooManyCalls);
+            let is_part = |_: &Finding| facts.calls.iter().any(|call| call.values.is_empty());
+            let storm = storm
+                .filter(is_part)
+                .map(|storm| Finding { summary: text::of_writes(&storm.summary), ..storm });
             storm.unwrap_or_else(|| amplification::judge(&facts, limit))
         };
         let parts = [
@@ -231,7 +240,8 @@ impl Requirement for CallsCheck {
         let (code, deciding) = combine(&parts, |part| part.code);
         let worst = parts.iter().filter(|part| part.verdict == code.verdict());
         let mut finding = deciding.cloned().unwrap_or_else(|| Finding::new(code, String::new()));
-        finding.summary = text::joined(worst.map(|part| part.summary.as_str()));
+        let resets = drill.run.calls.resets(&self.to, Time::ZERO, facts.load.started_at);
+        finding.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
         finding.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
         finding.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
         finding.with_figure("calls", facts.calls.len() as f64)

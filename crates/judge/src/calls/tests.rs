@@ -6,6 +6,8 @@ use crate::{Budget, RunCheck};
 use firedrill_record::history::Call;
 use firedrill_record::history::calls::{Acceptance, Answer, CallFact};
 
+const SECOND: Duration = Duration::from_secs(1);
+
 /// A call after this many milliseconds, and its status. 0: the dependency accepts it, and the answer is lost.
 type Attempt = (f64, u16);
 
@@ -22,7 +24,7 @@ fn run(attempts: &[Attempt], change: impl Fn(&mut DependencyCall, f64)) -> Run {
             (call.values, call.marks) = (vec![vec![0, element.into()]], 1);
             call.answer = if *status == 0 { Answer::None } else { Answer::Status(*status) };
             call.acceptance = if *status < 300 { Acceptance::Yes } else { Acceptance::No };
-            call.retry_after = (*status == 429).then_some(Duration::from_secs(1));
+            call.retry_after = (*status == 429).then_some(SECOND);
             change(&mut call, *delay);
             run.calls.facts.push(("n1".into(), CallFact::Call(call)));
         }
@@ -50,7 +52,15 @@ pub(crate) fn all() -> Vec<Finding> {
     let validations =
         run(&[(0.0, 200)], |call, _| (call.hash, call.paths) = (1, vec!["/a".into()]));
     validated.calls.facts.extend(validations.calls.facts);
+    let mut mentioned = plain(&retried);
+    let second = run(&[], |call, _| call.hash = 1).calls.facts.swap_remove(7);
+    mentioned.calls.facts.push(second);
+    let delayed = run(&[(0.0, 200)], |call, _| {
+        (call.at, call.ended) = (call.at + 3 * SECOND, call.at + 3 * SECOND)
+    });
     vec![
+        judge(once, &mentioned),
+        judge(r#""at_most": "1.5x""#, &delayed),
         judge(once, &plain(&retried)),
         judge(once, &plain(&[(0.0, 503)])),
         judge(once, &plain(&[(0.0, 0), (1e3, 200)])),
@@ -72,5 +82,21 @@ pub(crate) fn all() -> Vec<Finding> {
 #[test]
 fn each_caller_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
-    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @"");
+    insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    ok: each of 100 acknowledged writes had one accepted call within 10s
+    lost-call: of 100 acknowledged writes, 10 had no accepted call within 10s
+    duplicate-call: of 100 acknowledged writes, 10 had several accepted calls
+    ok: of 100 acknowledged writes, 10 had several accepted calls, which the guarantee allows
+    too-short: the drill ended before `within` had passed
+    calls-missed: n1 may have made calls after its start, before firedrill could see them; move the faults that restart it to a drill without `calls`
+    calls-unreadable: even without a fault, a write causes several different calls, so a lost or repeated one would not show; select one of them with `path`
+    ok: each of 100 acknowledged writes had one accepted call within 10s
+    calls-unreadable: a call had the value of a write more often than any call before the faults; check whether the caller adds a write to a batch twice
+    ok: of 10 calls that were told to wait, 10 came again, all after the wait
+    retried-too-early: 10 of 10 calls that were told to wait came again too early: the first at 5.950 s, after 950 ms in place of 1.000 s
+    too-uncertain: no call could be recognized as the repetition of another, so an early one would not show; set `idempotency_key` to a header or field that a retry keeps
+    ok: none of 10 calls that were told to wait was repeated during its wait
+    no-calls: no answer of push told a caller to wait; give a fault `status: 429` and `headers: {Retry-After: 2}`
+    too-many-calls: 3.64x the calls of the steady state during fault 1: kill n1: 40 in place of 11, limit 3x
+    ");
 }

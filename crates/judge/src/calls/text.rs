@@ -1,12 +1,12 @@
 //! The sentences of `calls`, and of the cases of the fault `dependency`.
 
-use super::Facts;
 use super::measures::{Period, Retry, Write};
+use super::{CallsCheck, Facts};
 use crate::Code;
 use crate::delivery::DeliveryGuarantee;
 use crate::describe::{self, count, millis};
 use firedrill_record::history::Record;
-use firedrill_record::history::calls::{DependencyCall, Protocol};
+use firedrill_record::history::calls::{Acceptance, DependencyCall, Protocol, value_of};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 
@@ -18,15 +18,15 @@ pub const ALIKE: &str = "no call could be recognized as the repetition of anothe
     would not show; set `idempotency_key` to a header or field that a retry keeps";
 pub const UNANSWERED: &str = "a call reached the dependency, and ended before its answer, so it is \
     unknown whether the dependency carried it out; use `lose: answer`, which waits for that";
-pub const ENDED_EARLY: &str = "the drill ended before `within` had passed";
+pub const ENDED_EARLY: &str = "the drill ended while a call could still come";
 pub const PARTIAL: &str = "a call was larger than 4 MiB or compressed with another method than \
     gzip, so its values are unknown";
 pub const NO_WRITE: &str = "no write was acknowledged";
 pub const SPARED: &str = "no fault of this dependency met a call for a write; check its `path`, \
     `method` and `from`, or make it longer";
 
-pub const SEVERAL_CALLS: &str = "even without a fault, a write causes several different calls, \
-    so a lost or repeated one would not show; select one of them with `path`";
+pub const SEVERAL_CALLS: &str = "a write can cause several different calls, so a lost or \
+    repeated one would not show; select one with `path`, or let each write have one recipient";
 pub const REPEATED_IN_CALL: &str = "a call had the value of a write more often than any call \
     before the faults; check whether the caller adds a write to a batch twice";
 
@@ -34,8 +34,15 @@ pub fn case_name(to: &str, path: Option<&str>) -> String {
     format!("calls to {to}{}", path.map(|path| format!(" {path}")).unwrap_or_default())
 }
 
-pub fn joined<'a>(parts: impl Iterator<Item = &'a str>) -> String {
-    Vec::from_iter(parts).join("; ")
+/// `resets`: the connections that were open at the start.
+pub fn joined<'a>(parts: impl Iterator<Item = &'a str>, resets: usize) -> String {
+    let resets = (resets > 0)
+        .then(|| format!("to see the calls, firedrill reset {}", count(resets, "open connection")));
+    Vec::from_iter(parts.map(String::from).chain(resets)).join("; ")
+}
+
+pub fn of_writes(summary: &str) -> String {
+    format!("of the calls that have the value of a write: {summary}")
 }
 
 pub fn invalid_factor(written: &str) -> String {
@@ -46,17 +53,20 @@ pub fn not_recorded(to: &str) -> String {
     format!("the run has no complete record of the calls to {to}")
 }
 
-pub fn no_calls(to: &str) -> String {
-    format!(
-        "no node called {to}; check its group or host, which must be the `Host` of the calls, \
-         its port, and `path`"
-    )
+pub fn no_calls(CallsCheck { to, path, .. }: &CallsCheck, all: usize) -> String {
+    match path.as_ref().filter(|_| all > 0) {
+        Some(path) => format!("none of {} to {to} has the path {path}", count(all, "call")),
+        None => format!(
+            "there was no call to {to}; check its port, and its group or its host, which must be \
+             the `Host` of the calls"
+        ),
+    }
 }
 
 pub fn no_baseline(to: &str) -> String {
     format!(
-        "no node called {to} before the first fault, so there is nothing to compare with; start \
-         the fault later"
+        "there was no call to {to} before the first fault, so there is nothing to compare with; \
+         start the fault later"
     )
 }
 
@@ -189,11 +199,22 @@ pub fn guarantee(
     let (within, writes) = (Span(facts.check.within()), count(acknowledged, "acknowledged write"));
     let late = lost.iter().filter(|write| write.accepted().next().is_some()).count();
     let late = if late > 0 { format!(" ({late} came later)") } else { String::new() };
+    let mut accepted = facts.calls.iter().filter(|call| call.acceptance == Acceptance::Yes);
+    let value = lost
+        .first()
+        .filter(|write| write.calls.is_empty())
+        .and_then(|write| value_of(&write.operation.call));
+    let is_reused = value.is_some_and(|value| accepted.any(|call| call.values.contains(&value)));
+    let reused = if is_reused {
+        " (the call of the first had the key of an earlier one, so it does not count)"
+    } else {
+        ""
+    };
     let has_no_key = facts.check.idempotency_key.is_some()
         && repeated.iter().any(|write| write.calls.iter().all(|call| call.key.is_none()));
     let hint = if has_no_key { ", without the `idempotency_key`" } else { "" };
     let lost = (!lost.is_empty())
-        .then(|| format!("{} had no accepted call within {within}{late}", lost.len()));
+        .then(|| format!("{} had no accepted call within {within}{late}{reused}", lost.len()));
     let repeated = (!repeated.is_empty())
         .then(|| format!("{} had several accepted calls{hint}", repeated.len()));
     match Vec::from_iter(lost.into_iter().chain(repeated)).join(", and ") {
@@ -210,7 +231,7 @@ pub fn example(record: &Record, write: &Write) -> String {
     let calls = if times.is_empty() {
         "no call accepted".into()
     } else {
-        format!("accepted at {}", times.join(", "))
+        format!("accepted calls began at {}", times.join(", "))
     };
     format!("{}: {calls}", describe::operation(record, write.operation))
 }

@@ -61,7 +61,7 @@ fn end_of_wait(told: &DependencyCall) -> Time {
 pub(super) fn judge(facts: &Facts) -> Finding {
     let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
     let told = Vec::from_iter(told.filter(|call| call.at >= facts.load.started_at));
-    let uses_values = !facts.has_several_calls_for_each_write();
+    let uses_values = !facts.can_have_several_calls();
     let retries = retries(facts, uses_values);
     let early = Vec::from_iter(retries.iter().filter(|(told, next)| next.at < end_of_wait(told)));
     if let Some(first) = early.first() {

@@ -1,6 +1,5 @@
 //! The figures below the verdict of a page.
 
-use crate::causes::first_clause;
 use crate::{Headline, Limit, RunReport, Status};
 use firedrill_judge::Code;
 
@@ -21,7 +20,7 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
         note: String::new(),
         limits: vec![Limit {
             status: Status::Fail,
-            text: first_clause(&case.summary).0,
+            text: case.line.map(|line| format!("line {line} of the scenario")).unwrap_or_default(),
             case: None,
         }],
     });

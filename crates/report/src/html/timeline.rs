@@ -9,6 +9,7 @@ use super::row::{Row, active_time};
 use super::{Page, load, nodes, people, probes, summary};
 use crate::Status;
 use crate::causes::first_clause;
+use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
 use firedrill_record::history::run::Run;
@@ -87,7 +88,13 @@ fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
 /// The outages in percent of the axis. Those after the last operation are left out, because nothing shows them.
 fn outages(axis: &Axis, record: &Record) -> Vec<(f64, f64)> {
     let end = load_time(record).map_or(0.0, |(_, end)| end);
-    let all = key_figures::outages(record).into_iter();
+    // On a busy machine, short gaps are frequent. They count only next to a change.
+    let changes = || record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
+    let all = key_figures::outages(record).into_iter().filter(|(from, to)| {
+        to.since(*from) >= OUTAGE_MIN
+            || changes()
+                .any(|change| *from <= change.effective + OUTAGE_MIN && change.issued <= *to)
+    });
     let all = all.map(|(from, to)| (from.as_secs_f64(), to.as_secs_f64()));
     let all = all.filter(|(from, to)| *to < end || end - from > axis.step);
     let all = all.map(|(from, to)| (axis.position(from), axis.position(to)));

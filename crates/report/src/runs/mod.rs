@@ -7,9 +7,7 @@ pub mod verdicts;
 
 use serde::{Deserialize, Serialize};
 
-use super::causes::first_clause;
 use super::run::{RunReport, Status};
-use firedrill_judge::CaseKind;
 use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
 
 /// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
@@ -77,10 +75,7 @@ impl From<&RunReport> for RunSummary {
             verdict: report.verdict,
             unfinished: false,
             refused: false,
-            reason: report.cause().map(|case| match (case.kind, first_clause(&case.summary).0) {
-                (CaseKind::Drill, clause) => clause,
-                (_, clause) => format!("{}: {clause}", case.name),
-            }),
+            reason: report.reason(),
             headline_values: report.headlines.iter().map(|figure| figure.value.clone()).collect(),
             left_behind: report.left_behind.clone(),
             page: report.page.clone(),

@@ -1,6 +1,6 @@
 //! Records the calls of nodes to their dependencies, and waits after the load for those that writes still owe.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ pub(super) struct State {
     /// The values that were accepted, by the position of the check in `guarantees`. True: the answer to the latest call
     /// was lost.
     accepted: Mutex<BTreeMap<usize, HashMap<Value, bool>>>,
+    /// The idempotency keys that were accepted, each with that position.
+    keys: Mutex<HashSet<(usize, u64)>>,
 }
 
 impl Drill {
@@ -113,11 +115,16 @@ impl Drill {
 
     fn note_call(&self, call: &DependencyCall) {
         let mut accepted = self.calls.accepted.lock();
-        for (position, _) in self.guarantees().enumerate().filter(|(_, check)| check.selects(call))
-        {
-            let values = call.values.iter().filter(|_| call.acceptance == Acceptance::Yes);
-            let values = values.map(|value| (value.clone(), call.has_lost_answer()));
-            accepted.entry(position).or_default().extend(values);
+        let checks = self.guarantees().enumerate().filter(|_| call.acceptance == Acceptance::Yes);
+        for (position, check) in checks.filter(|(_, check)| check.selects(call)) {
+            let key = call.key.filter(|_| check.idempotency_key.is_some());
+            let is_new = key.is_none_or(|key| self.calls.keys.lock().insert((position, key)));
+            let known = accepted.entry(position).or_default();
+            for value in &call.values {
+                if is_new || known.contains_key(value) {
+                    known.insert(value.clone(), call.has_lost_answer());
+                }
+            }
         }
     }
 

@@ -33,6 +33,8 @@ pub enum Defect {
     LateRetryWithNewKey,
     /// A call that only validates a write succeeds, and the real one is not repeated.
     NoRetryAfterValidation,
+    /// Some writes have a second recipient, whose call is not repeated.
+    NoRetryForSecondRecipient,
     /// It repeats a call with the value twice in it.
     TwiceInBatch,
     NoRetry,
@@ -41,7 +43,8 @@ pub enum Defect {
     SameKeyForAll,
 }
 
-pub const DEFECTS: [Defect; 10] = [
+pub const DEFECTS: [Defect; 11] = [
+    Defect::NoRetryForSecondRecipient,
     Defect::RetriesJustTooEarly,
     Defect::LateRetryWithNewKey,
     Defect::NoRetryAfterValidation,
@@ -78,6 +81,7 @@ struct State {
     sent: BTreeSet<u64>,
     attempts: u64,
     early_retries: usize,
+    lost_recipients: usize,
     /// The calls and the writes during the fault.
     during: [f64; 2],
     facts: Vec<CallFact>,
@@ -114,6 +118,20 @@ impl State {
                 (validation.hash, validation.key, validation.rules) = (1, None, vec![]);
                 (validation.acceptance, validation.answer) = (Acceptance::Yes, Answer::Status(200));
                 self.facts.push(CallFact::Call(validation));
+            }
+            if setup.has_values
+                && setup.defect == Some(Defect::NoRetryForSecondRecipient)
+                && !is_retry
+                && write % 8 == 0
+            {
+                let mut second = call.clone();
+                (second.hash, second.key) = (1, Some(u64::MAX - write));
+                if self.fault.is_none() {
+                    (second.acceptance, second.answer) = (Acceptance::Yes, Answer::Status(200));
+                }
+                self.lost_recipients += usize::from(self.fault.is_some());
+                self.during[0] += f64::from(self.fault.is_some());
+                self.facts.push(CallFact::Call(second));
             }
             match self.fault.as_ref().map(|fault| &fault.action) {
                 Some(CallAction::Answer(_)) => {
@@ -225,7 +243,11 @@ impl Simulation for Setup {
         let mut state = api.1.lock().unwrap();
         state.advance(self, 1e6);
         // Calls that cannot be told apart, and two calls for each write, leave the verdict open.
-        let is_readable = self.has_values && self.defect != Some(Defect::NoRetryAfterValidation);
+        let has_several_calls = matches!(
+            self.defect,
+            Some(Defect::NoRetryAfterValidation | Defect::NoRetryForSecondRecipient)
+        );
+        let is_readable = self.has_values && !has_several_calls;
         let of_count = |count, is_readable: bool| Truth {
             is_clear: count == 0 && is_readable,
             ..Truth::of_count(count, count, 0)
@@ -237,9 +259,16 @@ impl Simulation for Setup {
             factor + 1.2,
             self.at_most,
         );
-        let wrong = state.counts.iter().filter(|count| **count != 1).count();
+        let wrong =
+            state.counts.iter().filter(|count| **count != 1).count() + state.lost_recipients;
         let truths = [
-            Some(Truth { best, worst, limit, is_clear: worst < limit, figures: vec![] }),
+            Some(Truth {
+                best: if has_several_calls { best / 2.0 } else { best },
+                worst,
+                limit,
+                is_clear: worst < limit && !has_several_calls,
+                figures: vec![],
+            }),
             self.has_values
                 .then(|| of_count(wrong, is_readable && self.defect != Some(Defect::TwiceInBatch))),
             (!self.loses_answers).then(|| of_count(state.early_retries, is_readable)),
