@@ -62,7 +62,7 @@ fn three_generators_give_the_verdict_and_the_figures_of_one() {
         generators.into_iter().for_each(|generator| drop(generator.end().expect(0, &[])));
         let report = std::fs::read_to_string(home.run_folder().join("report.json")).unwrap();
         let offset = report
-            .split(&format!("{} +", count - 1))
+            .split(&format!("generator {} +", count - 1))
             .nth(1)
             .and_then(|rest| rest.split(' ').next()?.parse::<f64>().ok());
         assert!(offset.is_some_and(|ms| (ms - 2e3).abs() < 50.0), "{report}");

@@ -134,8 +134,8 @@ impl Sink for Ledger {
         self.inner.dropped(intended);
     }
 
-    fn batch(&self, report: &mut dyn FnMut()) {
-        self.inner.batch(report);
+    fn batch(&self, until: Time, report: &mut dyn FnMut()) {
+        self.inner.batch(until, report);
     }
 
     fn saturated(&self, from: Time, to: Time, delay: Duration) {

@@ -54,8 +54,9 @@ pub trait Sink: Send + Sync {
     /// Records an interval in which a client program was slow or did not run, and the delay that it may have added to
     /// each operation.
     fn client_delayed(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
-    /// Runs a function that reports many facts. They need to survive the runner's death only when it has returned.
-    fn batch(&self, report: &mut dyn FnMut()) {
+    /// Runs a function that reports the operations of load generators, which are then complete until this time. They
+    /// need to survive the runner's death only when it has returned.
+    fn batch(&self, _until: Time, report: &mut dyn FnMut()) {
         report();
     }
     /// Records observations of the subscribers.

@@ -45,6 +45,8 @@ pub struct Monitor {
 struct Figures {
     total: Counts,
     last_success: Time,
+    /// Until when load generators have reported their operations.
+    complete_until: Option<Time>,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
     /// The call of each operation of the load that is in flight, by ID.
@@ -156,8 +158,14 @@ impl Monitor {
         self.figures().acknowledged.clone()
     }
 
-    /// Counts the operations that ended during `window` before `now`, with a resolution of 100 ms.
+    /// For how long the operations of load generators are not known yet.
+    pub(super) fn lag(&self) -> Duration {
+        self.figures().complete_until.map_or(Duration::ZERO, |until| self.clock.now().since(until))
+    }
+
+    /// Counts the operations that ended during `window` before `now`, less the lag, with a resolution of 100 ms.
     pub fn over_last(&self, now: Time, window: Duration) -> Counts {
+        let now = now - self.lag();
         let (from, to) = (bucket_of(now - window), bucket_of(now));
         let mut counts = Counts::default();
         for (at, bucket) in self.figures().buckets.iter().rev() {
@@ -228,10 +236,11 @@ impl Monitor {
             figures.last_success = figures.last_success.max(at);
         }
         let bucket = bucket_of(at);
-        match figures.buckets.back_mut() {
-            // Other threads may report times slightly older than the newest bucket.
-            Some((newest, last)) if *newest >= bucket => last.add(counts),
-            _ => figures.buckets.push_back((bucket, counts)),
+        // Generators and other threads report times that are older than the newest bucket.
+        let after = figures.buckets.iter().rposition(|(other, _)| *other <= bucket);
+        match after.map(|position| &mut figures.buckets[position]) {
+            Some((same, known)) if *same == bucket => known.add(counts),
+            _ => figures.buckets.insert(after.map_or(0, |position| position + 1), (bucket, counts)),
         }
         let oldest = bucket_of(at - WINDOW_MAX);
         while figures.buckets.front().is_some_and(|(at, _)| *at < oldest) {
@@ -261,8 +270,9 @@ impl Sink for Monitor {
         self.bus.emit(EventKind::Observed(entry));
     }
 
-    fn batch(&self, report: &mut dyn FnMut()) {
+    fn batch(&self, until: Time, report: &mut dyn FnMut()) {
         self.bus.batch(report);
+        self.figures().complete_until = Some(until);
     }
 
     fn subscribed(&self, count: usize, all: usize) {
@@ -324,7 +334,7 @@ impl Sink for Monitor {
 
     fn dropped(&self, intended: Time) {
         self.bus.emit_at(intended, EventKind::Dropped);
-        self.count(self.clock.now(), Counts { dropped: 1, ..Counts::default() }, None);
+        self.count(self.clock.now() - self.lag(), Counts { dropped: 1, ..Counts::default() }, None);
     }
 
     fn saturated(&self, at: Time, returned: Time, delay: Duration) {
@@ -379,6 +389,16 @@ pub(super) mod tests {
         assert!(!steady(0.91, 50.0), "a tenth failed");
         assert!(!steady(0.9, 51.0), "50 a second returned");
         assert!(!monitor.steady(second(9), window, Ratio::new(0.0), 0.0).held, "nothing succeeded");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn windows_end_where_the_reports_of_generators_do() {
+        let (_folder, monitor) = monitor();
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let mut report =
+            || (0..100).rev().for_each(|i| returns(&monitor, Time(i * 20_000_000), true));
+        monitor.batch(second(2), &mut report);
+        assert_eq!(monitor.over_last(second(5), Duration::from_secs(1)).ok, 50);
     }
 
     #[tokio::test(start_paused = true)]

@@ -114,7 +114,8 @@ impl Drill {
         let effective = pace.multiply(self.clock.now(), factor);
         self.remote.get().into_iter().for_each(|remote| remote.follow(&pace.curve()));
         self.record_rate(RateCurve::FACTOR, effective, factor);
-        self.clock.sleep_until(effective).await;
+        // Generators report their starts later.
+        self.clock.sleep_until(effective + self.monitor.lag()).await;
         let (from, before) = (self.clock.now(), pace.started());
         let deadline = effective + limit;
         let (measured, is_proven, is_empty) = loop {

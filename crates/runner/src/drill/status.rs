@@ -24,7 +24,8 @@ impl Drill {
             let pause = Duration::from_secs_f64(
                 3.0 / self.planned_rate(now, Duration::from_secs(1)).max(1e-3),
             );
-            let time = now.since(self.monitor.last_success().max(timeline.counts_from));
+            let time = (now - self.monitor.lag())
+                .since(self.monitor.last_success().max(timeline.counts_from));
             if time > pause.max(OUTAGE_MIN) { time } else { Duration::ZERO }
         });
         Status {

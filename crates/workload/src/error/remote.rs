@@ -16,6 +16,12 @@ pub enum GeneratorError {
     NoRunner { address: String, cause: String },
     #[error("generator {name} cannot start its clients: {cause}")]
     Start { name: String, cause: String },
+    #[error(
+        "the way to generator {name} and back takes {} ms, limit {} ms; that would hide \
+         violations, so run it closer to the runner",
+        .round_trip.as_millis(), .limit.as_millis()
+    )]
+    TooFar { name: String, round_trip: Duration, limit: Duration },
     #[error("lost generator {name}: {cause}")]
     Lost { name: String, cause: Box<GeneratorError> },
     #[error("cannot encrypt the connection to the runner: {0}; do both have the same token?")]

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::GeneratorError;
@@ -15,6 +15,8 @@ use super::protocol::{Answer, Batch, Order, Receiver, Report, Sender};
 use firedrill_core::runtime;
 
 const PING_PAUSE: Duration = Duration::from_millis(250);
+/// A later answer to a ping is logged.
+const LATE: Duration = Duration::from_secs(1);
 
 /// Takes a batch at its arrival.
 type Consumer = Box<dyn Fn(Batch) -> Result<(), GeneratorError> + Send>;
@@ -91,7 +93,18 @@ impl Link {
     async fn ping(&self) {
         loop {
             let (started_at, own_time) = (Instant::now(), SystemTime::now());
-            let Ok(Answer::Pong(time)) = self.ask(|id| Order::Ping { id }).await else { return };
+            let mut answer = self.ask(|id| Order::Ping { id });
+            let answer = match timeout(LATE, &mut answer).await {
+                Ok(answer) => answer,
+                Err(_) => {
+                    tracing::warn!(
+                        "generator {} does not answer; figures and guards wait for it",
+                        self.name
+                    );
+                    answer.await
+                }
+            };
+            let Ok(Answer::Pong(time)) = answer else { return };
             let round_trip = started_at.elapsed();
             let offset = time.duration_since(own_time + round_trip / 2);
             let offset = offset.map_or_else(
@@ -109,6 +122,11 @@ impl Link {
 
     pub fn loss(&self) -> Option<GeneratorError> {
         self.state.lock().loss.clone()
+    }
+
+    /// The shortest round trip so far.
+    pub fn round_trip(&self) -> Duration {
+        self.state.lock().clock.map_or(Duration::MAX, |(round_trip, _)| round_trip)
     }
 
     /// By how many seconds the generator's clock is ahead, and the largest error of that.

@@ -107,6 +107,7 @@ impl RemoteLoad {
                 Start { run, now: clock.now(), share, book: known.clone(), state: driver.clone() };
             Order::Start { id, start: Box::new(start) }
         };
+        generators.require_near().await?;
         // Batches of the previous drill may still be on their way.
         generators.links().for_each(|link| *link.consumer.lock() = None);
         generators.require(order).await?;
@@ -170,7 +171,9 @@ impl RemoteLoad {
         self.generators.send(&Order::Load { from: options.from, corners, retries });
         let mut stopped = std::pin::pin!(async {
             stop.cancelled().await;
-            (self.clock.now(), self.stop().await)
+            let ended = self.clock.now();
+            self.state.lock().merge.iter_mut().for_each(|merge| merge.end = ended);
+            (ended, self.stop().await)
         });
         let mut from = options.from;
         let (ended, summaries) = loop {
@@ -190,7 +193,9 @@ impl RemoteLoad {
                 let step = Duration::from_secs_f64(count as f64 / options.rate.per_second());
                 let missing =
                     (1..).map(|number| since + step * number).take_while(|at| *at < ended);
-                sink.batch(&mut || missing.clone().for_each(|intended| sink.dropped(intended)));
+                sink.batch(now, &mut || {
+                    missing.clone().for_each(|intended| sink.dropped(intended))
+                });
             }
         }
         sum(summaries, ended)
@@ -247,11 +252,11 @@ impl RemoteLoad {
             [state.widths.len() / 2, state.widths.len() - 1].map(|at| ms(state.widths[at]));
         let offsets = self.generators.links().filter_map(|link| {
             let (offset, error) = link.clock_offset()?;
-            Some(format!("{} {:+.1} ms ± {:.1}", link.name, offset * 1e3, ms(error)))
+            Some(format!("generator {} {:+.1} ms ± {:.1}", link.name, offset * 1e3, ms(error)))
         });
         let what = match state.collector {
             Some(_) => {
-                format!("subscribers, whose recorded times are at most {longest:.1} ms late")
+                format!("subscribers, whose reports took at most {longest:.1} ms to arrive")
             }
             None => format!(
                 "clients, which widens each operation's interval and the figures' resolution by \

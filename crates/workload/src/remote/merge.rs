@@ -14,6 +14,8 @@ pub(super) struct Merge {
     sink: Arc<dyn Sink>,
     /// For each generator, the time before which it has reported all starts.
     pub reported: Vec<Time>,
+    /// The end of the load. A generator that learns of it late drops further starts.
+    pub end: Time,
     /// In the order of their arrival, with the times of the runner.
     held: Vec<Event>,
     /// The ID, the intended and the actual start of each process's operation.
@@ -30,7 +32,14 @@ pub(super) fn latest(time: Time, sent_at: Time, arrival: Time) -> Time {
 impl Merge {
     pub fn new(sink: Arc<dyn Sink>, generators: usize) -> Merge {
         let (held, in_flight, saturation) = Default::default();
-        Merge { sink, reported: vec![Time::ZERO; generators], held, in_flight, saturation }
+        Merge {
+            sink,
+            reported: vec![Time::ZERO; generators],
+            end: Time(u64::MAX),
+            held,
+            in_flight,
+            saturation,
+        }
     }
 
     /// The time before which all starts are known.
@@ -57,7 +66,7 @@ impl Merge {
     /// Records the answers until this time, and the starts that no later answer of their process precedes.
     fn release(&mut self, until: Time) {
         let (sink, mut held) = (self.sink.clone(), std::mem::take(&mut self.held));
-        sink.batch(&mut || {
+        sink.batch(until, &mut || {
             // Starts come first, so that a live check knows each write before a read of it.
             for until in [None, Some(until)] {
                 let mut waiting = HashSet::new();
@@ -88,7 +97,8 @@ impl Merge {
                     self.sink.returned(id, intended, at.max(invoked), outcome);
                 }
             }
-            Event::Dropped(intended) => self.sink.dropped(intended),
+            Event::Dropped(intended) if intended < self.end => self.sink.dropped(intended),
+            Event::Dropped(_) => {}
             Event::Saturated(from, delay) => {
                 let (start, longest) = self.saturation.unwrap_or((from, delay));
                 self.saturation = Some((start.min(from), longest.max(delay)));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::link::Link;
@@ -16,6 +16,9 @@ use super::{GeneratorError, encryption};
 
 /// How long the generators may take to connect.
 const CONNECT_LIMIT: Duration = Duration::from_secs(180);
+/// The limit of the shortest round trip to a generator, and for how long that is measured.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(50);
+const MEASURING_TIME: Duration = Duration::from_secs(10);
 
 /// The connected generators. They serve one drill after the other, and end when this is dropped.
 pub struct Generators(Vec<(Arc<Link>, AbortOnDropHandle<()>)>);
@@ -66,6 +69,25 @@ impl Generators {
         self.links().find_map(|link| link.loss()).map_or(Ok(()), Err)
     }
 
+    /// Fails if the way to one is so long that it would hide violations.
+    pub(super) async fn require_near(&self) -> Result<(), GeneratorError> {
+        let started_at = Instant::now();
+        loop {
+            self.check()?;
+            let all = self.links().map(|link| (link.round_trip(), &link.name));
+            match all.max() {
+                Some((round_trip, name)) if round_trip > ROUND_TRIP_MAX => {
+                    if started_at.elapsed() > MEASURING_TIME && round_trip < Duration::MAX {
+                        let (name, limit) = (name.clone(), ROUND_TRIP_MAX);
+                        return Err(GeneratorError::TooFar { name, round_trip, limit });
+                    }
+                    sleep(ROUND_TRIP_MAX).await;
+                }
+                _ => return Ok(()),
+            }
+        }
+    }
+
     pub(super) fn send(&self, order: &Order) {
         self.links().for_each(|link| link.sender.send(order));
     }
@@ -91,7 +113,11 @@ async fn greet(
     address: IpAddr,
     token: &str,
 ) -> Option<(Arc<Link>, AbortOnDropHandle<()>)> {
-    let stream = timeout(SILENCE_LIMIT, encryption::accept(stream, token)).await.ok()?.ok()?;
+    let stream = timeout(SILENCE_LIMIT, encryption::accept(stream, token)).await.ok()?;
+    let refuse = |error: &_| {
+        tracing::warn!("refused {address} as a generator; does it have the token? {error}")
+    };
+    let stream = stream.inspect_err(refuse).ok()?;
     let (mut receiver, sender) = protocol::split(stream);
     Some(Link::start(receiver.next().await.ok()?, address, (receiver, sender)))
 }

@@ -96,3 +96,26 @@ fn answer_that_may_show_a_lost_generators_write_is_unknown() {
         ["0 starts", "0 at 2001: Unknown(\"lost\")", "0 starts", "0 at 9999: Unknown(\"lost\")"];
     assert_eq!(*lines.0.lock(), expected);
 }
+
+#[tokio::test]
+async fn distant_generator_is_refused() {
+    let [runner, relay] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0"));
+    let (runner, relay) = (runner.await.unwrap(), relay.await.unwrap());
+    let [to, address] = [&runner, &relay].map(|one| one.local_addr().unwrap().to_string());
+    tokio::spawn(async move {
+        let (mut a, mut b) = (relay.accept().await?.0, TcpStream::connect(to).await?);
+        let ((mut from_a, mut to_a), (mut from_b, mut to_b)) = (a.split(), b.split());
+        let slowly = async {
+            let mut bytes = vec![];
+            while from_a.read_buf(&mut bytes).await? > 0 {
+                tokio::time::sleep(std::time::Duration::from_millis(60)).await;
+                to_b.write_all(&std::mem::take(&mut bytes)).await?;
+            }
+            std::io::Result::Ok(())
+        };
+        tokio::try_join!(slowly, tokio::io::copy(&mut from_b, &mut to_a))
+    });
+    tokio::spawn(async move { serve(&address, "token", "far", &factory).await });
+    let all = Generators::accept(runner, 1, "token").await.unwrap();
+    assert!(matches!(all.require_near().await, Err(GeneratorError::TooFar { .. })));
+}
