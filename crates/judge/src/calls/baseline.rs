@@ -4,13 +4,13 @@
 //! number for any other time is then exact. Otherwise it is an average, with the error of a random count
 //! and that of its bursts. Calls may follow their operations with a delay.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 use super::Facts;
 use super::measures::Expected;
 use crate::load::Point;
-use firedrill_record::history::calls::{DependencyCall, value_of};
+use firedrill_record::history::calls::value_of;
 use firedrill_record::history::{Operation, Time};
 
 /// How long after the start of its operation a call may come, without counting as an irregularity.
@@ -27,8 +27,26 @@ pub(super) struct Baseline {
     factor: f64,
     /// The number of calls from which the factor is estimated. `None`: it is exact.
     sample: Option<f64>,
-    /// By how many calls the steady state was ahead of the average or behind it, at most.
-    burst: f64,
+    /// The share of the steady state's operations whose calls may still have been waiting at its end, as in an outbox.
+    waiting_share: f64,
+    /// The number of these operations.
+    waiting: f64,
+    /// The first call for each write, if each call has one write and each write one call in the steady state. Sorted.
+    first_calls: Vec<Time>,
+}
+
+fn first_calls(facts: &Facts) -> Vec<Time> {
+    let (mut seen, mut all) = (HashSet::new(), vec![]);
+    for call in facts.between(facts.load.started_at, facts.ended) {
+        match &call.values[..] {
+            [value] if seen.insert(value) => all.push(call.at),
+            // The calls for the trial before the load have no value.
+            [] if all.is_empty() => {}
+            [_] if call.at >= facts.load.first_fault => {}
+            _ => return vec![],
+        }
+    }
+    all
 }
 
 /// The least time from an operation to its call. Without values, only the start of the load shows it.
@@ -100,21 +118,16 @@ impl Baseline {
                 (operation.invoked + delay, operation.returned.unwrap_or(facts.ended) + delay)
             })
             .collect();
-        let deviation = |(before, call): (usize, &&DependencyCall)| {
-            (before as f64 - factor * bits.partition_point(|(at, _)| *at <= call.at) as f64).abs()
-        };
-        let burst = calls
-            .iter()
-            .enumerate()
-            .filter(|_| sample.is_some())
-            .map(deviation)
-            .fold(0.0, f64::max);
-        (!calls.is_empty() && !steady.is_empty()).then_some(Baseline {
-            causes,
-            factor,
-            sample,
-            burst,
-        })
+        let times = Vec::from_iter(
+            [from + delay].into_iter().chain(calls.iter().map(|call| call.at)).chain([to]),
+        );
+        let pause =
+            times.windows(2).map(|pair| pair[1].since(pair[0])).max().filter(|_| sample.is_some());
+        let waiting =
+            bits.iter().filter(|(at, _)| *at + pause.unwrap_or_default() >= to).count() as f64;
+        let (waiting_share, first_calls) = (waiting / steady.len() as f64, first_calls(facts));
+        let baseline = Baseline { causes, factor, sample, waiting_share, waiting, first_calls };
+        (!calls.is_empty() && waiting_share < 1.0).then_some(baseline)
     }
 
     /// Whether the number of calls follows from the operations.
@@ -132,6 +145,14 @@ impl Baseline {
         let error = self
             .sample
             .map_or(1.0, |sample| 1.0 + 2.0 * (1.0 / sample + 1.0 / middle.max(1.0)).sqrt());
-        Expected { low: middle / error, middle, high: middle * error + self.burst }
+        let high = (middle * error + self.factor * self.waiting) / (1.0 - self.waiting_share);
+        let [before, until] =
+            [from, to].map(|time| self.first_calls.partition_point(|at| *at < time));
+        let least = until.saturating_sub(before) as f64;
+        Expected {
+            low: (middle / error).max(least),
+            middle: middle.max(least),
+            high: high.max(least),
+        }
     }
 }

@@ -91,6 +91,8 @@ fn hidden_duplicates(facts: &Facts, writes: &[Write]) -> Option<Doubt> {
         HashMap::<_, _>::from_iter(last).values().any(|call| call.has_lost_answer());
     let is_short = Window::all(&facts.run.record)
         .any(|window| facts.ended.since(window.end()) < facts.check.observation(has_lost_answers));
+    let is_recent = |write: &Write| facts.ended < write.operation.invoked + facts.check.within();
+    let is_short = is_short || writes.iter().any(is_recent);
     facts
         .doubt(facts.load.started_at, facts.ended)
         .or_else(|| unanswered.then(|| (Code::CallsMissed, text::UNANSWERED.into())))

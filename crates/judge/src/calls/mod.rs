@@ -90,12 +90,15 @@ impl CallsCheck {
     /// For how long after the last heal the calls must be observed. `has_lost_answers`: a caller has not yet repeated a
     /// call whose answer was lost. Its backoff may be longer than `within`.
     pub fn observation(&self, has_lost_answers: bool) -> Duration {
-        let forbids_duplicates = self.guarantee != Some(DeliveryGuarantee::AtLeastOnce);
-        if has_lost_answers && forbids_duplicates {
-            self.within().max(BACKOFF_MAX)
-        } else {
-            self.within()
+        match has_lost_answers && self.forbids_duplicates() {
+            true => self.within().max(BACKOFF_MAX),
+            false => self.within(),
         }
+    }
+
+    /// Whether a further call for a write would fail it, so that even the last write must be observed for `within`.
+    pub fn forbids_duplicates(&self) -> bool {
+        self.guarantee.is_some_and(|guarantee| guarantee != DeliveryGuarantee::AtLeastOnce)
     }
 
     /// Whether it judges this call.

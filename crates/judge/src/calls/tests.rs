@@ -52,6 +52,13 @@ pub(crate) fn all() -> Vec<Finding> {
     let validations =
         run(&[(0.0, 200)], |call, _| (call.hash, call.paths) = (1, vec!["/a".into()]));
     validated.calls.facts.extend(validations.calls.facts);
+    let flushed = |has_values: bool| {
+        run(&[(0.0, 200)], |call, _| {
+            call.at = ms((call.at.as_secs_f64() / 2.8).floor() * 2_800.0 + 2_750.0);
+            (call.ended, call.values) =
+                (call.at, if has_values { call.values.clone() } else { vec![] });
+        })
+    };
     let mut mentioned = plain(&retried);
     let second = run(&[], |call, _| call.hash = 1).calls.facts.swap_remove(7);
     mentioned.calls.facts.push(second);
@@ -60,6 +67,8 @@ pub(crate) fn all() -> Vec<Finding> {
     });
     vec![
         judge(once, &mentioned),
+        judge(r#""at_most": "1.5x""#, &flushed(true)),
+        judge(r#""at_most": "1.5x""#, &flushed(false)),
         judge(r#""at_most": "1.5x""#, &delayed),
         judge(once, &plain(&retried)),
         judge(once, &plain(&[(0.0, 503)])),
@@ -83,13 +92,15 @@ pub(crate) fn all() -> Vec<Finding> {
 fn each_caller_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
+    calls-unreadable: a write can cause several different calls, so a lost or repeated one would not show; select one with `path`, or let each write have one recipient
+    ok: 1.00x the calls of the steady state during fault 1: kill n1: 80 in place of 80, limit 1.5x
     ok: each of 100 acknowledged writes had one accepted call within 10s
     lost-call: of 100 acknowledged writes, 10 had no accepted call within 10s
     duplicate-call: of 100 acknowledged writes, 10 had several accepted calls
     ok: of 100 acknowledged writes, 10 had several accepted calls, which the guarantee allows
-    too-short: the drill ended before `within` had passed
+    too-short: the drill ended while a call could still come
     calls-missed: n1 may have made calls after its start, before firedrill could see them; move the faults that restart it to a drill without `calls`
-    calls-unreadable: even without a fault, a write causes several different calls, so a lost or repeated one would not show; select one of them with `path`
+    calls-unreadable: a write can cause several different calls, so a lost or repeated one would not show; select one with `path`, or let each write have one recipient
     ok: each of 100 acknowledged writes had one accepted call within 10s
     calls-unreadable: a call had the value of a write more often than any call before the faults; check whether the caller adds a write to a batch twice
     ok: of 10 calls that were told to wait, 10 came again, all after the wait

@@ -15,7 +15,7 @@ pub const EXAMPLES_MAX: usize = 10;
 
 pub const NONE_INJECTED: &str = "no fault was injected";
 pub const ALIKE: &str = "no call could be recognized as the repetition of another, so an early one \
-    would not show; set `idempotency_key` to a header or field that a retry keeps";
+    would not show; set `path`, or `idempotency_key` to a header or field that a retry keeps";
 pub const UNANSWERED: &str = "a call reached the dependency, and ended before its answer, so it is \
     unknown whether the dependency carried it out; use `lose: answer`, which waits for that";
 pub const ENDED_EARLY: &str = "the drill ended while a call could still come";
@@ -119,7 +119,11 @@ pub fn amplification(period: &Period, limit: f64, code: Code) -> String {
     let Period { calls, expected, fault, is_after } = period;
     let [factor, low, high] =
         [expected.middle, expected.high, expected.low].map(|expected| period.factor(expected));
-    let when = format!("{} {}", if *is_after { "after" } else { "during" }, describe::fault(fault));
+    let when = format!(
+        "{} {}",
+        if *is_after { "after" } else { "during and after" },
+        describe::fault(fault)
+    );
     match code {
         Code::TooUncertain => format!(
             "between {low:.1}x and {high:.1}x the calls of the steady state {when}, limit \
@@ -140,7 +144,7 @@ fn wait(call: &DependencyCall) -> String {
 pub fn too_early(early: usize, all: usize, (told, next): &Retry) -> String {
     let waited = millis(next.at.since(told.ended).as_secs_f64() * 1e3);
     format!(
-        "{early} of {} that were told to wait came again too early: the first at {}, after \
+        "{early} of {} that had to wait came again too early: the first at {}, after \
          {waited} in place of {}",
         count(all, "call"),
         next.at,
@@ -172,8 +176,8 @@ pub fn nobody_told(to: &str, is_short: bool) -> String {
 pub fn waited(told: usize, retries: usize) -> String {
     let told = count(told, "call");
     match retries {
-        0 => format!("none of {told} that were told to wait was repeated during its wait"),
-        _ => format!("of {told} that were told to wait, {retries} came again, all after the wait"),
+        0 => format!("{told} had to wait, and none was repeated during its wait"),
+        _ => format!("{told} had to wait, and {retries} came again, all after the wait"),
     }
 }
 

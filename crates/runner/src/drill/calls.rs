@@ -138,7 +138,8 @@ impl Drill {
             let accepted = accepted.entry(position).or_default();
             let has_all = values.iter().all(|value| accepted.contains_key(value));
             let after_heal = check.observation(accepted.values().any(|is_lost| *is_lost));
-            now <= healed.filter(|_| has_all).unwrap_or(ended) + check.within()
+            now <= healed.filter(|_| has_all && !check.forbids_duplicates()).unwrap_or(ended)
+                + check.within()
                 || healed.is_some_and(|healed| now <= healed + after_heal)
         };
         while waits

@@ -35,6 +35,8 @@ pub enum Defect {
     NoRetryAfterValidation,
     /// Some writes have a second recipient, whose call is not repeated.
     NoRetryForSecondRecipient,
+    /// It sends the calls for the last writes again, when the load is over.
+    LateDuplicate,
     /// It repeats a call with the value twice in it.
     TwiceInBatch,
     NoRetry,
@@ -43,7 +45,8 @@ pub enum Defect {
     SameKeyForAll,
 }
 
-pub const DEFECTS: [Defect; 11] = [
+pub const DEFECTS: [Defect; 12] = [
+    Defect::LateDuplicate,
     Defect::NoRetryForSecondRecipient,
     Defect::RetriesJustTooEarly,
     Defect::LateRetryWithNewKey,
@@ -97,9 +100,11 @@ impl State {
             self.attempts += 1;
             let key = match setup.defect {
                 Some(Defect::NoKey) => None,
-                Some(Defect::NewKeyForEachAttempt | Defect::LateRetryWithNewKey) => {
-                    Some(self.attempts)
-                }
+                Some(
+                    Defect::NewKeyForEachAttempt
+                    | Defect::LateRetryWithNewKey
+                    | Defect::LateDuplicate,
+                ) => Some(self.attempts),
                 Some(Defect::SameKeyForAll) => Some(0),
                 _ => Some(write),
             };
@@ -144,6 +149,14 @@ impl State {
                     self.counts[write as usize] +=
                         copies as usize * usize::from(key.is_none_or(|key| self.keys.insert(key)));
                 }
+            }
+            let is_last = at as Millis > FAULT_AT + setup.length + 4_000.0;
+            if setup.defect == Some(Defect::LateDuplicate)
+                && setup.has_values
+                && is_last
+                && !is_retry
+            {
+                self.queue.insert((at + 8_000, write), value.clone());
             }
             let pause = match setup.defect {
                 Some(Defect::RetriesWithoutPause) => 100.0,
