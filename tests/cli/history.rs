@@ -143,6 +143,9 @@ fn regression_is_judged_with_the_copy_of_its_baseline() {
     let home = Home::new();
     let gated =
         SHORT.replace("checks: [", "checks: [{regression: {baseline: b.json, latency: 10%}}, ");
+    // Time-outs and dropped operations would leave the latency open.
+    let gated =
+        gated.replace("timeout: 500ms", "timeout: 20s").replace("workers: 10", "workers: 300");
     home.write("drills/s.yaml", &gated);
     home.run("plan drills/s.yaml")
         .expect(2, &["s.yaml:8:", "firedrill baseline RUN... -o drills/b.json"]);

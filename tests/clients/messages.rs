@@ -187,7 +187,7 @@ fn too_many_subscribers_for_the_limit_of_files_are_refused() {
 fn interrupted_drill_gives_no_verdict_on_delivery() {
     let home = Home::new();
     home.write("s.yaml", &scenario("correct", EVENTS, "{delivery: {within: 1h}}"));
-    let mut drill = home.start("run s.yaml");
+    let mut drill = home.start("run -v s.yaml");
     drill.wait_for("waiting for the last messages");
     drill.interrupt().expect(3, &["before the subscribers were drained"]);
     home.assert_nothing_left();

@@ -101,7 +101,7 @@ fn endless_retries_are_a_storm() {
         return;
     };
     run(&home, "s.yaml", &[&defect("endless-retries")]).expect(1, &[]);
-    assert_case(&home, "calls to users", "too-many-calls", "during fault 1");
+    assert_case(&home, "calls to users", "too-many-calls", "during and after fault 1");
 }
 
 #[test]

@@ -93,7 +93,9 @@ fn each_caller_has_its_verdict() {
     let lines = all().into_iter().map(|finding| format!("{}: {}", finding.code, finding.summary));
     insta::assert_snapshot!(Vec::from_iter(lines).join("\n"), @r"
     calls-unreadable: a write can cause several different calls, so a lost or repeated one would not show; select one with `path`, or let each write have one recipient
-    ok: 1.00x the calls of the steady state during fault 1: kill n1: 80 in place of 80, limit 1.5x
+    ok: 1.00x the calls of the steady state during and after fault 1: kill n1: 28 in place of 28, limit 1.5x
+    too-uncertain: between 0.0x and 3.5x the calls of the steady state during and after fault 1: kill n1, limit 1.5x; a higher rate, or a longer time before the fault, narrows that
+    ok: 1.00x the calls of the steady state during and after fault 1: kill n1: 80 in place of 80, limit 1.5x
     ok: each of 100 acknowledged writes had one accepted call within 10s
     lost-call: of 100 acknowledged writes, 10 had no accepted call within 10s
     duplicate-call: of 100 acknowledged writes, 10 had several accepted calls
@@ -103,11 +105,11 @@ fn each_caller_has_its_verdict() {
     calls-unreadable: a write can cause several different calls, so a lost or repeated one would not show; select one with `path`, or let each write have one recipient
     ok: each of 100 acknowledged writes had one accepted call within 10s
     calls-unreadable: a call had the value of a write more often than any call before the faults; check whether the caller adds a write to a batch twice
-    ok: of 10 calls that were told to wait, 10 came again, all after the wait
-    retried-too-early: 10 of 10 calls that were told to wait came again too early: the first at 5.950 s, after 950 ms in place of 1.000 s
-    too-uncertain: no call could be recognized as the repetition of another, so an early one would not show; set `idempotency_key` to a header or field that a retry keeps
-    ok: none of 10 calls that were told to wait was repeated during its wait
+    ok: 10 calls had to wait, and 10 came again, all after the wait
+    retried-too-early: 10 of 10 calls that had to wait came again too early: the first at 5.950 s, after 950 ms in place of 1.000 s
+    too-uncertain: no call could be recognized as the repetition of another, so an early one would not show; set `path`, or `idempotency_key` to a header or field that a retry keeps
+    ok: 10 calls had to wait, and none was repeated during its wait
     no-calls: no answer of push told a caller to wait; give a fault `status: 429` and `headers: {Retry-After: 2}`
-    too-many-calls: 3.64x the calls of the steady state during fault 1: kill n1: 40 in place of 11, limit 3x
+    too-many-calls: 3.64x the calls of the steady state during and after fault 1: kill n1: 40 in place of 11, limit 3x
     ");
 }

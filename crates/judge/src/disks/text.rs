@@ -16,7 +16,7 @@ pub const NOTHING_WRITTEN: &str = "the nodes wrote no data to their disks under 
                                    loss could discard none; let them keep their data in `{data}`, \
                                    or in a volume of their own";
 
-pub const OTHER_SYNCS: &str = "data kept reaching the disks while firedrill held back the nodes' \
+pub const OTHER_SYNCS: &str = "data kept reaching the disks while firedrill held back \
     syncs, as with io_uring or AIO, so a sync that follows its answer would go unnoticed; cut the \
     power during a `disk-stall`, which holds back these syncs, too";
 
