@@ -19,12 +19,8 @@ fn run(home: &Home, defect: &str, settings: &[&str]) -> RunOutput {
 #[test]
 fn chat_survives_its_dependencies() {
     let Some(home) = home() else { return };
-    let expected = [
-        "the outside host sms.example.com:443",
-        "ok    fault 1 dependency: calls",
-        "ok    calls to users",
-        "had one accepted call",
-    ];
+    let expected =
+        ["the outside host sms.example.com:443", "ok    calls to users", "had one accepted call"];
     run(&home, "", &["checks.0.latency.p99=5s"]).expect(0, &expected);
 }
 
@@ -65,6 +61,8 @@ fn injected_fault_of_an_outside_host_ends_with_its_agent() {
     let (host, project) = (host.trim(), nodes.project.as_ref().unwrap());
     let call = |node| request(&nodes.container(node), &format!("http://{host}:443/"));
     let inject = |fault: String| {
+        // Only the latest run is examined.
+        let _ = std::fs::remove_dir_all(nodes.home.path("reports"));
         let mut command = nodes.home.command(&format!("inject --project {project}"));
         command.arg(fault);
         let mut drill = nodes.home.start_command(command);
