@@ -99,7 +99,7 @@ fn lost_generator_is_inconclusive_and_a_lost_runner_ends_the_others() {
     home.assert_nothing_left();
 }
 
-/// Runs a scenario with generators, and returns its result.
+/// Runs a scenario with generators, and returns its result, with the length of the load as `load_s`.
 fn run(scenario: &str, count: usize, code: i32, expected: &[&str]) -> Value {
     let home = Home::new();
     home.write("s.yaml", scenario);
@@ -107,7 +107,11 @@ fn run(scenario: &str, count: usize, code: i32, expected: &[&str]) -> Value {
     runner.end().expect(code, expected);
     generators.into_iter().for_each(|generator| drop(generator.end().expect(0, &[])));
     let report = std::fs::read(home.run_folder().join("report.json")).unwrap();
-    serde_json::from_slice::<Value>(&report).unwrap()["runs"][0].take()
+    let mut result = serde_json::from_slice::<Value>(&report).unwrap()["runs"][0].take();
+    let history = home.run_folder().join("history.jsonl.zst");
+    let load = firedrill::history::file::read(&history).unwrap().load.unwrap();
+    result["load_s"] = load.ended.unwrap().since(load.began).as_secs_f64().into();
+    result
 }
 
 const FAILOVER: &str = "name: spread
@@ -172,7 +176,8 @@ mod long {
             let result = run(&scenario, count, 0, &["ok    linearizable", "ok    lost-writes"]);
             let (operations, figures) = (&result["operations"], &result["key_figures"]["values"]);
             let due = ["invoked", "dropped"].map(|name| operations[name].as_f64().unwrap());
-            assert!((due[0] + due[1] - 8.0 * 400.0).abs() < 200.0, "{operations}");
+            let planned = 400.0 * result["load_s"].as_f64().unwrap();
+            assert!((due[0] + due[1] - planned).abs() < 0.05 * planned, "{operations}");
             println!("{count}: {due:?} {figures}");
         }
     }

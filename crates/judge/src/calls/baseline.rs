@@ -17,8 +17,10 @@ use firedrill_record::history::{Operation, Time};
 const LAG: Duration = Duration::from_millis(100);
 /// All combinations of up to this many kinds of operations are tried.
 const KINDS_MAX: usize = 8;
-/// The fewest calls from which a fixed number follows.
-const CALLS_MIN: usize = 10;
+/// The fewest operations from which a fixed number follows, and by how many calls they may miss it. Otherwise a rare
+/// kind of operation with a high factor would fit by chance.
+const OPERATIONS_MIN: usize = 10;
+const ERROR_MAX: f64 = 2.0;
 
 pub(super) struct Baseline {
     /// The operations that cause calls: their starts, and the times of their outcomes. Sorted.
@@ -103,7 +105,7 @@ impl Baseline {
                 (before as f64 - owed(at)).max(owed(at - LAG) - factor - before as f64)
             };
             let error = times.enumerate().map(error).fold(0.0, f64::max);
-            (factor >= 1.0 && error <= factor && calls.len() >= CALLS_MIN)
+            (factor >= 1.0 && error <= factor.min(ERROR_MAX) && starts.len() >= OPERATIONS_MIN)
                 .then_some((error, mask, factor))
         };
         let fits = (1..1 << kinds.len().min(KINDS_MAX)).filter_map(fit);
