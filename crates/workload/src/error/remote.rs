@@ -28,6 +28,12 @@ pub enum GeneratorError {
     Handshake(String),
     #[error("its clock has jumped, or runs more than 0.1% faster than the runner's")]
     FastClock,
+    #[error(
+        "its reports keep taking more than {} ms, which would hide violations; run it closer to \
+         the runner, or lower `rate`",
+        .0.as_millis()
+    )]
+    SlowLink(Duration),
     #[error("the connection ended")]
     Closed,
     #[error("no message for {} s", .0.as_secs())]

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::backlog::Backlog;
 use super::generator::batch_period;
 use super::merge::{Merge, latest};
 use super::protocol::{Answer, Batch, Order, Start};
@@ -41,7 +42,8 @@ struct State {
     merge: Option<Merge>,
     pace: Option<Arc<Pace>>,
     collector: Option<Collector>,
-    /// The latest batch of each generator.
+    backlogs: Vec<Backlog>,
+    /// The latest recorded batch of each generator.
     latest: Vec<Receipt>,
     /// The longest delay of the clients in the current interval.
     delay: Duration,
@@ -58,6 +60,27 @@ struct Receipt {
 }
 
 impl State {
+    fn receive(
+        &mut self,
+        generator: usize,
+        batch: Batch,
+        arrival: Time,
+    ) -> Result<(), GeneratorError> {
+        for (batch, arrival) in self.backlogs[generator].add(batch, arrival)? {
+            self.add(generator, batch, arrival);
+        }
+        Ok(())
+    }
+
+    /// Adds the late batches that still wait for a prompt one.
+    fn add_backlogs(&mut self) {
+        for generator in 0..self.backlogs.len() {
+            for (batch, arrival) in self.backlogs[generator].take() {
+                self.add(generator, batch, arrival);
+            }
+        }
+    }
+
     fn add(&mut self, generator: usize, mut batch: Batch, arrival: Time) {
         let Batch { sent_at, started, .. } = batch;
         let before =
@@ -112,7 +135,8 @@ impl RemoteLoad {
         generators.links().for_each(|link| *link.consumer.lock() = None);
         generators.require(order).await?;
         let latest = vec![Receipt { arrival: clock.now(), ..Receipt::default() }; count];
-        let state = Arc::new(Mutex::new(State { latest, ..State::default() }));
+        let backlogs = (0..count).map(|_| Backlog::default()).collect();
+        let state = Arc::new(Mutex::new(State { backlogs, latest, ..State::default() }));
         for (index, link) in generators.links().enumerate() {
             let state = Arc::downgrade(&state);
             *link.consumer.lock() = Some(Box::new(move |batch| {
@@ -120,10 +144,7 @@ impl RemoteLoad {
                 if batch.earliest > arrival {
                     return Err(GeneratorError::FastClock);
                 }
-                if let Some(state) = state.upgrade() {
-                    state.lock().add(index, batch, arrival);
-                }
-                Ok(())
+                state.upgrade().map_or(Ok(()), |state| state.lock().receive(index, batch, arrival))
             }));
         }
         let all = generators.clone();
@@ -223,7 +244,9 @@ impl RemoteLoad {
             self.local.merge(state);
             summary.map(|summary| *summary)
         };
-        answers.await.into_iter().filter_map(summary).collect()
+        let summaries = answers.await.into_iter().filter_map(summary).collect();
+        self.state.lock().add_backlogs();
+        summaries
     }
 
     /// Changes the planned rate.

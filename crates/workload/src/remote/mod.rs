@@ -21,6 +21,7 @@
 //!
 //! Rejected: an engine in the runner that sends each call. That takes the runner half as long as the request itself.
 
+mod backlog;
 mod encryption;
 mod generator;
 mod link;
