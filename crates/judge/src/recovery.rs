@@ -46,6 +46,7 @@ struct FaultResult<'a> {
     outcome: RecoveryOutcome<'a>,
     /// The kind of operation that was the last to come back, if it came later than the load as a whole.
     lagging: Option<String>,
+    since: Since,
     /// The time from which the outcome counts.
     origin: Time,
     /// The fault whose heal came before any sign that service was back.
@@ -185,6 +186,7 @@ impl Recovery {
             code,
             outcome,
             lagging: None,
+            since: self.0.from,
             origin: Time::ZERO,
             helped_by: None,
             partial: None,

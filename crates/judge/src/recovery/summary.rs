@@ -7,11 +7,10 @@ use crate::{Finding, claim};
 
 impl Recovery {
     pub(super) fn summarize(&self, results: Vec<FaultResult>) -> Finding {
-        let within = self.0.within;
         let worst = results.iter().max_by_key(|result| result.recovery());
         let (code, deciding) = claim::combine(&results, |result| result.code);
         let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
-        let summary = text::summary(deciding, worst, after_heal, within);
+        let summary = text::summary(deciding, worst, after_heal, &self.0);
         let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
         if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
             finding = finding

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{AfterHeal, FaultResult, RecoveryOutcome, Uncertainty, millis};
+use crate::spec::{self, Since};
 use crate::{Code, describe};
 use firedrill_record::quantity::Span;
 
@@ -36,21 +37,30 @@ pub fn summary(
     deciding: Option<&FaultResult>,
     worst: Option<&FaultResult>,
     after_heal: Option<Duration>,
-    within: Span,
+    &spec::Recovery { within, from, .. }: &spec::Recovery,
 ) -> String {
+    let name = figure_name(from);
     match (deciding, worst.map(|result| &result.outcome)) {
         (Some(result), _) => format!("{}, allowed {within}{}", line(result), doubt(result, within)),
         (None, Some(RecoveryOutcome::AtMost { elapsed, .. })) => {
-            format!("recovery at most {}, allowed {within}", ms(*elapsed))
+            format!("{name} at most {}, allowed {within}", ms(*elapsed))
         }
         (None, Some(RecoveryOutcome::Back { elapsed, resolution, .. })) => {
             let after = after_heal.filter(|after| *after > *elapsed + *resolution + NOTICEABLE);
             let after = after.map(|after| format!(", after a heal {}", ms(after)));
             let (elapsed, resolution, after) =
                 (ms(*elapsed), ms(*resolution), after.unwrap_or_default());
-            format!("recovery {elapsed} \u{b1} {resolution}{after}, allowed {within}")
+            format!("{name} {elapsed} \u{b1} {resolution}{after}, allowed {within}")
         }
         (None, _) => format!("recovery within {within}"),
+    }
+}
+
+/// The name of the figure, as on the page of a run.
+fn figure_name(since: Since) -> &'static str {
+    match since {
+        Since::Injection => "outage",
+        Since::Heal => "recovery",
     }
 }
 
@@ -83,6 +93,7 @@ pub fn evidence(result: &FaultResult) -> String {
 }
 
 fn line(result: &FaultResult) -> String {
+    let name = figure_name(result.since);
     let of_kind = result.lagging.as_ref().map(|kind| format!(" for {kind}")).unwrap_or_default();
     let outcome = match &result.outcome {
         RecoveryOutcome::NoStart(reason) => reason.to_string(),
@@ -109,9 +120,9 @@ fn line(result: &FaultResult) -> String {
                 }
                 None => String::new(),
             };
-            format!("recovery {} \u{b1} {}{of_kind}{uncertainty}", ms(*elapsed), ms(*resolution))
+            format!("{name} {} \u{b1} {}{of_kind}{uncertainty}", ms(*elapsed), ms(*resolution))
         }
-        RecoveryOutcome::AtMost { elapsed, .. } => format!("recovery at most {}", ms(*elapsed)),
+        RecoveryOutcome::AtMost { elapsed, .. } => format!("{name} at most {}", ms(*elapsed)),
         RecoveryOutcome::NotBack { waited, before_fault, last_bad } => {
             let end = if *before_fault { "the next fault began" } else { "the load ended" };
             let last = match result.lagging {

@@ -167,7 +167,7 @@ impl RegressionCheck {
         }
         all.sort_by_key(|comparison| std::cmp::Reverse(comparison.code().verdict()));
         let code = all.first().map_or(Code::BaselineUnusable, Comparison::code);
-        let mut finding = Finding::new(code, text::summary(&all));
+        let mut finding = Finding::new(code, text::summary(&all, figures));
         finding.object = all.first().filter(|_| code != Code::Ok).map(|c| c.metric.name().into());
         for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
             if let Outcome::Measured { figure, median, .. } = comparison.outcome {
@@ -176,7 +176,7 @@ impl RegressionCheck {
                 finding = finding.with_figure(format!("baseline_{name}"), median);
             }
         }
-        finding.with_evidence(all.iter().map(text::describe))
+        finding.with_evidence(all.iter().map(|comparison| text::describe(comparison, figures)))
     }
 
     fn tolerances(&self, baseline: &Baseline) -> Vec<(Metric, Ratio)> {

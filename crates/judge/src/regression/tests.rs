@@ -48,16 +48,16 @@ pub(crate) fn all() -> Vec<Finding> {
 fn findings_are_described() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
     insta::assert_snapshot!(lines.collect::<String>(), @r"
-    ok: none beyond tolerance and noise: recovery 1.22 s (baseline 1 s)
-    regression: recovery 1.23 s, limit 1.22 s with 20%, noise and resolution; baseline 1 s (3 runs)
-    regression: recovery not complete after 5 s, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs)
-    too-short: recovery not complete after 500 ms, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs); the drill ended too early to tell: raise `recover`
-    too-uncertain: recovery 2 s, limit 3.03 s with 20%, noise and resolution; baseline 600 ms (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
-    too-uncertain: recovery 2 s, tolerance 20%; baseline 1 s (1 run); it may be worse, but noise hides that: use five or more runs for the baseline
-    too-uncertain: recovery 0 ms, limit 6.21 s with 20%, noise and resolution; baseline 1 s (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
+    ok: none beyond tolerance and noise: outage 1.22 s (baseline 1 s)
+    regression: outage 1.23 s, limit 1.22 s with 20%, noise and resolution; baseline 1 s (3 runs)
+    regression: outage not complete after 5 s, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs)
+    too-short: outage not complete after 500 ms, limit 1.21 s with 20%, noise and resolution; baseline 1 s (3 runs); the drill ended too early to tell: raise `recover`
+    too-uncertain: outage 2 s, limit 3.03 s with 20%, noise and resolution; baseline 600 ms (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
+    too-uncertain: outage 2 s, tolerance 20%; baseline 1 s (1 run); it may be worse, but noise hides that: use five or more runs for the baseline
+    too-uncertain: outage 0 ms, limit 6.21 s with 20%, noise and resolution; baseline 1 s (3 runs); it may be worse, but noise hides that: use five or more runs for the baseline
     baseline-unusable: this run has target `docker`, but the baseline has `local`; write a new one with `firedrill baseline RUN... -o b.json`
     undecided: the drill is inconclusive, so its figures are not compared
-    undecided: this run has no figure for recovery
+    undecided: this run has no figure for outage
     baseline-unusable: the baseline has no figure for latency p50
     baseline-unusable: the run has no copy of the baseline b.json; name a scenario that has it: --scenario
     ");

@@ -2,6 +2,7 @@
 
 use super::{Comparison, Noise, Outcome};
 use crate::describe::count;
+use crate::figures::KeyFigures;
 use crate::{Code, Verdict};
 
 pub(super) const NOT_COMPARABLE: &str =
@@ -19,23 +20,27 @@ pub(super) fn mismatch(file: &str, [name, here, there]: [&str; 3]) -> String {
 }
 
 /// `all` is sorted, the worst first.
-pub(super) fn summary(all: &[Comparison]) -> String {
+pub(super) fn summary(all: &[Comparison], run: &KeyFigures) -> String {
     let Some(first) = all.first() else {
         return "the baseline has neither a recovery time nor a latency".into();
     };
     if first.code().verdict() != Verdict::Pass {
-        return describe(first);
+        return describe(first, run);
     }
     let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
         let Outcome::Measured { figure, median, .. } = outcome else { return None };
         let (value, median) = (metric.format(figure.value), metric.format(*median));
-        Some(format!("{} {value} (baseline {median})", metric.label()))
+        Some(format!("{} {value} (baseline {median})", run.label(*metric)))
     });
     format!("none beyond tolerance and noise: {}", figures.collect::<Vec<_>>().join(", "))
 }
 
-pub(super) fn describe(Comparison { metric, fault, tolerance, outcome }: &Comparison) -> String {
-    let label = fault.map_or(metric.label().into(), |number| format!("fault {number}: recovery"));
+pub(super) fn describe(
+    Comparison { metric, fault, tolerance, outcome }: &Comparison,
+    run: &KeyFigures,
+) -> String {
+    let name = run.label(*metric);
+    let label = fault.map_or(name.into(), |number| format!("fault {number}: {name}"));
     let Outcome::Measured { figure, median, runs, limit, code, noise } = outcome else {
         return match outcome {
             Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),

@@ -169,16 +169,16 @@ fn recoveries() -> Vec<Finding> {
 
 #[test]
 fn recovery_is_described() {
-    insta::assert_snapshot!(summaries(&recoveries()), @r#"
-    ok: recovery 1.000 s ± 12 ms, allowed 5s
-    recovery-too-slow: fault 1: kill n1: recovery 1.500 s ± 12 ms, allowed 1s
-    too-uncertain: fault 1: kill n1: recovery 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution; after the heal 0.0 ms, allowed 1s
-    too-uncertain: fault 1: kill n1: recovery 400 ms ± 2.012 s, too uncertain for a verdict, because the injection took 2.000 s; after the heal 0.0 ms, allowed 1s
+    insta::assert_snapshot!(summaries(&recoveries()), @r"
+    ok: outage 1.000 s ± 12 ms, allowed 5s
+    recovery-too-slow: fault 1: kill n1: outage 1.500 s ± 12 ms, allowed 1s
+    too-uncertain: fault 1: kill n1: outage 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution; after the heal 0.0 ms, allowed 1s
+    too-uncertain: fault 1: kill n1: outage 400 ms ± 2.012 s, too uncertain for a verdict, because the injection took 2.000 s; after the heal 0.0 ms, allowed 1s
     not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
     too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
     no-fault: no fault in the plan: nothing to recover from
-    ended-by-heal: fault 1: kill n1: recovery 3.500 s ± 12 ms, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
-    "#);
+    ended-by-heal: fault 1: kill n1: outage 3.500 s ± 12 ms, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+    ");
 }
 
 fn redundancy_findings() -> Vec<Finding> {

@@ -122,11 +122,11 @@ fn recorded_histories_are_described() {
     queue--taken-from-where-nothing-was-put
         element 7 of k0 was taken, and never enqueued
     recovery--back-too-late
-        fault 1: kill n1: recovery 1.240 s ± 22 ms; after the heal 0.0 ms, allowed 1s
+        fault 1: kill n1: outage 1.240 s ± 22 ms; after the heal 0.0 ms, allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: recovery 3.020 s ± 22 ms, allowed 2s
+        fault 1: kill n1: outage 3.020 s ± 22 ms, allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
-        fault 1: kill n1: recovery 500 ms ± 22 ms; after the heal 2.500 s, allowed 2s
+        fault 1: kill n1: outage 500 ms ± 22 ms; after the heal 2.500 s, allowed 2s
     redundancy--back-too-late-after-the-second-heal
         fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s ± 510 ms after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again
