@@ -1,7 +1,7 @@
 //! The doubts that checks share: a slow runner or client, time that people have added, and missing witnesses.
 //!
 //! A check fails only if it would also fail with a faster runner and client. It passes only if it has witnesses, and
-//! would also pass without the time that people have added.
+//! would also pass without the time that people have added, and whatever happened while the runner stood still.
 
 mod text;
 
@@ -9,7 +9,7 @@ use super::claim::Doubt;
 use super::client_delay::ClientDelays;
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
-use super::saturation::Saturation;
+use super::saturation::{self, Saturation};
 use super::validity::overload;
 use super::{Code, Finding, Verdict, actions, evidence};
 use firedrill_record::history::Record;
@@ -34,6 +34,11 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         }
         Verdict::Inconclusive if measured.code == Code::CauseUnknown => {
             Some((Code::CauseUnknown, text::EITHER_FAULT.into()))
+        }
+        Verdict::Pass
+            if check.subject() == Subject::Service && may_hide_failure(drill, verdict_on) =>
+        {
+            Some((Code::RunnerBusy, text::STOOD_STILL.into()))
         }
         Verdict::Pass => check.average().and_then(|average| {
             let added = actions::needed_time(drill, average, &measured, verdict_on)?;
@@ -72,4 +77,12 @@ fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<
             return None;
         };
     Some((code, reason.into()))
+}
+
+/// Whether a check might not have passed with a punctual runner. Its own errors can also help: they lengthen the
+/// faulted phase.
+fn may_hide_failure(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> bool {
+    let best = || Saturation::from_record(&drill.run.record).best_case(drill.record);
+    saturation::worst_case(drill.record).is_some_and(|worst| verdict_on(&worst) != Verdict::Pass)
+        || best().is_some_and(|best| verdict_on(&best) == Verdict::Fail)
 }

@@ -9,7 +9,7 @@ use super::{
     judge_all,
 };
 use firedrill_record::history::{
-    Call, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
+    Call, DelaySource, NodeEvent, NodeEventKind, Outcome, Record, Sample, SampleValue, Time,
 };
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -130,6 +130,57 @@ fn only_drops_of_a_saturated_runner_are_excused() {
     assert_eq!(codes_with_drops(8500.0, 6500.0), failed, "the system caused most of them");
     assert_eq!(codes_with_drops(7000.0, 7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
     assert_eq!(codes_with_drops(8500.0, 8500.0), [Code::RunnerBusy; 3]);
+}
+
+/// Starts the operations from 6 s to `until` (in ms) only then.
+fn codes_with_stall(until: f64) -> [Code; 3] {
+    let (mut record, stall) = (passing_record(), ms(6000.0)..ms(until));
+    for operation in record.operations.iter_mut().filter(|o| stall.contains(&o.invoked)) {
+        (operation.invoked, operation.returned) = (stall.end, Some(ms(until + 2.0)));
+    }
+    service_codes(&record)
+}
+
+#[test]
+fn stall_of_the_runner_may_hide_an_outage() {
+    assert_eq!(codes_with_stall(6200.0), [Code::Ok; 3]);
+    assert_eq!(codes_with_stall(7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
+}
+
+/// A record whose operations in `period` (in ms) time out after 1 s, and whose runner stands still in `stall`.
+fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
+    let (mut record, [from, until]) = (passing_record(), stall.map(ms));
+    record.header.workload.timeout = Span::secs(1);
+    for o in
+        record.operations.iter_mut().filter(|o| (ms(period[0])..ms(period[1])).contains(&o.invoked))
+    {
+        o.outcome = Outcome::Unknown("time-out".into());
+        o.returned = Some(o.invoked + Duration::from_secs(1));
+    }
+    record.samples.push(DelaySource::Runner.sample(from, until, until.since(from)));
+    record
+}
+
+#[test]
+fn only_timeouts_that_end_in_a_stall_are_excused() {
+    let availability = |stall| service_codes(&with_timeouts([6000.0, 6300.0], stall))[0];
+    assert_eq!(availability([6300.0, 7500.0]), Code::RunnerBusy);
+    assert_eq!(availability([6300.0, 6600.0]), Code::AvailabilityTooLow);
+}
+
+#[test]
+fn stall_cannot_move_errors_into_the_faulted_phase() {
+    let healed = passing_record().faults[0].healed.as_ref().unwrap().effective;
+    let healed = healed.since(Time::ZERO).as_secs_f64() * 1000.0;
+    let mut record = with_timeouts([healed, healed + 1500.0], [healed + 900.0, healed + 2600.0]);
+    let errors = ms(healed + 1500.0)..ms(healed + 2000.0);
+    for operation in record.operations.iter_mut().filter(|o| errors.contains(&o.invoked)) {
+        operation.outcome = Outcome::Fail("status 503".into());
+    }
+    let spec =
+        Spec::Availability(Availability { at_least: Ratio::new(0.99), when: When::Recovered });
+    assert_eq!(spec.build().check(&record).code, Code::Ok);
+    assert_eq!(judge(&record, &[(spec, None)]).cases.pop().unwrap().finding.code, Code::RunnerBusy);
 }
 
 /// Lets the operations in `outage` (in ms) time out, while the client program has a delay of `delay` seconds until

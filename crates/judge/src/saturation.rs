@@ -2,13 +2,31 @@
 //!
 //! Latency alone cannot tell a slow runner from a slow system. So `doubts` repeats a failed check of service on the
 //! best record that a faster runner could have made, and keeps the failure only if that record fails, too.
+//!
+//! A runner that stood still has not seen the system in that time. So a pass must also hold on the worst record.
 
 use std::time::Duration;
 
-use super::load::{Load, Point};
+use super::latency::is_unanswered;
+use super::load::{LATE_START, Load, Point};
 use firedrill_record::history::{
     Call, Delay, DelaySource, Operation, Outcome, Record, Reply, Stage, Time,
 };
+
+/// The load engine drops a start that is later than this, unless a worker was already waiting for it.
+const MISSED_START: Duration = Duration::from_millis(250);
+
+/// Returns the worst record that a punctual runner could have made: the operations that it started far too late do not
+/// succeed. `None`: there is no such operation.
+pub fn worst_case(record: &Record) -> Option<Record> {
+    let is_missed =
+        |o: &Operation| o.stage == Stage::Load && o.invoked.since(o.intended) > MISSED_START;
+    record.operations.iter().any(is_missed).then(|| {
+        let mut worst = record.clone();
+        worst.dropped.extend(worst.operations.extract_if(.., |o| is_missed(o)).map(|o| o.intended));
+        worst
+    })
+}
 
 /// Returns an operation that replaces a dropped one in a best case.
 pub fn instant_success(due: Time) -> Operation {
@@ -30,9 +48,10 @@ impl Saturation {
         (delay.from <= time).then_some(delay.length)
     }
 
-    /// Returns the best record that a faster runner could have made: the operations that it dropped succeed at once,
-    /// and the others do not wait for it. A check that also fails on that record fails because of the system. `None`:
-    /// the runner was never saturated, and dropped nothing after a stall.
+    /// Returns the best record that a faster runner could have made: the operations that it dropped, or whose time
+    /// ran out while it stood still, succeed at once, and the others do not wait for it. A check that also fails on
+    /// that record fails because of the system. `None`: the runner was never saturated, and dropped nothing after a
+    /// stall.
     pub fn best_case(&self, record: &Record) -> Option<Record> {
         let load = Load::from_record(record)?;
         let is_due_to_runner =
@@ -42,6 +61,13 @@ impl Saturation {
         }
         let mut best = record.clone();
         for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
+            let deadline = operation.invoked + record.header.workload.timeout.0;
+            if is_unanswered(&load, &Point::Started(operation))
+                && self.at(deadline).is_some_and(|delay| delay > LATE_START)
+            {
+                operation.outcome = Outcome::Ok(Reply::Done);
+                operation.returned = Some(operation.invoked);
+            }
             let Some(delay) = self.at(operation.intended) else { continue };
             let delay = delay + operation.invoked.since(operation.intended);
             operation.invoked = operation.intended;

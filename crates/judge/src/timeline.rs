@@ -115,7 +115,7 @@ impl Timeline {
 
     /// Returns the phase at a given time; never [`When::All`].
     pub fn phase(&self, at: Time) -> When {
-        if at < self.first_fault {
+        if at < self.first_fault || self.faulted.is_empty() {
             return When::Steady;
         }
         let after = self.faulted.partition_point(|(from, _)| *from <= at);

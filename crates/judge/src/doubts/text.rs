@@ -9,6 +9,9 @@ pub const OVERLOADED: &str = "; the machine was overloaded, see `enough work`";
 pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or delayed operations: \
                              lower `rate`, or stop other programs on its machine";
 
+pub const STOOD_STILL: &str = "; but firedrill or a generator stood still, which may have hidden \
+                               errors: stop other programs on its machine, and repeat the drill";
+
 pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted: \
                                see firedrill's log, or lower `rate`";
 

@@ -74,8 +74,30 @@ pub fn setup(seed: u64) -> Setup {
     match model == Model::Register && setup.system.has(Defect::LosesWrites) && variants.chance(0.4)
     {
         true => with_small_loss(&mut variants, setup),
+        false if seed % 100 == 99 => with_hidden_outage(&mut variants, setup),
         false => setup,
     }
+}
+
+/// The runner stands still during a failover. Its workers wait for their starts, and make them afterwards.
+fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
+    let (nodes, gateway, failover) = (3, Gateway::Refuses, dice.between(1_500.0, 2_000.0));
+    let system = System { nodes, gateway, failover, cache: None, defect: None, ..system };
+    let faults = vec![Fault { kind: "kill", nodes: "leader", at: FIRST_FAULT, length: 5_000.0 }];
+    let (checks, recover) = (vec![Check::Availability { percent: 95.0 }], 10_000.0);
+    let scenario = Scenario {
+        nodes,
+        rate: 40.0,
+        timeout: 3_000.0,
+        workers: None,
+        faults,
+        checks,
+        recover,
+        ..scenario
+    };
+    let stall =
+        Interference::RunnerStall { at: FIRST_FAULT + dice.between(100.0, 600.0), length: 2_500.0 };
+    Setup { system, scenario, interference: Some(stall) }
 }
 
 /// Loses only writes that were acknowledged during a slow kill. Later writes wait, and overwrite the registers.

@@ -8,6 +8,9 @@ use super::super::system::Gateway;
 use super::super::{Millis, NEVER};
 use super::{Facts, Figure, Truth};
 
+/// An operation that starts at most this late stands for the time at which it was due.
+const TOLERATED_DELAY: Millis = 250.0;
+
 impl Facts<'_> {
     /// The value is the percentage of the operations that did not succeed.
     pub(super) fn unavailability(&self, required: f64) -> Truth {
@@ -28,7 +31,7 @@ impl Facts<'_> {
                 worst = 0.0;
             }
         }
-        best = best.max(self.unnoticed_outages());
+        best = best.max(self.unnoticed_outages()).max(self.outages_in_stall() - 2.0 * 100.0 / all);
         let figure = Figure {
             name: "availability_percent".into(),
             resolution: Some("availability_resolution_percent".into()),
@@ -139,6 +142,22 @@ impl Facts<'_> {
             Some(outage.period.start..outage.period.end.min(fault.heal.end))
         });
         periods.map(|period| self.percent_of_load(&period)).sum()
+    }
+
+    /// Returns the percentage of the load's time in which the store refused requests, but the runner sent none.
+    fn outages_in_stall(&self) -> f64 {
+        let system = &self.setup.system;
+        let refuses = system.gateway == Gateway::Refuses
+            && system.cache.is_none()
+            && !system.has(Defect::Stalls);
+        let Some(stall) = self.runner_stall().filter(|_| refuses) else { return 0.0 };
+        let end = stall.end - TOLERATED_DELAY - self.slowest_answer();
+        let hidden = self
+            .cluster
+            .outages
+            .iter()
+            .map(|o| o.period.start.max(stall.start)..o.period.end.min(end));
+        hidden.filter(|period| !period.is_empty()).map(|period| self.percent_of_load(&period)).sum()
     }
 
     fn percent_of_load(&self, period: &Range<Millis>) -> f64 {
