@@ -5,14 +5,21 @@
 
 mod text;
 
+use std::time::Duration;
+
 use super::claim::Doubt;
 use super::client_delay::ClientDelays;
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
-use super::saturation::{self, Saturation};
+use super::saturation::Saturation;
+use super::spec::When;
+use super::timeline::Timeline;
 use super::validity::overload;
 use super::{Code, Finding, Verdict, actions, evidence};
 use firedrill_record::history::Record;
+
+/// A fault has no witnesses if the clients miss this much of its phase.
+const BLIND_LIMIT: Duration = Duration::from_secs(1);
 
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
@@ -35,9 +42,7 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         Verdict::Inconclusive if measured.code == Code::CauseUnknown => {
             Some((Code::CauseUnknown, text::EITHER_FAULT.into()))
         }
-        Verdict::Pass
-            if check.subject() == Subject::Service && may_hide_failure(drill, verdict_on) =>
-        {
+        Verdict::Pass if may_hide_failure(check, drill) => {
             Some((Code::RunnerBusy, text::STOOD_STILL.into()))
         }
         Verdict::Pass => check.average().and_then(|average| {
@@ -79,10 +84,26 @@ fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<
     Some((code, reason.into()))
 }
 
-/// Whether a check might not have passed with a punctual runner. Its own errors can also help: they lengthen the
-/// faulted phase.
-fn may_hide_failure(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> bool {
-    let best = || Saturation::from_record(&drill.run.record).best_case(drill.record);
-    saturation::worst_case(drill.record).is_some_and(|worst| verdict_on(&worst) != Verdict::Pass)
-        || best().is_some_and(|best| verdict_on(&best) == Verdict::Fail)
+/// Whether a check might not have passed with a punctual runner.
+fn may_hide_failure(check: &dyn Requirement, drill: Drill) -> bool {
+    let (runner, record) = (Saturation::from_record(&drill.run.record), drill.record);
+    let verdict_on = |record: Record| check.measure(Drill { record: &record, ..drill }).verdict;
+    match check.subject() {
+        // The runner's own errors can also help: they lengthen the faulted phase.
+        Subject::Service => {
+            runner.worst_case(record).is_some_and(|worst| verdict_on(worst) != Verdict::Pass)
+                || runner.best_case(record).is_some_and(|best| verdict_on(best) == Verdict::Fail)
+        }
+        Subject::Data(_) | Subject::Messages => {
+            let periods = runner.blind_periods(&drill.run.record);
+            let longest = periods.iter().map(|(from, to)| to.since(*from)).max();
+            let is_faulted = |from, to| {
+                !Timeline::from_record(&drill.run.record).spans(When::Faulted, from, to).is_empty()
+            };
+            let stricter = longest.and_then(|time| check.measure_with_less_time(drill, time));
+            periods.iter().any(|(from, to)| to.since(*from) > BLIND_LIMIT && is_faulted(*from, *to))
+                || stricter.is_some_and(|finding| finding.verdict != Verdict::Pass)
+        }
+        Subject::Results | Subject::Other => false,
+    }
 }

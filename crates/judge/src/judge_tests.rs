@@ -147,6 +147,29 @@ fn stall_of_the_runner_may_hide_an_outage() {
     assert_eq!(codes_with_stall(7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
 }
 
+/// Generators start their operations in time, but the runner's proxy holds them.
+#[test]
+fn long_stall_in_a_fault_leaves_checks_of_data_without_witnesses() {
+    let code = |from: f64, until: f64, is_held: bool| {
+        let (mut record, stall) = (passing_record(), ms(from)..ms(until));
+        for operation in
+            record.operations.iter_mut().filter(|o| is_held && stall.contains(&o.invoked))
+        {
+            operation.returned = Some(stall.end);
+        }
+        record.samples.push(DelaySource::Runner.sample(
+            stall.start,
+            stall.end,
+            stall.end.since(stall.start),
+        ));
+        judge(&record, &[(Spec::Linearizable, None)]).cases.pop().unwrap().finding.code
+    };
+    assert_eq!(code(3200.0, 4500.0, true), Code::RunnerBusy);
+    assert_eq!(code(3200.0, 4500.0, false), Code::Ok, "the operations take another way");
+    assert_eq!(code(3200.0, 3800.0, true), Code::Ok, "short");
+    assert_eq!(code(8000.0, 9300.0, true), Code::Ok, "long after the fault");
+}
+
 /// A record whose operations in `period` (in ms) time out after 1 s, and whose runner stands still in `stall`.
 fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
     let (mut record, [from, until]) = (passing_record(), stall.map(ms));
@@ -162,10 +185,21 @@ fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
 }
 
 #[test]
-fn only_timeouts_that_end_in_a_stall_are_excused() {
+fn only_timeouts_that_begin_or_end_in_a_stall_are_excused() {
     let availability = |stall| service_codes(&with_timeouts([6000.0, 6300.0], stall))[0];
     assert_eq!(availability([6300.0, 7500.0]), Code::RunnerBusy);
+    assert_eq!(availability([6000.0, 6600.0]), Code::RunnerBusy);
     assert_eq!(availability([6300.0, 6600.0]), Code::AvailabilityTooLow);
+}
+
+#[test]
+fn drops_just_after_a_stall_are_excused() {
+    let recovery = |dropped: f64| {
+        let mut record = with_timeouts([6000.0, 6300.0], [6000.0, 7500.0]);
+        record.dropped = vec![ms(dropped); 5];
+        service_codes(&record)[1]
+    };
+    assert_eq!([7550.0, 8600.0].map(recovery), [Code::RunnerBusy, Code::RecoveryTooSlow]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The interface of all checks.
 
+use std::time::Duration;
+
 use super::figures::KeyFigures;
 use super::spec::When;
 use super::{Budget, Finding};
@@ -35,6 +37,8 @@ pub enum Subject {
     Data(RequiredReads),
     /// How the system copes with the load, which a slow runner or client distorts.
     Service,
+    /// What subscribers receive of the load's messages.
+    Messages,
     /// The results of the other checks.
     Results,
     /// Anything else. The check's own claims have the witnesses.
@@ -79,6 +83,11 @@ pub trait Requirement {
 
     /// Returns the violations, or the result of its claims. Never panics.
     fn measure(&self, drill: Drill) -> Finding;
+
+    /// The same with a time limit that is this much shorter. `None`: it has none.
+    fn measure_with_less_time(&self, _: Drill, _: Duration) -> Option<Finding> {
+        None
+    }
 
     /// The name of its case: `availability of insert`.
     fn case_name(&self) -> String {

@@ -16,18 +16,6 @@ use firedrill_record::history::{
 /// The load engine drops a start that is later than this, unless a worker was already waiting for it.
 const MISSED_START: Duration = Duration::from_millis(250);
 
-/// Returns the worst record that a punctual runner could have made: the operations that it started far too late do not
-/// succeed. `None`: there is no such operation.
-pub fn worst_case(record: &Record) -> Option<Record> {
-    let is_missed =
-        |o: &Operation| o.stage == Stage::Load && o.invoked.since(o.intended) > MISSED_START;
-    record.operations.iter().any(is_missed).then(|| {
-        let mut worst = record.clone();
-        worst.dropped.extend(worst.operations.extract_if(.., |o| is_missed(o)).map(|o| o.intended));
-        worst
-    })
-}
-
 /// Returns an operation that replaces a dropped one in a best case.
 pub fn instant_success(due: Time) -> Operation {
     Operation::new(0, Call::Read { key: 0 }, due, Some(due), Outcome::Ok(Reply::Done))
@@ -48,22 +36,74 @@ impl Saturation {
         (delay.from <= time).then_some(delay.length)
     }
 
-    /// Returns the best record that a faster runner could have made: the operations that it dropped, or whose time
-    /// ran out while it stood still, succeed at once, and the others do not wait for it. A check that also fails on
-    /// that record fails because of the system. `None`: the runner was never saturated, and dropped nothing after a
-    /// stall.
+    /// Whether the runner stood still at this time.
+    fn is_stalled(&self, time: Time) -> bool {
+        self.at(time).is_some_and(|delay| delay > MISSED_START)
+    }
+
+    /// Whether an operation may have reached the system far too late. Those of generators start in time, but may wait
+    /// in a proxy of the runner.
+    fn has_missed(&self, operation: &Operation) -> bool {
+        let is_late = |at: Time| at.since(operation.intended) > MISSED_START;
+        let has_waited =
+            || operation.returned.is_none_or(is_late) && self.is_stalled(operation.intended);
+        operation.stage == Stage::Load && (is_late(operation.invoked) || has_waited())
+    }
+
+    /// Returns the worst record that a punctual runner could have made: the operations that were far too late do not
+    /// succeed. `None`: there is no such operation.
+    pub fn worst_case(&self, record: &Record) -> Option<Record> {
+        record.operations.iter().any(|o| self.has_missed(o)).then(|| {
+            let mut worst = record.clone();
+            let missed = worst.operations.extract_if(.., |o| self.has_missed(o));
+            worst.dropped.extend(missed.map(|o| o.intended));
+            worst
+        })
+    }
+
+    /// Returns the periods in which operations were due, but none reached the system in time.
+    pub fn blind_periods(&self, record: &Record) -> Vec<(Time, Time)> {
+        let started = record.operations.iter().filter(|o| o.stage == Stage::Load);
+        let started = started.map(|o| (o.intended, self.has_missed(o)));
+        let all = started.chain(record.dropped.iter().map(|due| (*due, self.is_stalled(*due))));
+        if !all.clone().any(|(_, is_missed)| is_missed) {
+            return vec![];
+        }
+        let mut all = Vec::from_iter(all);
+        all.sort_unstable();
+        let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);
+        runs.map(|run| (run[0].0, run[run.len() - 1].0 + MISSED_START)).collect()
+    }
+
+    /// Returns the best record that a faster runner could have made: the operations that it dropped, and the timeouts
+    /// that began or ended while it stood still, succeed at once, and the others do not wait for it. A check that also
+    /// fails on that record fails because of the system. `None`: the runner was never saturated, and dropped nothing
+    /// after a stall.
     pub fn best_case(&self, record: &Record) -> Option<Record> {
         let load = Load::from_record(record)?;
-        let is_due_to_runner =
-            |due: &Time| self.at(*due).is_some() || load.has_met_stall(&Point::Dropped(*due));
+        let timeout = record.header.workload.timeout.0;
+        // The operations that have waited in a stall keep their workers after it.
+        let follows_stall = |due: Time| {
+            let ended = self.0[..self.0.partition_point(|delay| delay.to <= due)].iter().rev();
+            ended
+                .take_while(|delay| due <= delay.to + timeout)
+                .any(|delay| delay.length > MISSED_START)
+        };
+        let is_due_to_runner = |due: &Time| {
+            self.at(*due).is_some()
+                || follows_stall(*due)
+                || load.has_met_stall(&Point::Dropped(*due))
+        };
         if self.0.is_empty() && !record.dropped.iter().any(is_due_to_runner) {
             return None;
         }
         let mut best = record.clone();
         for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
-            let deadline = operation.invoked + record.header.workload.timeout.0;
+            let deadline = operation.invoked + timeout;
             if is_unanswered(&load, &Point::Started(operation))
-                && self.at(deadline).is_some_and(|delay| delay > LATE_START)
+                && [operation.invoked, deadline]
+                    .into_iter()
+                    .any(|at| self.at(at) > Some(LATE_START))
             {
                 operation.outcome = Outcome::Ok(Reply::Done);
                 operation.returned = Some(operation.invoked);

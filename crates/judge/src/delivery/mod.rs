@@ -43,7 +43,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::requirement::{Drill, Requirement};
+use super::requirement::{Drill, Requirement, Subject};
 use super::spec::Since;
 use super::{Code, Finding};
 use firedrill_record::history::deliveries::{Subscriber, Subscriptions};
@@ -186,6 +186,18 @@ impl Requirement for MessageCheck {
 
     fn measure(&self, drill: Drill) -> Finding {
         self.check(drill.run)
+    }
+
+    fn measure_with_less_time(&self, drill: Drill, less: Duration) -> Option<Finding> {
+        let mut stricter = self.clone();
+        let (MessageCheck::Delivery(DeliveryCheck { within, .. })
+        | MessageCheck::Reconnect(ReconnectCheck { within, .. })) = &mut stricter;
+        within.0 = within.0.saturating_sub(less);
+        Some(stricter.check(drill.run))
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Messages
     }
 
     fn needs_fault(&self) -> bool {

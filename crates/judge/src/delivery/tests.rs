@@ -306,3 +306,26 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
         assert_eq!(finding.verdict, expected, "{finding:?}");
     }
 }
+
+#[test]
+fn stall_of_the_publishers_counts_against_the_time_limit() {
+    let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
+    let operations = &mut run.record.operations;
+    operations.retain(|o| !(ms(6000.0)..ms(6700.0)).contains(&o.invoked));
+    let sent = Vec::from_iter(operations.iter().map(published));
+    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+        subscriber.deliveries.retain(|delivery| sent.contains(&(delivery.key, delivery.message)));
+    }
+    let code = |run: &Run, millis| {
+        let within = Span(Duration::from_millis(millis));
+        let check = MessageCheck::Delivery(DeliveryCheck { within, ..DeliveryCheck::default() });
+        crate::doubts::decide(&check, Drill::of(run)).code
+    };
+    assert_eq!(code(&run, 400), Code::Ok);
+    for operation in
+        run.record.operations.iter_mut().filter(|o| (ms(6700.0)..ms(7000.0)).contains(&o.invoked))
+    {
+        operation.intended = operation.invoked - Duration::from_millis(700);
+    }
+    assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy, Code::Ok]);
+}

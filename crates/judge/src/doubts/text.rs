@@ -12,8 +12,8 @@ pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or del
 pub const STOOD_STILL: &str = "; but firedrill or a generator stood still, which may have hidden \
                                errors: stop other programs on its machine, and repeat the drill";
 
-pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted: \
-                               see firedrill's log, or lower `rate`";
+pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted, or a \
+                               generator's link was slow: see firedrill's log, or lower `rate`";
 
 pub const EITHER_FAULT: &str = "; but another fault overlapped this one, and the outage may be due \
                                 to either: inject them one after the other, or heal them together";

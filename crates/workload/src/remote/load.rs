@@ -47,6 +47,8 @@ struct State {
     latest: Vec<Receipt>,
     /// The longest delay of the clients in the current interval.
     delay: Duration,
+    /// The earliest time to which it applies.
+    delayed_since: Option<Time>,
     /// By how much each interval was widened at most.
     widths: Vec<Duration>,
     width: Duration,
@@ -88,6 +90,8 @@ impl State {
         let width = arrival.since(batch.earliest);
         (self.width, self.delay) =
             (self.width.max(width), self.delay.max(width + batch.client_delay));
+        self.delayed_since =
+            Some(self.delayed_since.map_or(before.arrival, |at| at.min(before.arrival)));
         self.pace.iter().for_each(|pace| pace.add_started(started.saturating_sub(before.started)));
         if let Some(collector) = &self.collector {
             // A batch that was on its way for long must not change the order of the next one.
@@ -147,10 +151,20 @@ impl RemoteLoad {
                 state.upgrade().map_or(Ok(()), |state| state.lock().receive(index, batch, arrival))
             }));
         }
-        let all = generators.clone();
+        let (all, shared) = (generators.clone(), state.clone());
         let updates = runtime::spawn(async move {
             loop {
+                let from = clock.now();
                 sleep(batch_period(count)).await;
+                // Operations may pass through the runner's proxies.
+                let wait = clock.now().since(from + batch_period(count));
+                if wait > INTERVAL {
+                    shared
+                        .lock()
+                        .merge
+                        .iter_mut()
+                        .for_each(|merge| merge.add_saturation(from, wait));
+                }
                 all.send(&Order::Tick(clock.now()));
                 let current = book.snapshot();
                 if current != known {
@@ -185,7 +199,7 @@ impl RemoteLoad {
         {
             let mut state = self.state.lock();
             (state.merge, state.pace) = (Some(Merge::new(sink.clone(), count)), pace.clone());
-            (state.delay, state.width) = Default::default();
+            (state.delay, state.delayed_since, state.width) = Default::default();
         }
         let corners = pace.iter().flat_map(|pace| Vec::from_iter(pace.curve().corners())).collect();
         let retries = pace.as_ref().map(|pace| pace.retries).unwrap_or_default();
@@ -227,7 +241,8 @@ impl RemoteLoad {
         let (now, mut state) = (self.clock.now(), self.state.lock());
         let (delay, width) = (std::mem::take(&mut state.delay), std::mem::take(&mut state.width));
         state.widths.push(width);
-        sink.client_delayed(from - delay, now, delay);
+        let since = state.delayed_since.take().map_or(from, |since| since.min(from));
+        sink.client_delayed(since - delay, now, delay);
         if let Some((since, delay)) = state.merge.as_mut().and_then(|merge| merge.saturation.take())
         {
             sink.saturated(since, now, delay);

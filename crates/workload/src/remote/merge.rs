@@ -99,11 +99,14 @@ impl Merge {
             }
             Event::Dropped(intended) if intended < self.end => self.sink.dropped(intended),
             Event::Dropped(_) => {}
-            Event::Saturated(from, delay) => {
-                let (start, longest) = self.saturation.unwrap_or((from, delay));
-                self.saturation = Some((start.min(from), longest.max(delay)));
-            }
+            Event::Saturated(from, delay) => self.add_saturation(from, delay),
         }
+    }
+
+    /// Notes that the runner or a generator has been too slow since this time.
+    pub fn add_saturation(&mut self, from: Time, delay: Duration) {
+        let (start, longest) = self.saturation.unwrap_or((from, delay));
+        self.saturation = Some((start.min(from), longest.max(delay)));
     }
 
     /// Records the rest. `loss`: why a generator has not reported all of its operations. Later answers may show its

@@ -18,7 +18,7 @@ use futures::future::BoxFuture;
 use super::platform::{Behavior, Platform};
 use super::{Schedule, stricter, truth_of_time};
 use crate::simulator::dice::Dice;
-use crate::simulator::drill::{self, Drill};
+use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};
 use crate::simulator::{self, Millis, NEVER, Simulation};
 
@@ -397,8 +397,13 @@ impl Simulation for Setup {
         reconnect.worst += if is_deaf || broker.has(Defect::SplitsRoom) { NEVER } else { BACKOFF };
         for stall in faults.iter().map(|fault| self.stall(fault)).filter(|stall| !stall.is_empty())
         {
-            let is_visible =
-                stall.end - stall.start > 600.0 + pause && self.schedule.interference.is_none();
+            let hidden = match self.schedule.interference {
+                Some(Interference::EarlyHeal { .. }) => NEVER,
+                // A longer stall of the runner must prevent a pass.
+                Some(Interference::RunnerStall { length, .. }) if length < 2_000.0 => length,
+                _ => 0.0,
+            };
+            let is_visible = stall.end - stall.start > 600.0 + pause + hidden;
             reconnect.worst = NEVER;
             reconnect.best = if is_visible { NEVER } else { reconnect.best };
         }
