@@ -9,7 +9,7 @@
 //! | `protocol`, `encryption` | the messages, and the TLS around them |
 //! | `generator`, `outbox` | a generator: its orders, and its batches |
 //! | `pool`, `link` | the runner's connections |
-//! | `load`, `backlog`, `merge` | the runner's side of one drill: late batches, and the order in which it records operations |
+//! | `load`, `backlog`, `merge` | the runner's side of one drill: late batches, and the order of the record |
 //!
 //! Invariants:
 //! - An operation's recorded interval contains the real one. Its start counts from a time that the runner has sent
