@@ -94,7 +94,7 @@ fn may_hide_failure(check: &dyn Requirement, drill: Drill) -> bool {
             runner.worst_case(record).is_some_and(|worst| verdict_on(worst) != Verdict::Pass)
                 || runner.best_case(record).is_some_and(|best| verdict_on(best) == Verdict::Fail)
         }
-        Subject::Data(_) | Subject::Messages => {
+        Subject::Data(_) | Subject::Effects => {
             let periods = runner.blind_periods(&drill.run.record);
             let longest = periods.iter().map(|(from, to)| to.since(*from)).max();
             let is_faulted = |from, to| {

@@ -170,7 +170,7 @@ fn long_stall_in_a_fault_leaves_checks_of_data_without_witnesses() {
     assert_eq!(code(8000.0, 9300.0, true), Code::Ok, "long after the fault");
 }
 
-/// A record whose operations in `period` (in ms) time out after 1 s, and whose runner stands still in `stall`.
+/// A record whose operations in `period` (in ms) time out after 1 s, and whose runner is stalled in `stall`.
 fn with_timeouts(period: [f64; 2], stall: [f64; 2]) -> Record {
     let (mut record, [from, until]) = (passing_record(), stall.map(ms));
     record.header.workload.timeout = Span::secs(1);

@@ -37,8 +37,8 @@ pub enum Subject {
     Data(RequiredReads),
     /// How the system copes with the load, which a slow runner or client distorts.
     Service,
-    /// What subscribers receive of the load's messages.
-    Messages,
+    /// What the load causes elsewhere: deliveries to subscribers, and calls to dependencies.
+    Effects,
     /// The results of the other checks.
     Results,
     /// Anything else. The check's own claims have the witnesses.

@@ -25,7 +25,7 @@ use serde::Deserialize;
 use crate::claim::{Claim, Doubt, combine};
 use crate::delivery::DeliveryGuarantee;
 use crate::load::Load;
-use crate::requirement::{Drill, Requirement};
+use crate::requirement::{Drill, Requirement, Subject};
 use crate::window::Window;
 use crate::{Code, Finding};
 pub(crate) use faults::cases;
@@ -202,6 +202,10 @@ impl Requirement for CallsCheck {
 
     fn case_name(&self) -> String {
         text::case_name(&self.to, self.path.as_deref())
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Effects
     }
 
     fn needs_fault(&self) -> bool {

@@ -197,7 +197,7 @@ impl Requirement for MessageCheck {
     }
 
     fn subject(&self) -> Subject {
-        Subject::Messages
+        Subject::Effects
     }
 
     fn needs_fault(&self) -> bool {

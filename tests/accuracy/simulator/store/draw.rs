@@ -79,7 +79,7 @@ pub fn setup(seed: u64) -> Setup {
     }
 }
 
-/// The runner stands still during a failover. Its workers wait for their starts, and make them afterwards.
+/// The runner stalls during a failover. Its workers wait for their starts, and make them afterwards.
 fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
     let (nodes, gateway, failover) = (3, Gateway::Refuses, dice.between(1_500.0, 2_000.0));
     let system = System { nodes, gateway, failover, cache: None, defect: None, ..system };
