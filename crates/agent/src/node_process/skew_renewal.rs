@@ -163,11 +163,14 @@ mod tests {
     async fn next_job_waits_for_the_abandoned_one() {
         let (mut jobs, ended) = (SerialJobs::default(), Arc::new(AtomicBool::new(false)));
         let ends = ended.clone();
+        let (release, released) = std::sync::mpsc::channel::<()>();
         let slow = move || {
+            let _ = released.recv();
             std::thread::sleep(Duration::from_millis(100));
             ends.store(true, Ordering::Relaxed);
         };
         assert!(timeout(Duration::from_millis(10), jobs.run(slow)).await.is_err(), "it was quick");
+        drop(release);
         assert_eq!(jobs.run(move || ended.load(Ordering::Relaxed)).await.ok(), Some(true));
         assert_eq!(jobs.run(|| 7).await.ok(), Some(7), "one that was waited for");
     }
