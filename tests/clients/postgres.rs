@@ -10,6 +10,7 @@ use firedrill::workload::Model;
 use firedrill::workload::client::postgres::{Login, Postgres};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::ports;
+use rustix::process::Signal;
 
 const READ: Call = Call::Read { key: 0 };
 
@@ -110,6 +111,22 @@ async fn conflicting_transactions_are_retried_and_lose_nothing() {
         panic!("no answer to a transaction")
     };
     assert_eq!(read[0].as_ref().unwrap().len(), 40);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_operation_waits_its_whole_timeout_for_a_login() {
+    let Some(pair) = Pair::start() else { return };
+    let driver = pair.driver(Model::Register, 8 * SECOND);
+    driver.prepare().await.unwrap();
+    let mut client = driver.client(0).unwrap();
+    pair.signal(0, Signal::STOP);
+    let first = client.invoke(&READ).await;
+    let resume = async {
+        tokio::time::sleep(5 * SECOND).await;
+        pair.signal(0, Signal::CONT);
+    };
+    let (second, ()) = tokio::join!(client.invoke(&READ), resume);
+    assert!(!first.is_ok() && second.is_ok(), "{first:?}, {second:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -109,6 +109,11 @@ impl Pair {
         self.serve(1);
     }
 
+    /// Sends a signal to the process that accepts connections.
+    pub fn signal(&self, place: usize, signal: Signal) {
+        kill_process(Pid::from_child(self.servers[place].as_ref().unwrap()), signal).unwrap();
+    }
+
     /// Simulates a crash. Returns after the server has exited.
     pub fn crash(&mut self, place: usize) {
         if let Some(mut server) = self.servers[place].take() {

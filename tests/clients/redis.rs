@@ -132,6 +132,19 @@ async fn frozen_server_makes_writes_unknown_and_reads_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_client_waits_its_whole_timeout_for_a_frozen_server() {
+    let Some(group) = Group::start(1, 0) else { return };
+    let driver = group.driver(10 * SECOND);
+    driver.prepare().await.unwrap();
+    group.signal("r1", Signal::STOP);
+    let resume = async {
+        tokio::time::sleep(6 * SECOND).await;
+        group.signal("r1", Signal::CONT);
+    };
+    tokio::join!(async { ok(&mut driver.client(0).unwrap(), Call::Read { key: 0 }).await }, resume);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn client_leaves_a_demoted_primary() {
     let Some(group) = Group::start(2, 0) else { return };
     group.wait_until("r2", "INFO replication", &["master_link_status:up"]);

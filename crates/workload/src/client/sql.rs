@@ -228,6 +228,17 @@ impl<C: Connector> SessionSlot<C> {
         {
             return Ok(session);
         }
+        // The search of an earlier operation may have failed long ago.
+        if self.search.is_some()
+            && let Ok(session) = self.await_search(deadline).await
+        {
+            return Ok(session);
+        }
+        self.await_search(deadline).await
+    }
+
+    /// Waits for the search, which it starts if there is none.
+    async fn await_search(&mut self, deadline: Instant) -> Result<C::Session, Error> {
         let search = self.search.get_or_insert_with(|| {
             let (servers, first) = (Arc::clone(&self.servers), self.current);
             let attempt_timeout = self.attempt_timeout;

@@ -68,7 +68,8 @@ impl Gateway {
             .no_proxy() // a proxy from the environment could answer instead of the member
             .redirect(reqwest::redirect::Policy::none())
             .pool_max_idle_per_host(1)
-            .connect_timeout(timeout / 2) // fails before the operation's timeout
+            // It fails before the operation's timeout, which shows that nothing was sent.
+            .connect_timeout(timeout.mul_f64(0.95))
             .tls_backend_preconfigured(members.access.tls.clone())
             .build()
             .map_err(|e| Error::CreateHttpClient(root_cause(&e)))?;

@@ -150,7 +150,6 @@ async fn member_status(
 
 impl Driver for Mysql {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
-        // A login takes about ten round trips, so it may use the whole timeout.
         let slot = SessionSlot::new(&self.servers, process, self.timeout);
         Ok(Box::new(Connection { slot, objects: Arc::clone(&self.objects), timeout: self.timeout }))
     }

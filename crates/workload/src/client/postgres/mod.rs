@@ -113,7 +113,7 @@ fn client_error(error: impl Into<Error>) -> ClientError {
 
 impl Driver for Postgres {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
-        let slot = SessionSlot::new(&self.servers, process, self.timeout / 2);
+        let slot = SessionSlot::new(&self.servers, process, self.timeout);
         Ok(Box::new(Connection { slot, objects: self.objects.clone(), timeout: self.timeout }))
     }
 

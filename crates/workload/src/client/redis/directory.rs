@@ -110,7 +110,7 @@ impl Directory {
     async fn find_by_sentinel(&self, turn: usize, deadline: Instant) -> Result<Announced, Failure> {
         let sentinels = rotate(self.endpoints(SENTINEL).into_iter(), turn);
         let requests = sentinels.map(async |(node, address)| {
-            let primary = timeout(attempt_timeout(deadline), self.query_sentinel(&address)).await;
+            let primary = timeout_at(deadline, self.query_sentinel(&address)).await;
             let primary = primary.unwrap_or_else(|_| Err(RedisClientError::SentinelTimeout.into()));
             primary.map_err(|failure| failure.at_server(node))
         });
@@ -125,7 +125,7 @@ impl Directory {
         let servers = self.endpoints(SERVER);
         let requests = servers.iter().map(async |(_, address)| {
             let role = async { self.dial(address).await?.role().await };
-            timeout(attempt_timeout(deadline), role)
+            timeout_at(deadline, role)
                 .await
                 .unwrap_or_else(|_| Err(RedisClientError::NoResponse.into()))
         });
@@ -256,9 +256,4 @@ fn rotate<T>(all: impl Iterator<Item = T> + Clone, turn: usize) -> impl Iterator
     let count = all.clone().count();
     let first = turn.checked_rem(count).unwrap_or(0);
     all.cycle().skip(first).take(count)
-}
-
-/// The timeout of one of several attempts: half of the remaining time, so that some is left for the next attempt.
-fn attempt_timeout(deadline: Instant) -> Duration {
-    deadline.saturating_duration_since(Instant::now()) / 2
 }
