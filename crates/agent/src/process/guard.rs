@@ -18,7 +18,7 @@ use std::process::Command;
 
 use rustix::process::{Signal, getppid, set_parent_process_death_signal, setsid};
 
-use super::{NODE, RUN, RUNNER, mark};
+use super::{GENERATOR_TOKEN, NODE, RUN, RUNNER, mark};
 use crate::LaunchError;
 
 /// The variable that makes the guard stay in the runner's session.
@@ -30,6 +30,7 @@ pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, LaunchError> {
     find_program(argv.first().map(String::as_str).unwrap_or_default())?;
     let mut command = Command::new(binary);
     command.args(["guard", "--"]).args(argv).env(RUNNER, std::process::id().to_string());
+    command.env_remove(GENERATOR_TOKEN);
     Ok(command)
 }
 

@@ -28,5 +28,7 @@ pub use spawner::{Launch, Process, ProcessExit, Spawner};
 pub const RUN: &str = "FIREDRILL_RUN";
 /// The environment variable with the node name.
 pub const NODE: &str = "FIREDRILL_NODE";
+/// The environment variable with the token that admits a load generator. Guarded programs do not inherit it.
+pub const GENERATOR_TOKEN: &str = "FIREDRILL_GENERATOR_TOKEN";
 /// The environment variable with the expected parent process of a guard. Children do not inherit it.
 const RUNNER: &str = "FIREDRILL_GUARDED_BY";
