@@ -20,6 +20,15 @@ pub struct Guard {
 const PARTS: std::ops::RangeInclusive<u64> = 2..=10;
 /// The minimum number of operations per part. With fewer, the success ratio would be mostly random.
 const OPERATIONS: u64 = 5;
+/// Operations of generators that are older than this no longer show the present.
+const LAG_MAX: Duration = Duration::from_secs(2);
+
+/// Says why a guard cannot see the system, if that has lasted for more than `limit`.
+fn blindness(monitor: &Monitor, limit: Duration) -> Option<String> {
+    let lag = monitor.lag();
+    let seconds = lag.as_secs_f64();
+    (lag > limit).then(|| format!("guard: a generator has reported nothing for {seconds:.1} s"))
+}
 
 /// Whether every part of the window with any operations was below the limit.
 fn is_persistent(guard: &Guard, monitor: &Monitor, now: Time, operations: u64) -> bool {
@@ -36,6 +45,9 @@ pub fn tripped(guards: &[Guard], monitor: &Monitor, load_began: Time, now: Time)
     guards.iter().find_map(|guard| {
         if now.since(load_began) < guard.window {
             return None;
+        }
+        if let Some(reason) = blindness(monitor, guard.window.max(LAG_MAX)) {
+            return Some(reason);
         }
         let counts = monitor.over_last(now, guard.window);
         let seen = counts.success().unwrap_or_default(); // without operations, availability is 0
@@ -58,7 +70,7 @@ pub fn objection(guards: &[Guard], monitor: &Monitor, rate: f64, now: Time) -> O
         let seen = monitor.over_last(now, recent).success().unwrap_or_default();
         let describe =
             || format!("guard: availability {}, limit {}", seen.rounded(), guard.availability);
-        (seen < guard.availability).then(describe)
+        blindness(monitor, LAG_MAX).or_else(|| (seen < guard.availability).then(describe))
     })
 }
 
@@ -95,6 +107,24 @@ mod tests {
         assert_eq!(tripped(&[guard], &monitor, Time::ZERO, at(13.5)), None, "on average 85%");
         assert_eq!(tripped(&[guard], &monitor, Time::ZERO, at(20.0)), None);
         assert!(tripped(&[guard], &monitor, Time::ZERO, at(22.0)).is_some());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn silent_generator_stops_the_drill() {
+        let (_folder, monitor) = monitor();
+        (0..40).for_each(|i| returns(&monitor, at(0.1 * f64::from(i)), true));
+        firedrill_workload::Sink::batch(&monitor, at(4.0), &mut || ());
+        let guards = [Guard { window: Duration::from_secs(3), ..guard() }];
+        let states = |now| {
+            let objects = objection(&guards, &monitor, 10.0, at(now)).is_some();
+            (objects, tripped(&guards, &monitor, Time::ZERO, at(now)))
+        };
+        tokio::time::advance(Duration::from_millis(5_500)).await;
+        assert_eq!(states(5.5), (false, None));
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(states(6.5), (true, None));
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(states(7.5).1.unwrap(), "guard: a generator has reported nothing for 3.5 s");
     }
 
     #[tokio::test(start_paused = true)]
