@@ -86,12 +86,11 @@ pub enum Error {
     )]
     SharedNetwork { first: String, second: String },
     #[error(
-        "port `{port}` is defined for `{service}`, which is not a node or service; the nodes are \
-         {}",
-        nodes.join(", ")
+        "port `{port}` is defined for `{service}`, which is not a node or service; {}",
+        known(nodes)
     )]
     PortOfUnknownService { port: String, service: String, nodes: Vec<String> },
-    #[error("group `{group}`: `{member}` matches no node; the nodes are {}", nodes.join(", "))]
+    #[error("group `{group}`: `{member}` matches no node; {}", known(nodes))]
     UnknownMember { group: String, member: String, nodes: Vec<String> },
 
     #[error("`compose` names no file")]
@@ -211,5 +210,13 @@ impl From<SshError> for io::Error {
             _ => io::ErrorKind::InvalidInput,
         };
         io::Error::new(kind, error)
+    }
+}
+
+/// Lists the nodes, for a name that is not among them.
+fn known(nodes: &[String]) -> String {
+    match nodes {
+        [] => "the target has no containers; start them, or correct its selection".into(),
+        _ => format!("the nodes are {}", nodes.join(", ")),
     }
 }
