@@ -26,7 +26,7 @@ pub struct Finding {
     /// The fault that the finding is about: [`FaultSpan::id`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<u32>,
-    /// One line with the measured value first, then the limit: `recovery 41.2 s, allowed 30 s`.
+    /// One line with the measured value first, then the limit: `outage 41.2 s, allowed 30 s`.
     pub summary: String,
     /// The evidence, one item per line: the key, the operations, the time and the fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -39,8 +39,12 @@ explore: {faults: [kill, pause, reset]}
 ";
 /// The traffic between the groups of `CHAT`.
 const CALLS: [(&str, &str); 2] = [("api", "cache"), ("api", "db")];
-const SURVIVED: Outcome =
-    Outcome::Survived { recovery: None, after_outage: false, ignored: vec![] };
+const SURVIVED: Outcome = Outcome::Survived {
+    recovery: None,
+    counts_from_heal: false,
+    after_outage: false,
+    ignored: vec![],
+};
 
 fn shop(names: &str) -> Inventory {
     let node = |name: &str| Node {
@@ -418,6 +422,7 @@ fn allowed_outage_must_end() {
 #[test]
 fn check_that_never_applies_prevents_a_pass() {
     let system = |_: &Schedule| Outcome::Survived {
+        counts_from_heal: false,
         recovery: None,
         after_outage: false,
         ignored: vec!["reconnect".into()],

@@ -72,6 +72,9 @@ pub enum Outcome {
     Survived {
         /// The longest recovery time, in milliseconds.
         recovery: Option<Figure>,
+        /// Whether that time counts from the heal, and so is not the outage.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        counts_from_heal: bool,
         /// Whether the service was judged only after the heal.
         after_outage: bool,
         /// The checks that do not apply to its faults.
@@ -269,11 +272,12 @@ impl Outcome {
                 Outcome::Inconclusive(Doubt::Unmeasured, "no check applies".into())
             }
             None => {
-                let recovery =
-                    report.key_figures.as_ref().and_then(|figures| figures.get(Metric::Recovery));
+                let figures = report.key_figures.as_ref();
+                let recovery = figures.and_then(|all| all.get(Metric::Recovery));
+                let counts_from_heal = figures.is_some_and(|all| all.counts_from_heal());
                 let ignored =
                     with_status(Status::Inconclusive).map(|case| case.name.clone()).collect();
-                Outcome::Survived { recovery, after_outage, ignored }
+                Outcome::Survived { recovery, counts_from_heal, after_outage, ignored }
             }
         }
     }

@@ -47,7 +47,7 @@ mod tests {
         assert!(
             lines[0].starts_with(
                 "::error file=scenarios/leader-datacenter-loss.yaml,line=31,\
-                 title=leader-datacenter-loss%3A recovery::recovery 41.2 s, allowed 30 s%0Afault 1"
+                 title=leader-datacenter-loss%3A recovery::outage 41.2 s, allowed 30 s%0Afault 1"
             ),
             "{out}"
         );

@@ -57,7 +57,9 @@ impl RunReport {
     pub(crate) fn reason(&self) -> Option<String> {
         let case = self.cause()?;
         let (clause, _) = first_clause(&case.summary);
-        let meaning = self.explanation(case).filter(|_| clause.len() > REASON_MAX);
+        // The figure of a check does not say why it is inconclusive.
+        let needs_meaning = clause.len() > REASON_MAX || case.status == Status::Inconclusive;
+        let meaning = self.explanation(case).filter(|_| needs_meaning);
         Some(match case.kind {
             CaseKind::Drill => clause,
             _ => format!("{}: {}", case.name, meaning.map_or(&*clause, |entry| entry.meaning)),
@@ -85,7 +87,8 @@ pub(crate) fn first_clause(message: &str) -> (String, &str) {
     match clause.char_indices().nth(CLAUSE_MAX) {
         Some((at, _)) => {
             let words = clause[..at].rsplit_once(' ').map_or(&clause[..at], |(words, _)| words);
-            (format!("{words}..."), message)
+            let end_of_code = if words.matches('`').count().is_multiple_of(2) { "" } else { "`" };
+            (format!("{words}...{end_of_code}"), message)
         }
         None => {
             (clause.trim_end_matches(['.', ':']).into(), rest.trim_start_matches([';', ' ', '\n']))
@@ -104,5 +107,6 @@ mod tests {
         let long = "wörd ".repeat(50);
         let (clause, rest) = first_clause(&long);
         assert!(clause.ends_with("wörd...") && clause.chars().count() < 165 && rest == long);
+        assert!(first_clause(&format!("`{long}` ended")).0.ends_with("...`"));
     }
 }

@@ -121,7 +121,7 @@ fn proven() -> Vec<Case> {
 
 /// A run with a case of every kind and status.
 pub(super) fn failed() -> RunReport {
-    let mut recovery = Finding::new(Code::RecoveryTooSlow, "recovery 41.2 s, allowed 30 s")
+    let mut recovery = Finding::new(Code::RecoveryTooSlow, "outage 41.2 s, allowed 30 s")
         .with_evidence([
             "fault 1 kill n1, n2 (dc1), confirmed at 10.012 s".to_string(),
             "no write was acknowledged from 10.012 s to 51.2 s; clients \
@@ -151,8 +151,7 @@ pub(super) fn failed() -> RunReport {
 /// A run in which all checks passed.
 pub(super) fn passed() -> RunReport {
     let mut cases = proven();
-    let recovery =
-        Finding::pass("recovery 2.1 s, allowed 30 s").with_figure("recovery_ms", 2_100.0);
+    let recovery = Finding::pass("outage 2.1 s, allowed 30 s").with_figure("recovery_ms", 2_100.0);
     cases.push(case("recovery", CaseKind::Check, Some(31), recovery, 0.001));
     RunReport::from_record(&record(), &Judgement::of(cases), Some("reports/r1".into()))
 }

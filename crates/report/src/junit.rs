@@ -185,9 +185,9 @@ mod tests {
             panic!("not a failure: {:?}", case.status)
         };
         assert_eq!(*kind, NonSuccessKind::Failure);
-        assert_eq!(message.as_deref(), Some("recovery 41.2 s, allowed 30 s"));
+        assert_eq!(message.as_deref(), Some("outage 41.2 s, allowed 30 s"));
         let text = description.as_deref().unwrap();
-        assert!(text.starts_with("recovery 41.2 s, allowed 30 s\n"), "{text}");
+        assert!(text.starts_with("outage 41.2 s, allowed 30 s\n"), "{text}");
         assert!(text.contains("no write was acknowledged from 10.012 s to 51.2 s"), "{text}");
         assert_eq!(case.classname.as_deref(), Some("drills.leader-datacenter-loss"));
         assert_eq!(case.extra["file"].as_str(), "scenarios/leader-datacenter-loss.yaml");

@@ -7,14 +7,16 @@ use super::{plain, suite_names, text};
 /// Renders a table of all runs, then the failed and inconclusive cases of each.
 pub fn render(runs: &[RunReport]) -> String {
     let mut out =
-        String::from("### firedrill\n\n| run | verdict | recovery | seed |\n|---|---|---|---|\n");
+        String::from("### firedrill\n\n| run | verdict | outage | seed |\n|---|---|---|---|\n");
     let names = suite_names(runs);
     for (run, name) in runs.iter().zip(&names) {
+        let counts_from_heal = run.key_figures.as_ref().is_some_and(|all| all.counts_from_heal());
+        let prefix = if counts_from_heal { "recovery after heal: " } else { "" };
         let recovery: Vec<String> = run
             .figures
             .iter()
             .filter(|(figure, _)| figure.ends_with(".recovery_ms"))
-            .map(|(_, ms)| super::layout::millis(*ms))
+            .map(|(_, ms)| format!("{prefix}{}", super::layout::millis(*ms)))
             .collect();
         let seed = run.seed.map(|s| s.to_string()).unwrap_or_default();
         let (mark, word) = (mark(run.verdict), run.verdict.name());
@@ -105,12 +107,12 @@ mod tests {
         insta::assert_snapshot!(render(&[fixtures::failed(), fixtures::passed()]), @r#"
         ### firedrill
 
-        | run | verdict | recovery | seed |
+        | run | verdict | outage | seed |
         |---|---|---|---|
         | leader-datacenter-loss | :x: fail | 41.2 s | 42 |
         | leader-datacenter-loss #2 | :white_check_mark: pass | 2.1 s | 42 |
 
-        :x: **leader-datacenter-loss**, recovery: recovery 41.2 s, allowed 30 s
+        :x: **leader-datacenter-loss**, recovery: outage 41.2 s, allowed 30 s
 
         ```text
         fault 1 kill n1, n2 (dc1), confirmed at 10.012 s

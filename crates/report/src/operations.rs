@@ -13,8 +13,9 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
         format!("{} unknown", count(operations.unknown)),
         format!("{} dropped", count(operations.dropped)),
     ];
-    let available =
-        operations.availability().map(|a| format!("; {}% successful", number(a * 100.0)));
+    // Rounds down, as the check does.
+    let percent = |share: f64| number((share * 1e5 + 1e-6).floor() / 1e3);
+    let available = operations.availability().map(|a| format!("; {}% successful", percent(a)));
     let text = format!("{}{}", parts.join(", "), available.unwrap_or_default());
     let mut lines = wrap("operations  ", &text);
     for kind in &operations.kinds {

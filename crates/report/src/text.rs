@@ -332,7 +332,7 @@ mod tests {
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
-        FAIL  recovery: recovery 41.2 s, allowed 30 s (line 31)
+        FAIL  recovery: outage 41.2 s, allowed 30 s (line 31)
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
                     leader` 9,120 times
@@ -384,7 +384,7 @@ mod tests {
         latency     p50 4 ms, p99 5 ms, max 5 ms (successful operations)
         errors      1: no leader
 
-        ok    recovery: recovery 2.1 s, allowed 30 s
+        ok    recovery: outage 2.1 s, allowed 30 s
         ok    3 cases about the drill itself (-v lists all)
 
            2.000 s  load begins
@@ -404,7 +404,7 @@ mod tests {
         let runs = [fixtures::passed(), fixtures::failed()];
         insta::assert_snapshot!(render(&runs, Detail::Problems, Colour::No), @r"
         PASS  leader-datacenter-loss: all of 4 cases passed
-        FAIL  recovery: recovery 41.2 s, allowed 30 s (line 31)
+        FAIL  recovery: outage 41.2 s, allowed 30 s (line 31)
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
                     leader` 9,120 times

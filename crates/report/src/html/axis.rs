@@ -19,6 +19,9 @@ pub(super) struct Axis {
     /// The length of an interval.
     pub step: f64,
     pub intervals: usize,
+    /// The length of the last interval, between a half and one and a half steps.
+    #[serde(skip)]
+    last_step: f64,
 }
 
 impl Axis {
@@ -27,7 +30,14 @@ impl Axis {
         let step =
             round_up(step.min((to - from) / 20.0).max((to - from) / INTERVALS_MAX).max(STEP_MIN));
         let from = (from / step).floor() * step;
-        Axis { from, step, intervals: ((to - from) / step) as usize + 1 }
+        let intervals = ((to - from) / step).round().max(1.0);
+        let last_step = (to - from - (intervals - 1.0) * step).max(step / 2.0);
+        Axis { from, step, intervals: intervals as usize, last_step }
+    }
+
+    /// The time that an interval covers.
+    pub fn length(&self, interval: usize) -> f64 {
+        if interval + 1 == self.intervals { self.last_step } else { self.step }
     }
 
     pub fn end(&self) -> f64 {

@@ -45,6 +45,9 @@ pub(super) struct Chart {
     series: Vec<Drawn>,
     /// The distance of each limit from the top, in percent, and its label.
     limits: Vec<(f64, String)>,
+    /// The space to the left and to the right of the limits' lines, in percent. They end with the values, because an
+    /// area that ends below a line looks like a drop to zero.
+    margins: [f64; 2],
 }
 
 /// `path` and `values` contain only numbers and punctuation.
@@ -89,7 +92,18 @@ impl Chart {
             colour: series.colour,
             total: series.total,
         };
+        let intervals = tops.first().map_or(0, Vec::len);
+        let has_value = |at: usize| tops.iter().any(|top| top[at].is_some());
+        let margins =
+            [(0..intervals).position(has_value), (0..intervals).rev().position(has_value)].map(
+                |empty| {
+                    empty.map_or(0.0, |empty| {
+                        (1e4 * empty as f64 / intervals as f64).round() / 100.0
+                    })
+                },
+            );
         Chart {
+            margins,
             title,
             unit: match unit {
                 Level::Number(_) => ("", 1.0),

@@ -19,7 +19,8 @@ pub(super) fn rate(
     let mut counts = vec![0_u64; axis.intervals];
     events.into_iter().for_each(|at| counts[at] += 1);
     let total = Some(counts.iter().sum()).filter(|total| *total > 0)?;
-    let values = counts.iter().map(|count| Some(*count as f64 / axis.step)).collect();
+    let per_second = |(at, count): (usize, &u64)| Some(*count as f64 / axis.length(at));
+    let values = counts.iter().enumerate().map(per_second).collect();
     let cut = if name.chars().count() > NAME_MAX { "..." } else { "" };
     let name = firedrill_core::secret::scrub(name).chars().take(NAME_MAX).collect::<String>() + cut;
     Some(Series { name, colour, total: Some(count(total)), values })
@@ -38,7 +39,8 @@ pub(super) fn complete(axis: &Axis, load: Option<(f64, f64)>, mut series: Series
     let Some((from, to)) = load else { return series };
     for (interval, value) in series.values.iter_mut().enumerate() {
         let start = axis.from + interval as f64 * axis.step;
-        let share = (to.min(start + axis.step) - from.max(start)) / axis.step;
+        let length = axis.length(interval);
+        let share = (to.min(start + length) - from.max(start)) / length;
         *value = match share {
             0.999.. => *value,
             0.5.. => value.map(|rate| rate / share),

@@ -12,6 +12,7 @@ use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::run::Run;
+use firedrill_record::history::{Record, Stage};
 
 /// How many drawings of a check a page has.
 const DRAWINGS_MAX: usize = 3;
@@ -45,7 +46,11 @@ pub(crate) fn sentence(report: &RunReport) -> String {
         },
         (Status::Skipped, _) => summary,
         (_, CaseKind::Drill) => format!("There is no verdict: {summary}"),
-        _ => format!("There is no verdict on “{}”: {summary}", case.name),
+        // The first clause of a check is its figure, which does not say why it is not enough.
+        _ => match report.explanation(case) {
+            Some(entry) => format!("There is no verdict on “{}”. {}", case.name, entry.meaning),
+            None => format!("There is no verdict on “{}”: {summary}", case.name),
+        },
     }
 }
 
@@ -62,7 +67,7 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) 
     let injected = fault.and_then(|fault| fault.injected.as_ref()).map(|change| change.effective_s);
     let times = case.operations.iter().filter_map(|id| {
         let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
-        let is_load = operation.stage == firedrill_record::history::Stage::Load;
+        let is_load = operation.stage == Stage::Load;
         is_load.then(|| operation.invoked.as_secs_f64())
     });
     if is_loss(case) {
@@ -72,7 +77,44 @@ pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) 
     times.reduce(f64::max).or(injected)
 }
 
+/// Says when the service was bad, for a check that has no single operation or fault as its evidence.
+fn bad_service(code: Code, report: &RunReport, record: &Record) -> Option<String> {
+    let began = record.load?.began;
+    let load = record.operations.iter().filter(|o| o.stage == Stage::Load && o.invoked >= began);
+    let (at, text) = match code {
+        Code::AvailabilityTooLow => {
+            let failed = load.filter(|o| !o.outcome.is_ok()).map(|o| o.intended);
+            let times = failed.chain(record.dropped.iter().copied().filter(|due| *due >= began));
+            let (first, last) = (times.clone().min()?, times.max()?);
+            let [from, to] = [first, last].map(|time| instant(time.as_secs_f64()));
+            (first, format!("errors from {from} to {to}"))
+        }
+        Code::LatencyTooHigh => {
+            let at = load.max_by_key(|o| o.returned.map(|end| end.since(o.intended)))?.intended;
+            (at, format!("the slowest operation began at {}", instant(at.as_secs_f64())))
+        }
+        _ => return None,
+    };
+    // An operation that is in flight at an injection has begun just before it.
+    let latest = at + record.header.workload.timeout.0;
+    let injections = record.faults.iter().filter_map(|f| Some((f.injected.as_ref()?.issued, f)));
+    let before =
+        |limit| injections.clone().filter(|(issued, _)| *issued <= limit).max_by_key(|i| i.0);
+    let fault = before(at).or_else(|| before(latest)).map(|(issued, fault)| {
+        let (number, issued) = (fault.number(), instant(issued.as_secs_f64()));
+        format!("; fault {number} ({}) began at {issued}", fault.what)
+    });
+    let error = report.operations.iter().flat_map(|all| &all.reasons).next();
+    let error = error.filter(|_| code == Code::AvailabilityTooLow);
+    let error =
+        error.map(|(reason, _)| format!(". The most frequent error: “{}”", first_clause(reason).0));
+    Some(text + &fault.unwrap_or_default() + &error.unwrap_or_default())
+}
+
 fn when(case: &CaseReport, page: Page) -> Option<String> {
+    if let Some(text) = page.run.and_then(|run| bad_service(case.code, page.report, &run.record)) {
+        return Some(text);
+    }
     let at = instant(time_of(case, page.report, page.run)?);
     let fault =
         case.fault.and_then(|number| page.report.faults.iter().find(|f| f.id + 1 == number));
@@ -111,7 +153,10 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             "summary": case.summary,
             "line": case.line,
             "is_deciding": report.cause().is_some_and(|first| first.name == case.name),
-            "rest": first_clause(&case.summary).1,
+            "detail": match (report.explanation(case), case.status, case.kind) {
+                (Some(_), Status::Fail, _) | (Some(_), _, CaseKind::Check) => &case.summary,
+                _ => first_clause(&case.summary).1,
+            },
             "explanation": report.explanation(case),
             "when": when(case, page).filter(|_| case.status != Status::Pass),
             "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),

@@ -90,7 +90,8 @@ fn chart_shows_a_known_outage_and_no_other_drop() {
         let expected = match from + interval as f64 * step {
             6.0..9.0 => Some(0.0),
             9.0..9.5 => Some(350.0),
-            12.5.. => None,
+            // It also has the operation at its end.
+            12.0.. => Some(52.0),
             _ => Some(50.0),
         };
         assert_eq!(value.map(f64::round), expected, "interval {interval} of {values:?}");
@@ -117,4 +118,23 @@ fn first_tile_is_the_failed_check() {
     assert_eq!(labels(&report), ["Outage", "Data loss"]);
     report.cases.insert(0, CaseReport::new("linearizable", Status::Fail, "stale"));
     assert_eq!(labels(&report), ["linearizable", "Data loss", "Outage"]);
+}
+
+#[test]
+fn first_screen_says_when_the_service_was_bad() {
+    let mut run = frozen_run();
+    run.record.dropped = vec![Time(7_000_000_000), Time(8_500_000_000)];
+    let when = |code| {
+        let mut report = fixtures::failed();
+        report.cases = vec![CaseReport { code, ..CaseReport::new("service", Status::Fail, "bad") }];
+        report.operations.as_mut().unwrap().reasons = vec![("out of memory".into(), 2)];
+        let page =
+            Page { report: &report, run: Some(&run), thresholds: &[], logs: &[], warnings: &[] };
+        summary::summary(page, 9)["cases"][0]["when"].clone()
+    };
+    assert_eq!(
+        when(firedrill_judge::Code::AvailabilityTooLow),
+        "errors from 7 s to 8.5 s. The most frequent error: “out of memory”"
+    );
+    assert_eq!(when(firedrill_judge::Code::LatencyTooHigh), "the slowest operation began at 6 s");
 }

@@ -15,6 +15,10 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
         label: case.name.clone(),
         value: match case.code {
             Code::Other => "failed".into(),
+            Code::LatencyTooHigh => {
+                let figure = case.summary.split([',', ';']).next().unwrap_or_default();
+                figure.trim_start_matches("latency ").into()
+            }
             code => code.name().replace('-', " "),
         },
         note: String::new(),

@@ -57,6 +57,9 @@ struct Overview {
     last_pass: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     last_failure: Option<Failure>,
+    /// The latest run, if it is inconclusive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    without_verdict: Option<Failure>,
     stale: bool,
     trends: Vec<Trend>,
 }
@@ -122,6 +125,7 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         last_run: if last.refused { String::new() } else { last.began.clone() },
         last_pass: with(Status::Pass).map(|run| run.began.clone()),
         last_failure: with(Status::Fail).and_then(failure),
+        without_verdict: Some(&last).filter(|run| verdict(run) == "inconclusive").and_then(failure),
         stale: last.refused || Duration::try_from(age).is_ok_and(|age| age > options.stale),
         trends: TRENDS.iter().filter_map(|metric| trend(*metric, runs)).collect(),
     })
@@ -200,9 +204,11 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
         let strip = vec!["verdicts".into(), latest(&runs).iter().map(|run| sign(run)).collect()];
         let strip = Some(strip).filter(|_| runs.len() > 1);
         out += &table(&strip.into_iter().chain(trends.map(line)).collect::<Vec<_>>());
-        if let Some(Failure { began, reason }) = &overview.last_failure {
-            out += &(wrap("", &format!("latest failure ({}): {reason}", date(began))).join("\n")
-                + "\n");
+        let reasons =
+            [("latest failure", overview.last_failure), ("no verdict", overview.without_verdict)];
+        for (label, failure) in reasons {
+            let Some(Failure { began, reason }) = failure else { continue };
+            out += &(wrap("", &format!("{label} ({}): {reason}", date(&began))).join("\n") + "\n");
         }
         Some(out)
     };
@@ -323,6 +329,14 @@ mod tests {
         began (UTC)          verdict  outage  data loss  availability  run
         2026-12-23 03:00:00  pass     1 ms    -          -             r23
         ");
+    }
+
+    #[test]
+    fn inconclusive_run_has_its_reason_while_it_is_the_latest() {
+        let (verdict, reason) = (Status::Inconclusive, Some("interrupted".into()));
+        let runs = [RunSummary { verdict, reason, ..summary(1, 1.0) }, summary(2, 1.0)];
+        let has_reason = |runs| text(runs, &options()).contains("03:00:00): interrupted");
+        assert!(has_reason(&runs[..1]) && !has_reason(&runs));
     }
 
     #[test]
