@@ -20,6 +20,7 @@ mod probes_only;
 mod recovery;
 mod redundancy;
 mod runner_killed;
+mod stalls;
 mod steering;
 mod store;
 mod surges;

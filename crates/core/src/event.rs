@@ -206,6 +206,8 @@ pub enum EventKind {
     Note(String),
     /// The clients do not use the address of their Kubernetes Service. Contains the reason.
     ServiceImitated(String),
+    /// The longest stall of the runner that the user accepts in a pass.
+    ToleratedStall(Duration),
     /// The size of a group.
     Size {
         /// The sample.

@@ -1,5 +1,7 @@
 //! The checks of [`Spec`]: as a [`Requirement`] of a run, and as a [`Check`] of any record.
 
+use std::time::Duration;
+
 use firedrill_consistency::sessions::Sessions;
 use firedrill_consistency::{Bank, Linearizable};
 use firedrill_consistency::{convergence, counter, list_append, log, lost_writes, queue, set};
@@ -37,6 +39,7 @@ impl Spec {
             | Spec::Bank
             | Spec::ListAppend => Subject::Data(RequiredReads::AfterFaults),
             Spec::Convergence => Subject::Data(RequiredReads::CheckSpecific),
+            Spec::Exec(_) => Subject::Effects,
             _ if self.judges_service() => Subject::Service,
             _ => Subject::Other,
         }
@@ -113,6 +116,11 @@ impl Requirement for ScopedCheck {
             }
             spec => spec.measurement(budget).check(record),
         }
+    }
+
+    fn missed_samples(&self, record: &Record) -> Option<Duration> {
+        let Spec::Probe(spec) = &self.spec else { return None };
+        crate::probe::missed_samples(spec, record)
     }
 
     fn case_name(&self) -> String {

@@ -12,14 +12,12 @@ use super::client_delay::ClientDelays;
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
 use super::saturation::Saturation;
-use super::spec::When;
-use super::timeline::Timeline;
 use super::validity::overload;
 use super::{Code, Finding, Verdict, actions, evidence};
-use firedrill_record::history::Record;
+use firedrill_record::history::{Record, Time};
 
-/// A fault has no witnesses if the clients miss this much of its phase.
-const BLIND_LIMIT: Duration = Duration::from_secs(1);
+/// The writes of this time before a fault are the witnesses of its losses.
+const BEFORE_FAULT: Duration = Duration::from_secs(1);
 
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
@@ -30,6 +28,8 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     let drill = Drill { record: part.record.as_ref().unwrap_or(drill.record), ..drill };
     let verdict_on = |record: &Record| check.measure(Drill { record, ..drill }).verdict;
     let measured = evidence::require(check.subject(), drill.record, check.measure(drill));
+    let stall = (measured.verdict == Verdict::Pass).then(|| hiding_stall(check, drill)).flatten();
+    let is_aborted = drill.run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
     let doubt = match measured.verdict {
         Verdict::Fail if check.subject() == Subject::Service => better_case(drill, verdict_on),
         Verdict::Inconclusive
@@ -42,8 +42,14 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         Verdict::Inconclusive if measured.code == Code::CauseUnknown => {
             Some((Code::CauseUnknown, text::EITHER_FAULT.into()))
         }
-        Verdict::Pass if may_hide_failure(check, drill) => {
-            Some((Code::RunnerBusy, text::STOOD_STILL.into()))
+        Verdict::Pass if is_aborted && check.average().is_some() => {
+            Some((Code::TooShort, text::ABORTED.into()))
+        }
+        Verdict::Pass if stall > Some(drill.run.tolerated_stall) => {
+            Some((Code::RunnerBusy, text::stood_still(stall)))
+        }
+        Verdict::Pass if is_helped_by_stall(check, drill) => {
+            Some((Code::RunnerBusy, text::stood_still(None)))
         }
         Verdict::Pass => check.average().and_then(|average| {
             let added = actions::needed_time(drill, average, &measured, verdict_on)?;
@@ -57,6 +63,8 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         finding.summary += &reason;
     } else if finding.verdict == Verdict::Fail {
         finding.evidence.extend(actions::changes_of_plan(drill.run));
+    } else if let Some(length) = stall {
+        finding.summary += &text::tolerated(length);
     }
     finding
 }
@@ -84,26 +92,35 @@ fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<
     Some((code, reason.into()))
 }
 
-/// Whether a check might not have passed with a punctual runner.
-fn may_hide_failure(check: &dyn Requirement, drill: Drill) -> bool {
-    let (runner, record) = (Saturation::from_record(&drill.run.record), drill.record);
-    let verdict_on = |record: Record| check.measure(Drill { record: &record, ..drill }).verdict;
-    match check.subject() {
-        // The runner's own errors can also help: they lengthen the faulted phase.
-        Subject::Service => {
-            runner.worst_case(record).is_some_and(|worst| verdict_on(worst) != Verdict::Pass)
-                || runner.best_case(record).is_some_and(|best| verdict_on(best) == Verdict::Fail)
-        }
-        Subject::Data(_) | Subject::Effects => {
-            let periods = runner.blind_periods(&drill.run.record);
-            let longest = periods.iter().map(|(from, to)| to.since(*from)).max();
-            let is_faulted = |from, to| {
-                !Timeline::from_record(&drill.run.record).spans(When::Faulted, from, to).is_empty()
-            };
-            let stricter = longest.and_then(|time| check.measure_with_less_time(drill, time));
-            periods.iter().any(|(from, to)| to.since(*from) > BLIND_LIMIT && is_faulted(*from, *to))
-                || stricter.is_some_and(|finding| finding.verdict != Verdict::Pass)
-        }
-        Subject::Results | Subject::Other => false,
+/// Returns the longest stall that may have hidden a failure from a check.
+fn hiding_stall(check: &dyn Requirement, drill: Drill) -> Option<Duration> {
+    let (whole, subject) = (&drill.run.record, check.subject());
+    if matches!(subject, Subject::Results | Subject::Other) {
+        return check.missed_samples(whole);
     }
+    let runner = Saturation::from_record(whole);
+    let periods = runner.blind_periods(whole);
+    let longest_after = |start: Time| {
+        periods.iter().filter(|(_, to)| *to >= start).map(|(from, to)| to.since(*from)).max()
+    };
+    let longest = longest_after(Time::ZERO)?;
+    if subject == Subject::Service {
+        let worst = runner.worst_case(drill.record)?;
+        let verdict = check.measure(Drill { record: &worst, ..drill }).verdict;
+        return (verdict != Verdict::Pass).then_some(longest);
+    }
+    let stricter = check.measure_with_less_time(drill, longest);
+    if stricter.is_some_and(|finding| finding.verdict != Verdict::Pass) {
+        return Some(longest);
+    }
+    // A fault can show a defect at any later time, for example when a member has rejoined.
+    let injections = whole.faults.iter().filter_map(|fault| fault.injected.as_ref());
+    longest_after(injections.map(|change| change.issued).min()? - BEFORE_FAULT)
+}
+
+/// Whether a check of service passes only because the runner's own errors have lengthened the faulted phase.
+fn is_helped_by_stall(check: &dyn Requirement, drill: Drill) -> bool {
+    let fails = |best| check.measure(Drill { record: &best, ..drill }).verdict == Verdict::Fail;
+    check.subject() == Subject::Service
+        && Saturation::from_record(&drill.run.record).best_case(drill.record).is_some_and(fails)
 }

@@ -149,7 +149,7 @@ fn stall_of_the_runner_may_hide_an_outage() {
 
 /// Generators start their operations in time, but the runner's proxy holds them.
 #[test]
-fn long_stall_in_a_fault_leaves_checks_of_data_without_witnesses() {
+fn stall_after_a_fault_leaves_checks_of_data_without_witnesses() {
     let code = |from: f64, until: f64, is_held: bool| {
         let (mut record, stall) = (passing_record(), ms(from)..ms(until));
         for operation in
@@ -166,8 +166,10 @@ fn long_stall_in_a_fault_leaves_checks_of_data_without_witnesses() {
     };
     assert_eq!(code(3200.0, 4500.0, true), Code::RunnerBusy);
     assert_eq!(code(3200.0, 4500.0, false), Code::Ok, "the operations take another way");
-    assert_eq!(code(3200.0, 3800.0, true), Code::Ok, "short");
-    assert_eq!(code(8000.0, 9300.0, true), Code::Ok, "long after the fault");
+    assert_eq!(code(3200.0, 3800.0, true), Code::RunnerBusy, "short");
+    assert_eq!(code(3200.0, 3400.0, true), Code::Ok, "below the resolution");
+    assert_eq!(code(300.0, 1500.0, true), Code::Ok, "long before the fault");
+    assert_eq!(code(8000.0, 9300.0, true), Code::RunnerBusy, "long after the fault");
 }
 
 /// A record whose operations in `period` (in ms) time out after 1 s, and whose runner is stalled in `stall`.
@@ -190,6 +192,14 @@ fn only_timeouts_that_begin_or_end_in_a_stall_are_excused() {
     assert_eq!(availability([6300.0, 7500.0]), Code::RunnerBusy);
     assert_eq!(availability([6000.0, 6600.0]), Code::RunnerBusy);
     assert_eq!(availability([6300.0, 6600.0]), Code::AvailabilityTooLow);
+}
+
+#[test]
+fn average_of_an_aborted_drill_does_not_pass() {
+    let mut record = passing_record();
+    assert_eq!(service_codes(&record)[0], Code::Ok);
+    record.end.as_mut().unwrap().aborted = Some("guard".into());
+    assert_eq!(service_codes(&record)[0], Code::TooShort);
 }
 
 #[test]

@@ -85,6 +85,7 @@ pub use firedrill_consistency::{
 };
 pub use judge::judge_all;
 pub use latency::Timeouts;
+pub use saturation::MISSED_START;
 pub use scope::{Scope, ScopedCheck};
 pub use spec::Spec;
 pub use window::ends_by_itself;

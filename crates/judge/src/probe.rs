@@ -17,8 +17,9 @@ mod text;
 use std::time::Duration;
 
 use super::figures::Figure;
+use super::timeline::Timeline;
 use super::{Check, Finding, spec};
-use firedrill_record::history::Record;
+use firedrill_record::history::{Record, Time};
 use readings::Readings;
 
 /// Compares the samples of a probe with its limits.
@@ -50,6 +51,24 @@ impl Check for Probe {
         }
         .about(&spec.name)
     }
+}
+
+/// The longest stall in the time in which a single bad sample could fail the check. A share has its stalls in its
+/// resolution.
+pub(super) fn missed_samples(spec: &spec::Probe, record: &Record) -> Option<Duration> {
+    if spec.holds.is_some_and(|share| share.fraction() < 1.0) {
+        return None;
+    }
+    let (readings, timeline) = (Readings::from_record(spec, record), Timeline::from_record(record));
+    let first_fault = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
+    let is_judged = |(from, to): &&(Time, Time)| match spec.within {
+        Some(_) => first_fault.is_some_and(|first| *to > first),
+        None => {
+            let from = (*from - readings.timing.lag).max(readings.started_at);
+            from < *to && !timeline.spans(spec.when.unwrap_or_default(), from, *to).is_empty()
+        }
+    };
+    readings.stalls.iter().filter(is_judged).map(|(from, to)| to.since(*from)).max()
 }
 
 /// The time until a probe was back after each fault.

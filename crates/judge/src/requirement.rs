@@ -37,7 +37,7 @@ pub enum Subject {
     Data(RequiredReads),
     /// How the system copes with the load, which a slow runner or client distorts.
     Service,
-    /// What the load causes elsewhere: deliveries to subscribers, and calls to dependencies.
+    /// What the load causes elsewhere: deliveries to subscribers, calls to dependencies, and what a program checks.
     Effects,
     /// The results of the other checks.
     Results,
@@ -86,6 +86,11 @@ pub trait Requirement {
 
     /// The same with a time limit that is this much shorter. `None`: it has none.
     fn measure_with_less_time(&self, _: Drill, _: Duration) -> Option<Finding> {
+        None
+    }
+
+    /// The longest stall of the runner in which it has missed samples that it needs.
+    fn missed_samples(&self, _: &Record) -> Option<Duration> {
         None
     }
 

@@ -80,11 +80,11 @@ impl<'a> Period<'a> {
         since: Since,
         until: Time,
     ) -> Result<Period<'a>, NoStart<'a>> {
+        let injected = fault.injected.as_ref().ok_or(NoStart::Missing(Since::Injection))?;
         let change = match since {
-            Since::Injection => fault.injected.as_ref(),
-            Since::Heal => fault.injected.as_ref().and(fault.healed.as_ref()),
+            Since::Injection => injected,
+            Since::Heal => fault.healed.as_ref().ok_or(NoStart::Missing(since))?,
         };
-        let change = change.ok_or(NoStart::Missing(since))?;
         if let Some(reason) = &change.unproven {
             return Err(NoStart::Unproven(since, reason));
         }

@@ -13,8 +13,9 @@ use firedrill_record::history::{
     Call, Delay, DelaySource, Operation, Outcome, Record, Reply, Stage, Time,
 };
 
-/// The load engine drops a start that is later than this, unless a worker was already waiting for it.
-const MISSED_START: Duration = Duration::from_millis(250);
+/// An operation or a sample that starts later than this has missed its time. The load engine drops such a start, unless
+/// a worker was already waiting for it.
+pub const MISSED_START: Duration = Duration::from_millis(250);
 
 /// Returns an operation that replaces a dropped one in a best case.
 pub fn instant_success(due: Time) -> Operation {

@@ -7,6 +7,7 @@ use firedrill_core::secret::{scrub, scrub_bytes};
 use firedrill_record::history::deliveries::{self, SubscriberEvent};
 use firedrill_record::history::file::{self, HistoryError};
 use firedrill_record::history::run::{self, Entry, HISTORY_FILE};
+use firedrill_record::quantity::Span;
 use firedrill_report::changes;
 
 /// Writes the record of one drill, with secrets redacted.
@@ -70,6 +71,7 @@ impl Recorder {
             EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
             EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
+            EventKind::ToleratedStall(length) => self.append(Entry::ToleratedStall(Span(length))),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),
             EventKind::Action(action) => self.append(Entry::Action(action)),

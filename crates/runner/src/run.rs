@@ -51,6 +51,8 @@ pub struct RunOptions<'a> {
     pub generators: Option<Arc<Generators>>,
     /// Whether a drill is inconclusive if it has not tested something that its scenario does not accept.
     pub is_strict: bool,
+    /// The longest stall of the runner that the user accepts in a pass.
+    pub tolerated_stall: Option<Duration>,
     /// Conditions that are never applied, but whose agents the target starts, so that they measure the traffic.
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
@@ -68,6 +70,7 @@ impl RunOptions<'_> {
             takes_any_fault: false,
             generators: None,
             is_strict: false,
+            tolerated_stall: None,
             agents_for: BTreeMap::new(),
         }
     }
@@ -185,7 +188,7 @@ impl Runner {
         commands: &mut Commands,
         notifier: &mut Notifier,
     ) -> Result<End, Error> {
-        let note = options.note();
+        let (note, tolerated_stall) = (options.note(), options.tolerated_stall);
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
@@ -196,7 +199,7 @@ impl Runner {
         }
         let mut options = assemble::options(prepared, paths)?;
         options.notes.extend(note);
-        options.generators = generators;
+        (options.generators, options.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.

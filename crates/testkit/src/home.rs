@@ -78,6 +78,8 @@ impl Home {
         let mut command = Command::new(crate::binary());
         command.args(arguments.split_whitespace()).current_dir(self.folder.path());
         command.env("FIREDRILL_STATE_DIR", self.path("state"));
+        // Other tests keep the machine busy.
+        command.env("FIREDRILL_TOLERATE_STALLS", "5s");
         command.env("TMPDIR", self.path("tmp")).stdin(Stdio::null());
         for name in ["CI", "GITHUB_ACTIONS", "FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"] {
             command.env_remove(name);

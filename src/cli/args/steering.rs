@@ -12,6 +12,7 @@ use jiff::tz::TimeZone;
 use super::runs::duration;
 use crate::cli::cron::Cron;
 use firedrill_core::image_reference::Reference;
+use firedrill_record::quantity::Span;
 
 /// The default address of the live page: a free port.
 pub const LOOPBACK: &str = "127.0.0.1:0";
@@ -55,7 +56,7 @@ pub(super) fn time_zone(name: &str) -> Result<TimeZone, &'static str> {
         .map_err(|_| "expected the name of a time zone, such as Europe/Berlin or UTC")
 }
 
-/// How a drill deals with windows and with other drills.
+/// How a drill deals with windows, with other drills, and with a busy machine.
 #[derive(Debug, Clone, Default, Args)]
 pub struct PermitArgs {
     /// Ignore the windows and blackouts of the configuration file; the report has the reason
@@ -64,6 +65,20 @@ pub struct PermitArgs {
     /// Wait up to this long if another drill holds the nodes [default: do not wait]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub wait: Option<Duration>,
+    /// Let checks pass although firedrill stood still for up to this long, and may have missed a defect in that time
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(env = "FIREDRILL_TOLERATE_STALLS")]
+    pub tolerate_stalls: Option<Duration>,
+}
+
+impl PermitArgs {
+    /// The same options for another firedrill process.
+    pub fn arguments(&self) -> impl Iterator<Item = String> {
+        let reason = self.override_reason.as_ref().map(|reason| format!("--override={reason}"));
+        let wait = self.wait.map(|limit| format!("--wait={}", Span(limit)));
+        let stalls = self.tolerate_stalls.map(|limit| format!("--tolerate-stalls={}", Span(limit)));
+        [reason, wait, stalls].into_iter().flatten()
+    }
 }
 
 /// Selects running containers or pods, or the target of a scenario.

@@ -153,6 +153,7 @@ fn drill_controlled(
         workload_group: None,
         requests: vec![],
         notes: vec![],
+        tolerated_stall: None,
         steady: SteadyState {
             window: Duration::from_secs(2),
             success: Ratio::new(0.99),

@@ -113,3 +113,20 @@ fn each_caller_has_its_verdict() {
     too-many-calls: 3.64x the calls of the steady state during and after fault 1: kill n1: 40 in place of 11, limit 3x
     ");
 }
+
+#[test]
+fn stall_prevents_a_pass_unless_it_is_tolerated() {
+    let (mut run, once) = (run(&[(0.0, 200)], |_, _| ()), r#""guarantee": "exactly-once""#);
+    assert_eq!(judge(once, &run).code, Code::Ok);
+    for late in
+        run.record.operations.iter_mut().filter(|o| (ms(7e3)..ms(7.6e3)).contains(&o.invoked))
+    {
+        (late.invoked, late.returned) = (ms(7.6e3), Some(ms(7.601e3)));
+    }
+    for (tolerated, code) in [(0, Code::RunnerBusy), (500, Code::RunnerBusy), (600, Code::Ok)] {
+        run.tolerated_stall = Duration::from_millis(tolerated);
+        let finding = judge(once, &run);
+        assert_eq!(finding.code, code, "{finding:?}");
+        assert!(format!("{finding:?}").contains("stood still for 0.6 s"), "{finding:?}");
+    }
+}

@@ -327,5 +327,7 @@ fn stall_of_the_publishers_counts_against_the_time_limit() {
     {
         operation.intended = operation.invoked - Duration::from_millis(700);
     }
+    // After a fault, the stall alone would prevent a pass.
+    run.record.faults.clear();
     assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy, Code::Ok]);
 }

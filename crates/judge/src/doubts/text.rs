@@ -9,8 +9,7 @@ pub const OVERLOADED: &str = "; the machine was overloaded, see `enough work`";
 pub const SATURATED: &str = "; firedrill itself was too slow, and dropped or delayed operations: \
                              lower `rate`, or stop other programs on its machine";
 
-pub const STOOD_STILL: &str = "; but firedrill or a generator stood still, which may have hidden \
-                               errors: stop other programs on its machine, and repeat the drill";
+pub const ABORTED: &str = "; but the drill was aborted, and its rest might have been worse";
 
 pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted, or a \
                                generator's link was slow: see firedrill's log, or lower `rate`";
@@ -22,5 +21,21 @@ pub fn diluted(added: Duration) -> String {
     format!(
         "; but not without the {:.0} s by which actions and waits changed the plan",
         added.as_secs_f64()
+    )
+}
+
+pub fn stood_still(length: Option<Duration>) -> String {
+    let length = length.map(|length| format!(" for {:.1} s", length.as_secs_f64()));
+    format!(
+        "; but firedrill or a generator stood still{}, which may have hidden errors: stop other \
+         programs on its machine, and repeat the drill",
+        length.unwrap_or_default()
+    )
+}
+
+pub fn tolerated(length: Duration) -> String {
+    format!(
+        "; firedrill or a generator stood still for {:.1} s, which `--tolerate-stalls` allows",
+        length.as_secs_f64()
     )
 }

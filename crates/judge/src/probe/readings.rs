@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::spec;
-use firedrill_record::history::{Record, Sample, SampleValue, Time, Timing};
+use firedrill_record::history::{Detail, Record, Sample, SampleValue, Time, Timing};
 
 /// A resolution that is fine enough for any fault and limit. It allows for the default interval on a busy machine.
 pub const FINE_RESOLUTION: Duration = Duration::from_secs(2);
@@ -27,6 +27,8 @@ pub struct Readings<'a> {
     spec: &'a spec::Probe,
     samples: Vec<&'a Sample>,
     pub timing: Timing,
+    /// The times in which the runner stood still although a sample was due, unless the next sample covers them.
+    pub stalls: Vec<(Time, Time)>,
     /// When the observation began to count.
     pub started_at: Time,
     /// When it ended.
@@ -40,7 +42,14 @@ impl<'a> Readings<'a> {
         let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
         let started_at = record.load.map_or(first, |load| load.began);
         let ended_at = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
-        Readings { spec, samples, timing: Timing::of(record, &spec.name), started_at, ended_at }
+        let (timing, name) = (Timing::of(record, &spec.name), Detail::Stall.of(&spec.name));
+        let stalls = record.samples.iter().filter(|sample| sample.probe == name);
+        let stalls = stalls.filter_map(|sample| {
+            let length =
+                sample.duration().filter(|time| *time > timing.refresh.max(timing.min_lag))?;
+            Some((sample.at, sample.at + length))
+        });
+        Readings { spec, samples, timing, stalls: stalls.collect(), started_at, ended_at }
     }
 
     /// Returns the readings in order of time.

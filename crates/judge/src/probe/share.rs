@@ -160,6 +160,9 @@ impl StateDurations {
             times.longest_gap = times.longest_gap.max(gap);
             previous = (returned, is_good);
         }
+        // A stall can also lie within a sample.
+        let stalls = readings.stalls.iter().flat_map(|(from, to)| overlaps(*from, *to));
+        times.longest_gap = stalls.fold(times.longest_gap, Duration::max);
         times
     }
 

@@ -286,3 +286,24 @@ fn probe_that_goes_blind_at_the_heal_is_no_pass() {
     let codes = [5500, 7000, 9000].map(|end| code(within(1, Since::Injection), &blind_until(end)));
     assert_eq!(codes, [Code::Ok, Code::ProbeWithoutData, Code::ProbeWithoutData]);
 }
+
+#[test]
+fn stall_prevents_a_pass_of_the_phase_in_which_it_lies() {
+    let code = |spec, at, refresh| {
+        let mut record = raised(0, 0);
+        let stall = Duration::from_millis(600);
+        record.samples.push(firedrill_record::history::Detail::Stall.sample("p", ms(at), stall));
+        let timing = Timing::new(Duration::ZERO, Duration::ZERO, Duration::from_millis(refresh));
+        record.samples.extend(timing.samples("p", Time::ZERO));
+        let checks = [(crate::Spec::Probe(spec), None)];
+        crate::judge_tests::judge(&record, &checks).cases.pop().unwrap().finding.code
+    };
+    let faulted = || spec::Probe { when: Some(When::Faulted), ..below() };
+    let share = |share| spec::Probe { holds: Some(Ratio::new(share)), ..below() };
+    assert_eq!(code(below(), 7000.0, 0), Code::RunnerBusy);
+    assert_eq!(code(below(), 7000.0, 1000), Code::Ok, "the source measures less often");
+    assert_eq!([1000.0, 4000.0].map(|at| code(faulted(), at, 0)), [Code::Ok, Code::RunnerBusy]);
+    let back = |at| code(within(1, Since::Heal), at, 0);
+    assert_eq!([1000.0, 5500.0].map(back), [Code::Ok, Code::RunnerBusy]);
+    assert_eq!([0.9, 0.97].map(|s| code(share(s), 7000.0, 0)), [Code::Ok, Code::TooUncertain]);
+}

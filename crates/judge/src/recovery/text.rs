@@ -41,7 +41,13 @@ pub fn summary(
 ) -> String {
     let name = figure_name(from);
     match (deciding, worst.map(|result| &result.outcome)) {
-        (Some(result), _) => format!("{}, allowed {within}{}", line(result), doubt(result, within)),
+        (Some(result), _) => {
+            // The limit follows the figure that misses it.
+            let is_fine =
+                matches!(result.after_heal, Some(AfterHeal::Back(time)) if time <= within.0);
+            let after = if is_fine { String::new() } else { after_the_heal(result) };
+            format!("{}{after}, allowed {within}{}", line(result), doubt(result, within))
+        }
         (None, Some(RecoveryOutcome::AtMost { elapsed, .. })) => {
             format!("{name} at most {}, allowed {within}", ms(*elapsed))
         }
@@ -82,7 +88,7 @@ fn doubt(result: &FaultResult, within: Span) -> String {
 
 /// Describes a fault with its recovery and its outage.
 pub fn evidence(result: &FaultResult) -> String {
-    let mut line = line(result);
+    let mut line = line(result) + &after_the_heal(result);
     if let Some((sum, longest, _)) = result.outage.filter(|(sum, ..)| !sum.is_zero()) {
         line += &format!("; no client was served for {}", ms(sum));
         if longest < sum {
@@ -132,7 +138,11 @@ fn line(result: &FaultResult) -> String {
             format!("not back{of_kind} after {}, when {end}; {last} {last_bad}", ms(*waited))
         }
     };
-    let after = match &result.after_heal {
+    format!("{}: {outcome}", describe::fault(result.fault))
+}
+
+fn after_the_heal(result: &FaultResult) -> String {
+    match &result.after_heal {
         None => String::new(),
         Some(AfterHeal::Back(elapsed)) => format!("; after the heal {}", ms(*elapsed)),
         Some(AfterHeal::Uncertain(kind)) => {
@@ -141,8 +151,7 @@ fn line(result: &FaultResult) -> String {
         Some(AfterHeal::NotBack(waited)) => {
             format!("; after the heal not back within {}", ms(*waited))
         }
-    };
-    format!("{}: {outcome}{after}", describe::fault(result.fault))
+    }
 }
 
 fn too_rare(kind: &str) -> String {

@@ -172,8 +172,8 @@ fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
     ok: outage 1.000 s ± 12 ms, allowed 5s
     recovery-too-slow: fault 1: kill n1: outage 1.500 s ± 12 ms, allowed 1s
-    too-uncertain: fault 1: kill n1: outage 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution; after the heal 0.0 ms, allowed 1s
-    too-uncertain: fault 1: kill n1: outage 400 ms ± 2.012 s, too uncertain for a verdict, because the injection took 2.000 s; after the heal 0.0 ms, allowed 1s
+    too-uncertain: fault 1: kill n1: outage 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
+    too-uncertain: fault 1: kill n1: outage 400 ms ± 2.012 s, too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
     not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
     too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
     no-fault: no fault in the plan: nothing to recover from

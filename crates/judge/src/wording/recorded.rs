@@ -122,7 +122,7 @@ fn recorded_histories_are_described() {
     queue--taken-from-where-nothing-was-put
         element 7 of k0 was taken, and never enqueued
     recovery--back-too-late
-        fault 1: kill n1: outage 1.240 s ± 22 ms; after the heal 0.0 ms, allowed 1s
+        fault 1: kill n1: outage 1.240 s ± 22 ms, allowed 1s
     recovery--flapping-does-not-count-as-back
         fault 1: kill n1: outage 3.020 s ± 22 ms, allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault

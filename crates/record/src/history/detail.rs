@@ -29,6 +29,8 @@ pub enum Detail {
     Diagnosis,
     /// For how many seconds a guard had no result of its probe.
     Unguarded,
+    /// For how many seconds the runner stood still after a sample was due.
+    Stall,
 }
 
 impl Detail {
@@ -40,6 +42,7 @@ impl Detail {
             Detail::Age => "age of ",
             Detail::Diagnosis => "diagnosis of ",
             Detail::Unguarded => "time without a result for the guard of ",
+            Detail::Stall => "stall of ",
         }
     }
 
@@ -174,8 +177,8 @@ impl Record {
 
     /// Returns the samples of the scenario's probes and alerts.
     pub fn probe_samples(&self) -> impl Iterator<Item = &Sample> + Clone {
-        use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Unguarded};
-        let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded];
+        use Detail::{Age, Diagnosis, Lag, MinLag, Refresh, Stall, Unguarded};
+        let details = [Lag, MinLag, Refresh, Age, Diagnosis, Unguarded, Stall];
         let (delays, rates) =
             ([Sample::SATURATION, Sample::CLIENT_DELAY], [RateCurve::CORNER, RateCurve::FACTOR]);
         self.samples.iter().filter(move |Sample { probe, .. }| {

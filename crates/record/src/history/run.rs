@@ -10,6 +10,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +25,7 @@ use super::scaling::SizeSample;
 use super::traffic::{Traffic, TrafficObservation};
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
+use crate::quantity::Span;
 
 /// The name of the history in a run's folder. After the drill, it ends in `.zst`.
 pub const HISTORY_FILE: &str = "history.jsonl";
@@ -70,6 +72,8 @@ pub struct Run {
     pub deploys: Vec<DeployStep>,
     /// The calls of nodes to their dependencies.
     pub calls: Calls,
+    /// The longest stall of the runner that the user accepts in a pass.
+    pub tolerated_stall: Duration,
 }
 
 /// What a fault changed on one node.
@@ -264,6 +268,8 @@ pub enum Entry {
     Deploy(DeployStep),
     /// An observation about calls to dependencies.
     Calls(CallObservation),
+    /// See [`Run::tolerated_stall`].
+    ToleratedStall(Span),
 }
 
 impl From<Record> for Run {
@@ -286,6 +292,7 @@ impl From<Record> for Run {
             disks: vec![],
             deploys: vec![],
             calls: Calls::default(),
+            tolerated_stall: Duration::ZERO,
         }
     }
 }
@@ -366,6 +373,7 @@ impl Run {
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),
+            Entry::ToleratedStall(length) => self.tolerated_stall = length.0,
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),
         }

@@ -283,6 +283,7 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         plan: plan.clone(),
         admission: Some(shared),
         notes: crate::traffic::notes(prepared),
+        tolerated_stall: None,
         steady: SteadyState {
             window: steady.window.0,
             success: steady.success.value,

@@ -97,6 +97,8 @@ pub struct Options {
     pub book: AddressBook,
     /// Remarks for the record.
     pub notes: Vec<String>,
+    /// The longest stall of the runner that the user accepts in a pass.
+    pub tolerated_stall: Option<Duration>,
     /// The steady state that the system must reach before the first fault.
     pub steady: SteadyState,
     /// The conditions that abort the drill.
@@ -216,6 +218,7 @@ pub async fn run(
     };
     let bus = Arc::new(Bus::new(clock, Recorder::create(&options.folder, &start)?, subscribers));
     bus.emit(EventKind::Started(Box::new(start)));
+    options.tolerated_stall.into_iter().for_each(|time| bus.emit(EventKind::ToleratedStall(time)));
     for fault in &options.plan.faults {
         let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
         fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));

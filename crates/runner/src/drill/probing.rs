@@ -13,6 +13,7 @@ use crate::error::Abort;
 use crate::events::Bus;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
+use firedrill_judge::MISSED_START;
 use firedrill_probe::instances::{Instances, Selector};
 use firedrill_probe::{Probe, Reading};
 use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
@@ -108,6 +109,20 @@ impl Sampler {
         }
     }
 
+    /// Records when the runner stalls while a sample is due, until the future is dropped. The samples cannot show
+    /// that, because a slow probe also delays the next one.
+    async fn watch(&self, Probing { name, every, .. }: &Probing) {
+        let mut tick = tokio::time::interval(*every);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let delay = tick.tick().await.elapsed();
+            if delay > MISSED_START {
+                let due = self.clock.now() - delay;
+                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, due, delay)));
+            }
+        }
+    }
+
     /// Records the notifications until `end`.
     async fn receive(self, receiver: &Receiver, end: CancellationToken) -> Result<(), Abort> {
         let (sender, mut notifications) = tokio::sync::mpsc::unbounded_channel();
@@ -169,7 +184,8 @@ impl Drill {
         for probing in self.options.probes.iter().cloned() {
             let sampler = self.sampler();
             sampler.timing(&probing, probing.probe.estimated_timing());
-            let sample = async move { sampler.sample(&probing).await };
+            let sample =
+                async move { tokio::join!(sampler.sample(&probing), sampler.watch(&probing)) };
             runtime::spawn(end.clone().run_until_cancelled_owned(sample));
         }
     }

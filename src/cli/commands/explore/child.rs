@@ -19,7 +19,6 @@ use crate::cli::exit::Exit;
 use crate::cli::logs::Logs;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
-use firedrill_record::quantity::Span;
 use firedrill_report::RunReport;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{Command, Commands, Event, EventKind};
@@ -51,8 +50,7 @@ pub fn command(
         .args(variation.set.iter().chain(set).map(|(path, value)| format!("--set={path}={value}")));
     command.args(variation.target.map(|kind| format!("--target={}", kind.name())));
     command.args(variation.config.iter().flat_map(|file| [Path::new("--config"), file]));
-    command.args(permit.override_reason.iter().map(|reason| format!("--override={reason}")));
-    command.args(permit.wait.map(|limit| format!("--wait={}", Span(limit))));
+    command.args(permit.arguments());
     command.arg("--").args(&args.scenario);
     // In its own group, so that Ctrl-C reaches it only once.
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());

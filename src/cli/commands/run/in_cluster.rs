@@ -106,10 +106,7 @@ fn run_job(
         .iter()
         .try_for_each(|_| generators::check(&prepared, false))
         .map_err(CliError::invalid)?;
-    drill
-        .arguments
-        .extend(args.permit.override_reason.iter().map(|reason| format!("--override={reason}")));
-    drill.arguments.extend(args.permit.wait.map(|wait| format!("--wait={}s", wait.as_secs())));
+    drill.arguments.extend(args.permit.arguments());
     drill.arguments.extend(args.strict.then(|| "--strict".into()));
     // The metrics of earlier drills are here, so this process adds those of the report.
     let wants_json = args.json.is_some() || args.metrics.is_some();

@@ -95,6 +95,7 @@ impl Launch<'_> {
             takes_any_fault: self.takes_any_fault,
             generators: self.generators,
             is_strict: self.is_strict,
+            tolerated_stall: self.permit.tolerate_stalls,
             agents_for: self.agents_for,
             ..RunOptions::new(self.out)
         };

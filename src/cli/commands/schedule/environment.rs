@@ -14,8 +14,8 @@ use firedrill_core::secret::{Reference, credentials, scrub};
 use firedrill_scenario::{Scenario, Target, TargetKind};
 use firedrill_target::docker_client;
 
-/// The variables that select the target and the switch.
-const SELECTION: [&str; 10] = [
+/// The variables that select the target and the switch, and firedrill's own settings.
+const SELECTION: [&str; 11] = [
     "COMPOSE_PROFILES",
     "DOCKER_CERT_PATH",
     "DOCKER_CONFIG",
@@ -25,6 +25,7 @@ const SELECTION: [&str; 10] = [
     "FIREDRILL_KUBE_CONTEXT",
     "FIREDRILL_LOG",
     "FIREDRILL_STATE_DIR",
+    "FIREDRILL_TOLERATE_STALLS",
     "KUBECONFIG",
 ];
 /// The variables that describe the network of this machine. A CI runner has its own.

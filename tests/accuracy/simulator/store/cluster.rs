@@ -101,11 +101,17 @@ impl Cluster {
         if let Some(cache) = &mut self.cache {
             cache.update(call, access.at, misses_invalidation);
         }
-        self.data.execute(call, access, self.snapshot())
+        self.data.execute(call, access, self.snapshot(access.at))
     }
 
     /// Returns the time whose data a read gets.
-    fn snapshot(&self) -> Millis {
+    fn snapshot(&self, now: Millis) -> Millis {
+        if self.system.has(Defect::StaleAfterFailover)
+            && let Some(Outage { period, .. }) = self.outages.last()
+            && now < period.end + self.system.defect_size
+        {
+            return period.start - 1_000.0;
+        }
         let absences = self.members.iter().filter_map(|member| member.away_since);
         absences.filter(|_| self.system.has(Defect::StaleReads)).fold(NEVER, f64::min)
     }

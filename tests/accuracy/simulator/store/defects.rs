@@ -16,6 +16,8 @@ pub enum Defect {
     LosesWrites,
     /// While a member is away, reads miss the writes since it left.
     StaleReads,
+    /// A new leader answers reads from old data for a moment.
+    StaleAfterFailover,
     /// The cache misses the invalidations during a fault and for a while after it. It serves the old value until a
     /// later write invalidates it.
     StaleCache,
@@ -58,9 +60,12 @@ pub fn found_by(check: &Spec) -> &'static [Defect] {
         Spec::LostWrites(_) | Spec::QueueOf(_) => &[Defect::LosesWrites],
         Spec::Bank => &[Defect::TearsTransfers],
         Spec::NodeDeaths(_) => &[Defect::Crashes],
-        Spec::Set | Spec::Linearizable | Spec::Counter | Spec::Log | Spec::Sessions(_) => {
-            &[Defect::LosesWrites, Defect::StaleReads, Defect::StaleCache]
-        }
+        Spec::Set | Spec::Linearizable | Spec::Counter | Spec::Log | Spec::Sessions(_) => &[
+            Defect::LosesWrites,
+            Defect::StaleReads,
+            Defect::StaleAfterFailover,
+            Defect::StaleCache,
+        ],
         Spec::ListAppend => &[Defect::LosesWrites, Defect::StaleReads],
         Spec::Convergence => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],
         Spec::Redundancy(_) => &[Defect::NeverRejoins, Defect::SkipsMissedWrites],

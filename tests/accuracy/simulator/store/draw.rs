@@ -75,6 +75,7 @@ pub fn setup(seed: u64) -> Setup {
     {
         true => with_small_loss(&mut variants, setup),
         false if seed % 100 == 99 => with_hidden_outage(&mut variants, setup),
+        false if seed % 100 == 98 => with_hidden_stale_reads(&mut variants, setup),
         false => setup,
     }
 }
@@ -98,6 +99,17 @@ fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) ->
     let stall =
         Interference::RunnerStall { at: FIRST_FAULT + dice.between(100.0, 600.0), length: 2_500.0 };
     Setup { system, scenario, interference: Some(stall) }
+}
+
+/// The runner stalls for less than a second, just while a new leader has old data.
+fn with_hidden_stale_reads(dice: &mut Dice, setup: Setup) -> Setup {
+    let Setup { system, scenario, .. } = with_hidden_outage(dice, setup);
+    let (defect, defect_size) = (Some(Defect::StaleAfterFailover), 300.0);
+    let system = System { defect, defect_size, apply_time: 0.0, refusal_time: 0.0, ..system };
+    let checks = vec![Check::Model(Model::Set)];
+    let scenario = Scenario { model: Model::Set, rate: 100.0, checks, ..scenario };
+    let (at, length) = (FIRST_FAULT + system.failover - 150.0, dice.between(700.0, 900.0));
+    Setup { system, scenario, interference: Some(Interference::RunnerStall { at, length }) }
 }
 
 /// Loses only writes that were acknowledged during a slow kill. Later writes wait, and overwrite the registers.

@@ -55,6 +55,10 @@ impl Facts<'_> {
                 usize::from(short == KEYS as usize)
             }
             Model::Register | Model::Counter => stale,
+            // The failover exposes it to the planned load, whether the runner sends that or not.
+            _ if self.setup.system.has(Defect::StaleAfterFailover) => {
+                return Truth::of_count(1, 1, 0);
+            }
             _ => lost + stale,
         };
         let truth = Truth::of_count(certain, lost + reads.len(), 0);

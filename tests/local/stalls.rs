@@ -1,0 +1,41 @@
+//! Tests that a runner which stood still does not pass what it has not seen. Pauses the real binary.
+
+use std::time::Duration;
+
+use firedrill_testkit::{Home, SHORT};
+use rustix::process::Signal;
+
+/// Runs a drill whose probe is bad only while the runner is paused.
+fn paused_drill(options: &str) -> (Home, firedrill_testkit::RunOutput) {
+    let home = Home::new();
+    let probe = "probes: [{name: good, every: 100ms, command: {run: [test, '!', -e, bad]}}]\n";
+    let scenario = SHORT.replace("checks: [", "checks: [{probe: {name: good}}, ");
+    let scenario = scenario.replace("for: 1s", "for: 6s").replace("duration: 3s", "duration: 9s");
+    home.write("s.yaml", &(scenario + probe));
+    let mut command = home.command(&format!("run s.yaml {options}"));
+    command.env_remove("FIREDRILL_TOLERATE_STALLS");
+    let mut drill = home.start_command(command);
+    drill.wait_for("fault 1: injected").signal(Signal::STOP);
+    // A sample that is in flight ends.
+    std::thread::sleep(Duration::from_millis(700));
+    let bad = home.write("bad", "");
+    std::thread::sleep(Duration::from_millis(500));
+    std::fs::remove_file(bad).unwrap();
+    drill.signal(Signal::CONT);
+    let output = drill.end();
+    (home, output)
+}
+
+#[test]
+fn stall_prevents_a_pass_of_data_and_probes() {
+    let expected = ["??    probe", "??    linearizable", "??    lost-writes", "stood still for"];
+    paused_drill("").1.expect(3, &expected);
+}
+
+#[test]
+fn tolerated_stall_is_named_and_recorded() {
+    let (home, output) = paused_drill("--tolerate-stalls 1m");
+    let expected = ["ok    probe", "ok    linearizable", "which `--tolerate-stalls` allows"];
+    output.expect(0, &expected);
+    home.run(&format!("check {}", home.run_folder().display())).expect(0, &expected);
+}
