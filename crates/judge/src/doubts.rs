@@ -16,9 +16,6 @@ use super::validity::overload;
 use super::{Code, Finding, Verdict, actions, evidence};
 use firedrill_record::history::{Record, Time};
 
-/// The writes of this time before a fault are the witnesses of its losses.
-const BEFORE_FAULT: Duration = Duration::from_secs(1);
-
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     let part = match check.select(drill) {
@@ -99,23 +96,14 @@ fn hiding_stall(check: &dyn Requirement, drill: Drill) -> Option<Duration> {
         return check.missed_samples(whole);
     }
     let runner = Saturation::from_record(whole);
-    let periods = runner.blind_periods(whole);
-    let longest_after = |start: Time| {
-        periods.iter().filter(|(_, to)| *to >= start).map(|(from, to)| to.since(*from)).max()
-    };
-    let longest = longest_after(Time::ZERO)?;
-    if subject == Subject::Service {
-        let worst = runner.worst_case(drill.record)?;
-        let verdict = check.measure(Drill { record: &worst, ..drill }).verdict;
-        return (verdict != Verdict::Pass).then_some(longest);
-    }
-    let stricter = check.measure_with_less_time(drill, longest);
-    if stricter.is_some_and(|finding| finding.verdict != Verdict::Pass) {
-        return Some(longest);
-    }
-    // A fault can show a defect at any later time, for example when a member has rejoined.
-    let injections = whole.faults.iter().filter_map(|fault| fault.injected.as_ref());
-    longest_after(injections.map(|change| change.issued).min()? - BEFORE_FAULT)
+    let began = whole.load.map_or(Time::ZERO, |load| load.began);
+    let periods = runner.blind_periods(whole).into_iter().filter(|(_, to)| *to > began);
+    let longest = periods.map(|(from, to)| to.since(from)).max()?;
+    // Any operation can reveal a defect of the data, but the service has a limit that may leave room.
+    let passes = |worst| check.measure(Drill { record: &worst, ..drill }).verdict == Verdict::Pass;
+    let has_room =
+        subject == Subject::Service && runner.worst_case(drill.record).is_none_or(passes);
+    (!has_room).then_some(longest)
 }
 
 /// Whether a check of service passes only because the runner's own errors have lengthened the faulted phase.

@@ -149,7 +149,7 @@ fn stall_of_the_runner_may_hide_an_outage() {
 
 /// Generators start their operations in time, but the runner's proxy holds them.
 #[test]
-fn stall_after_a_fault_leaves_checks_of_data_without_witnesses() {
+fn stall_leaves_checks_of_data_without_witnesses() {
     let code = |from: f64, until: f64, is_held: bool| {
         let (mut record, stall) = (passing_record(), ms(from)..ms(until));
         for operation in
@@ -168,7 +168,7 @@ fn stall_after_a_fault_leaves_checks_of_data_without_witnesses() {
     assert_eq!(code(3200.0, 4500.0, false), Code::Ok, "the operations take another way");
     assert_eq!(code(3200.0, 3800.0, true), Code::RunnerBusy, "short");
     assert_eq!(code(3200.0, 3400.0, true), Code::Ok, "below the resolution");
-    assert_eq!(code(300.0, 1500.0, true), Code::Ok, "long before the fault");
+    assert_eq!(code(300.0, 1500.0, true), Code::RunnerBusy, "long before the fault");
     assert_eq!(code(8000.0, 9300.0, true), Code::RunnerBusy, "long after the fault");
 }
 
@@ -192,6 +192,23 @@ fn only_timeouts_that_begin_or_end_in_a_stall_are_excused() {
     assert_eq!(availability([6300.0, 7500.0]), Code::RunnerBusy);
     assert_eq!(availability([6000.0, 6600.0]), Code::RunnerBusy);
     assert_eq!(availability([6300.0, 6600.0]), Code::AvailabilityTooLow);
+}
+
+#[test]
+fn stall_below_the_limit_can_hide_slower_answers() {
+    let (mut record, stall) = (passing_record(), ms(7000.0)..ms(7700.0));
+    for late in record.operations.iter_mut().filter(|o| stall.contains(&o.invoked)) {
+        (late.invoked, late.returned) = (stall.end, Some(ms(7702.0)));
+    }
+    let length = stall.end.since(stall.start);
+    record.samples.push(DelaySource::Runner.sample(stall.start, stall.end, length));
+    let code = |limits: &str| {
+        let spec = Spec::Latency(serde_json::from_str(limits).unwrap());
+        judge(&record, &[(spec, None)]).cases.pop().unwrap().finding.code
+    };
+    assert_eq!(code(r#"{"max": "1s"}"#), Code::RunnerBusy);
+    assert_eq!(code(r#"{"p99": "1s", "when": "recovered"}"#), Code::RunnerBusy);
+    assert_eq!(code(r#"{"p90": "1s"}"#), Code::Ok);
 }
 
 #[test]

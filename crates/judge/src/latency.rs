@@ -14,7 +14,8 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 use super::claim::Claim;
-use super::load::{Load, Point};
+use super::load::{Load, Point, is_unanswered};
+use super::saturation::Saturation;
 use super::spec;
 use super::timeline::{self, Timeline};
 use super::{Check, Code, Finding};
@@ -38,9 +39,6 @@ pub enum Timeouts {
 
 /// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
 const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
-
-/// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
-const TIMEOUT_SHARE: f64 = 0.9;
 
 /// With more failures for each operation that has a latency, the latencies are not those of the phase.
 const FAILURES_PER_ANSWER_MAX: u64 = 9;
@@ -110,6 +108,7 @@ impl Latency {
         let timeout = load.record.header.workload.timeout.0;
         // The last operation that was started, going backwards. It had the worker that a dropped one was waiting for.
         let mut next_started = None;
+        let runner = Saturation::from_record(load.record);
         for point in load.points.iter().rev() {
             let range = match point {
                 Point::Started(_) => {
@@ -121,8 +120,12 @@ impl Latency {
             if !phases.is_in_phase(point.at(), self.0.when) {
                 continue;
             }
+            // Later answers say nothing about the time in which the runner sent nothing.
+            let is_unseen = point.is_dropped() && runner.is_stalled(point.at());
             match range.filter(|_| point.is_ok() || self.1 == Timeouts::Count) {
+                None if is_unseen => all.worst.saturating_record(HIGHEST_US),
                 Some((best, worst)) => {
+                    let worst = worst.filter(|_| !is_unseen);
                     all.best.saturating_record(micros(best).unwrap_or(HIGHEST_US));
                     all.worst.saturating_record(worst.and_then(micros).unwrap_or(HIGHEST_US));
                     all.unanswered += u64::from(!point.is_ok());
@@ -195,13 +198,6 @@ impl Latency {
             .with_figure("latency_operations", all.best.len() as f64)
             .with_figure("latency_left_out", all.left_out as f64)
     }
-}
-
-/// Whether an operation timed out or found no worker.
-pub fn is_unanswered(load: &Load, point: &Point) -> bool {
-    let timeout = load.record.header.workload.timeout.0;
-    let has_waited = point.returned().since(point.at()) >= timeout.mul_f64(TIMEOUT_SHARE);
-    point.is_dropped() || !point.is_ok() && !timeout.is_zero() && has_waited
 }
 
 /// The shortest and the longest latency of an operation. The time of a stalled runner may not be the system's.

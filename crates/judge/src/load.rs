@@ -28,6 +28,16 @@ const MEASURED_STALL: Duration = Duration::from_millis(500);
 /// The number of accumulated operations among which the earliest due time is searched.
 pub const MAX_BURST: usize = 16;
 
+/// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
+const TIMEOUT_SHARE: f64 = 0.9;
+
+/// Whether an operation timed out or found no worker.
+pub fn is_unanswered(load: &Load, point: &Point) -> bool {
+    let timeout = load.record.header.workload.timeout.0;
+    let has_waited = point.returned().since(point.at()) >= timeout.mul_f64(TIMEOUT_SHARE);
+    point.is_dropped() || !point.is_ok() && !timeout.is_zero() && has_waited
+}
+
 /// A scheduled operation. Borrows from the record to avoid a copy of the load.
 #[derive(Debug, Clone, Copy)]
 pub enum Point<'a> {

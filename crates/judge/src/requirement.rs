@@ -84,11 +84,6 @@ pub trait Requirement {
     /// Returns the violations, or the result of its claims. Never panics.
     fn measure(&self, drill: Drill) -> Finding;
 
-    /// The same with a time limit that is this much shorter. `None`: it has none.
-    fn measure_with_less_time(&self, _: Drill, _: Duration) -> Option<Finding> {
-        None
-    }
-
     /// The longest stall of the runner in which it has missed samples that it needs.
     fn missed_samples(&self, _: &Record) -> Option<Duration> {
         None

@@ -7,8 +7,7 @@
 
 use std::time::Duration;
 
-use super::latency::is_unanswered;
-use super::load::{LATE_START, Load, Point};
+use super::load::{LATE_START, Load, Point, is_unanswered};
 use firedrill_record::history::{
     Call, Delay, DelaySource, Operation, Outcome, Record, Reply, Stage, Time,
 };
@@ -38,7 +37,7 @@ impl Saturation {
     }
 
     /// Whether the runner stood still at this time.
-    fn is_stalled(&self, time: Time) -> bool {
+    pub fn is_stalled(&self, time: Time) -> bool {
         self.at(time).is_some_and(|delay| delay > MISSED_START)
     }
 

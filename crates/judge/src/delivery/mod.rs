@@ -188,14 +188,6 @@ impl Requirement for MessageCheck {
         self.check(drill.run)
     }
 
-    fn measure_with_less_time(&self, drill: Drill, less: Duration) -> Option<Finding> {
-        let mut stricter = self.clone();
-        let (MessageCheck::Delivery(DeliveryCheck { within, .. })
-        | MessageCheck::Reconnect(ReconnectCheck { within, .. })) = &mut stricter;
-        within.0 = within.0.saturating_sub(less);
-        Some(stricter.check(drill.run))
-    }
-
     fn subject(&self) -> Subject {
         Subject::Effects
     }

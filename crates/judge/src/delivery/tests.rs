@@ -308,7 +308,7 @@ fn deploy_excuses_a_silent_connection_only_from_the_step_that_can_have_broken_it
 }
 
 #[test]
-fn stall_of_the_publishers_counts_against_the_time_limit() {
+fn stall_of_the_publishers_prevents_a_pass() {
     let mut run = correct_run(&mut ChaCha8Rng::seed_from_u64(1));
     let operations = &mut run.record.operations;
     operations.retain(|o| !(ms(6000.0)..ms(6700.0)).contains(&o.invoked));
@@ -327,7 +327,5 @@ fn stall_of_the_publishers_counts_against_the_time_limit() {
     {
         operation.intended = operation.invoked - Duration::from_millis(700);
     }
-    // After a fault, the stall alone would prevent a pass.
-    run.record.faults.clear();
-    assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy, Code::Ok]);
+    assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy; 2]);
 }

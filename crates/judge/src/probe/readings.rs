@@ -49,7 +49,15 @@ impl<'a> Readings<'a> {
                 sample.duration().filter(|time| *time > timing.refresh.max(timing.min_lag))?;
             Some((sample.at, sample.at + length))
         });
-        Readings { spec, samples, timing, stalls: stalls.collect(), started_at, ended_at }
+        // A stall is recorded twice if it has also spoiled a sample.
+        let mut stalls = Vec::from_iter(stalls);
+        stalls.sort_unstable();
+        stalls.dedup_by(|next, last| {
+            let overlaps = next.0 <= last.1;
+            last.1 = if overlaps { last.1.max(next.1) } else { last.1 };
+            overlaps
+        });
+        Readings { spec, samples, timing, stalls, started_at, ended_at }
     }
 
     /// Returns the readings in order of time.

@@ -154,7 +154,14 @@ impl StateDurations {
         for (at, returned, is_good) in
             all.iter().map(|r| (r.at, r.returned, r.is_good)).chain([last])
         {
-            times.add([previous.1, is_good], overlaps(previous.0, at).sum());
+            // A stall may also have delayed a heal, so its time does not count against the system.
+            let stalls =
+                readings.stalls.iter().map(|(from, to)| (previous.0.max(*from), at.min(*to)));
+            let stalled = stalls.filter(|_| [previous.1, is_good] == [Some(false); 2]);
+            let stalled: Duration = stalled.flat_map(|(from, to)| overlaps(from, to)).sum();
+            times.changing += stalled;
+            let between: Duration = overlaps(previous.0, at).sum();
+            times.add([previous.1, is_good], between.saturating_sub(stalled));
             times.add([is_good, is_good], overlaps(at, returned).sum());
             let gap = overlaps(previous.0, at).max().unwrap_or_default();
             times.longest_gap = times.longest_gap.max(gap);
@@ -182,9 +189,11 @@ impl Share<'_> {
         if let Some((low, high)) = self.range {
             finding = finding.with_figure("probe_min", low).with_figure("probe_max", high);
         }
+        if !self.inside.is_empty() {
+            finding = finding.with_figure("probe_good_percent", self.good * 100.0);
+        }
         finding
             .with_figure("probe_samples", self.inside.len() as f64)
-            .with_figure("probe_good_percent", self.good * 100.0)
             .with_figure("probe_resolution_ms", self.resolution.as_secs_f64() * 1e3)
     }
 }

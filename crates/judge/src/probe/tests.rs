@@ -307,3 +307,14 @@ fn stall_prevents_a_pass_of_the_phase_in_which_it_lies() {
     assert_eq!([1000.0, 5500.0].map(back), [Code::Ok, Code::RunnerBusy]);
     assert_eq!([0.9, 0.97].map(|s| code(share(s), 7000.0, 0)), [Code::Ok, Code::TooUncertain]);
 }
+
+#[test]
+fn bad_time_in_a_stall_does_not_fail_a_share() {
+    let mut record = raised(3000, 6000);
+    record.samples.retain(|sample| !(ms(3300.0)..ms(5800.0)).contains(&sample.at));
+    let share = || spec::Probe { holds: Some(Ratio::new(0.8)), ..below() };
+    assert_eq!(code(share(), &record), Code::ProbeFailed);
+    let stall = Duration::from_millis(2500);
+    record.samples.push(firedrill_record::history::Detail::Stall.sample("p", ms(3300.0), stall));
+    assert_eq!(code(share(), &record), Code::TooUncertain);
+}

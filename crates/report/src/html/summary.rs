@@ -87,7 +87,7 @@ fn bad_service(code: Code, report: &RunReport, record: &Record) -> Option<String
             let times = failed.chain(record.dropped.iter().copied().filter(|due| *due >= began));
             let (first, last) = (times.clone().min()?, times.max()?);
             let [from, to] = [first, last].map(|time| instant(time.as_secs_f64()));
-            (first, format!("errors from {from} to {to}"))
+            (first, format!("errors in operations that began from {from} to {to}"))
         }
         Code::LatencyTooHigh => {
             let at = load.max_by_key(|o| o.returned.map(|end| end.since(o.intended)))?.intended;

@@ -134,7 +134,8 @@ fn first_screen_says_when_the_service_was_bad() {
     };
     assert_eq!(
         when(firedrill_judge::Code::AvailabilityTooLow),
-        "errors from 7 s to 8.5 s. The most frequent error: “out of memory”"
+        "errors in operations that began from 7 s to 8.5 s. The most frequent error: “out of \
+         memory”"
     );
     assert_eq!(when(firedrill_judge::Code::LatencyTooHigh), "the slowest operation began at 6 s");
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::samples::Samples;
@@ -92,10 +92,18 @@ impl Sampler {
             }
             let at = self.clock.now();
             self.samples.with(name, |series| series.started_at = Some(at));
-            let reading = probe
-                .sample()
-                .await
-                .unwrap_or_else(|why| SampleValue::Unknown(why.to_string()).into());
+            let (reading, stall) = with_longest_stall(probe.sample()).await;
+            let reading =
+                reading.unwrap_or_else(|why| SampleValue::Unknown(why.to_string()).into());
+            // A time-out may be the runner's own.
+            let is_error =
+                |value: &_| matches!(value, SampleValue::Fails(_) | SampleValue::Unknown(_));
+            if stall > MISSED_START && reading.values.iter().any(is_error) {
+                let length = self.clock.now().since(at);
+                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, at, length)));
+                tick.reset_immediately();
+                continue;
+            }
             let has_result = matches!(reading.values.first(), Some(SampleValue::Number(_)));
             self.reading(name, at, self.clock.now(), reading);
             // With a result, the server is ready and has the metrics.
@@ -141,6 +149,20 @@ impl Sampler {
             }
         }));
         Ok(())
+    }
+}
+
+/// Returns the output of a future, and the longest time for which the runner stalled meanwhile.
+async fn with_longest_stall<T>(future: impl Future<Output = T>) -> (T, Duration) {
+    const PERIOD: Duration = Duration::from_millis(50);
+    let (mut future, mut longest) = (std::pin::pin!(future), Duration::ZERO);
+    loop {
+        let due = Instant::now() + PERIOD;
+        let output = timeout_at(due, &mut future).await;
+        longest = longest.max(due.elapsed());
+        if let Ok(output) = output {
+            return (output, longest);
+        }
     }
 }
 
