@@ -3,6 +3,8 @@
 //! A check fails only if it would also fail with a faster runner and client. It passes only if it has witnesses, and
 //! would also pass without the time that people have added, and whatever happened while the runner stood still.
 
+#[cfg(test)]
+mod tests;
 mod text;
 
 use std::time::Duration;
@@ -11,7 +13,7 @@ use super::claim::Doubt;
 use super::client_delay::ClientDelays;
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
-use super::saturation::Saturation;
+use super::saturation::{MISSED_START, Saturation, without_bursts};
 use super::validity::overload;
 use super::{Code, Finding, Verdict, actions, evidence};
 use firedrill_record::history::{Record, Time};
@@ -27,7 +29,9 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
     let measured = evidence::require(check.subject(), drill.record, check.measure(drill));
     let stall = (measured.verdict == Verdict::Pass).then(|| hiding_stall(check, drill)).flatten();
     let is_aborted = drill.run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+    let distortion = distorting_stall(check, drill, measured.verdict);
     let doubt = match measured.verdict {
+        _ if distortion.is_some() => distortion.map(|reason| (Code::RunnerBusy, reason)),
         Verdict::Fail if check.subject() == Subject::Service => better_case(drill, verdict_on),
         Verdict::Inconclusive
             if check.subject() == Subject::Service && measured.code == Code::TooUncertain =>
@@ -104,6 +108,29 @@ fn hiding_stall(check: &dyn Requirement, drill: Drill) -> Option<Duration> {
     let has_room =
         subject == Subject::Service && runner.worst_case(drill.record).is_none_or(passes);
     (!has_room).then_some(longest)
+}
+
+/// Says how a stall has made the drill another one than the planned, if that may explain the verdict on its service.
+fn distorting_stall(check: &dyn Requirement, drill: Drill, verdict: Verdict) -> Option<String> {
+    if check.subject() != Subject::Service || verdict == Verdict::Inconclusive {
+        return None;
+    }
+    let whole = &drill.run.record;
+    let mut stalls = Saturation::from_record(whole).blind_periods(whole);
+    stalls.retain(|(from, to)| to.since(*from) > drill.run.tolerated_stall);
+    let first = *stalls.first()?;
+    let heals = || whole.faults.iter().filter_map(|fault| Some(fault.healed.as_ref()?.issued));
+    // A heal that was due in a stall is issued at its end.
+    let has_heal =
+        |(from, to): &&(Time, Time)| heals().any(|at| (*from..*to + MISSED_START).contains(&at));
+    if let Some(stall) = stalls.iter().find(has_heal) {
+        return Some(text::late_heal(*stall));
+    }
+    let still_fails = || {
+        let best = without_bursts(drill.record, &stalls);
+        check.measure(Drill { record: &best, ..drill }).verdict == Verdict::Fail
+    };
+    (verdict == Verdict::Fail && !still_fails()).then(|| text::burst(first))
 }
 
 /// Whether a check of service passes only because the runner's own errors have lengthened the faulted phase.

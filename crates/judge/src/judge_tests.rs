@@ -195,23 +195,6 @@ fn only_timeouts_that_begin_or_end_in_a_stall_are_excused() {
 }
 
 #[test]
-fn stall_below_the_limit_can_hide_slower_answers() {
-    let (mut record, stall) = (passing_record(), ms(7000.0)..ms(7700.0));
-    for late in record.operations.iter_mut().filter(|o| stall.contains(&o.invoked)) {
-        (late.invoked, late.returned) = (stall.end, Some(ms(7702.0)));
-    }
-    let length = stall.end.since(stall.start);
-    record.samples.push(DelaySource::Runner.sample(stall.start, stall.end, length));
-    let code = |limits: &str| {
-        let spec = Spec::Latency(serde_json::from_str(limits).unwrap());
-        judge(&record, &[(spec, None)]).cases.pop().unwrap().finding.code
-    };
-    assert_eq!(code(r#"{"max": "1s"}"#), Code::RunnerBusy);
-    assert_eq!(code(r#"{"p99": "1s", "when": "recovered"}"#), Code::RunnerBusy);
-    assert_eq!(code(r#"{"p90": "1s"}"#), Code::Ok);
-}
-
-#[test]
 fn average_of_an_aborted_drill_does_not_pass() {
     let mut record = passing_record();
     assert_eq!(service_codes(&record)[0], Code::Ok);
@@ -224,7 +207,12 @@ fn drops_just_after_a_stall_are_excused() {
     let recovery = |dropped: f64| {
         let mut record = with_timeouts([6000.0, 6300.0], [6000.0, 7500.0]);
         record.dropped = vec![ms(dropped); 5];
-        service_codes(&record)[1]
+        // Otherwise the burst would excuse all later errors.
+        let mut run = firedrill_record::history::run::Run::from(record);
+        run.tolerated_stall = Duration::from_secs(2);
+        let check = serde_json::from_str(r#"{"recovery": {"within": "1s"}}"#).unwrap();
+        let judged = crate::judge_all(&run, &[check], crate::Budget::default(), &|_| None);
+        judged.cases.last().unwrap().finding.code
     };
     assert_eq!([7550.0, 8600.0].map(recovery), [Code::RunnerBusy, Code::RecoveryTooSlow]);
 }

@@ -5,7 +5,6 @@ use super::availability::Availability;
 use super::delivery::MessageCheck;
 use super::figures::FAULTS;
 pub use super::figures::{Figure, KeyFigures, Metric};
-use super::latency;
 use super::load::{Load, Point};
 use super::protection::ProtectionCheck;
 use super::recovery::Recovery;
@@ -95,7 +94,8 @@ impl KeyFigures {
         let step = 100.0 / load.points.len().max(1) as f64;
         let availability = measured.get("availability_percent");
         self.set(Metric::Availability, availability.map(|percent| Figure::new(*percent, step)));
-        let unanswered = load.points.iter().filter(|point| latency::is_unanswered(&load, point));
+        let unanswered =
+            load.points.iter().filter(|point| crate::load::is_unanswered(&load, point));
         self.unanswered_percent = Some(step * unanswered.count() as f64);
         let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
             load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()

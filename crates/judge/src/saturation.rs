@@ -16,6 +16,25 @@ use firedrill_record::history::{
 /// a worker was already waiting for it.
 pub const MISSED_START: Duration = Duration::from_millis(250);
 
+/// The overdue operations of a stall come in a burst. A system that is 90 % busy needs ten times the stall to catch up.
+const CATCH_UP: u32 = 10;
+
+/// Returns the record in which all operations succeed at once that were due in these stalls, or while the system may
+/// still have suffered from their bursts.
+pub fn without_bursts(record: &Record, stalls: &[(Time, Time)]) -> Record {
+    let is_excused = |due: &Time| {
+        stalls.iter().any(|(from, to)| (*from..*to + to.since(*from) * CATCH_UP).contains(due))
+    };
+    let mut best = record.clone();
+    let load = best.operations.iter_mut().filter(|o| o.stage == Stage::Load);
+    for operation in load.filter(|o| is_excused(&o.intended)) {
+        (operation.invoked, operation.returned) = (operation.intended, Some(operation.intended));
+        operation.outcome = Outcome::Ok(Reply::Done);
+    }
+    best.operations.extend(best.dropped.extract_if(.., |due| is_excused(due)).map(instant_success));
+    best
+}
+
 /// Returns an operation that replaces a dropped one in a best case.
 pub fn instant_success(due: Time) -> Operation {
     Operation::new(0, Call::Read { key: 0 }, due, Some(due), Outcome::Ok(Reply::Done))

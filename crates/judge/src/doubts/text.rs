@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use firedrill_record::history::Time;
+
+const REPEAT: &str = "stop other programs on its machine, and repeat the drill";
+
 pub const NONE_INJECTED: &str = "; no fault was injected";
 
 pub const OVERLOADED: &str = "; the machine was overloaded, see `enough work`";
@@ -27,8 +31,7 @@ pub fn diluted(added: Duration) -> String {
 pub fn stood_still(length: Option<Duration>) -> String {
     let length = length.map(|length| format!(" for {:.1} s", length.as_secs_f64()));
     format!(
-        "; but firedrill or a generator stood still{}, which may have hidden errors: stop other \
-         programs on its machine, and repeat the drill",
+        "; but firedrill or a generator stood still{}, which may have hidden errors: {REPEAT}",
         length.unwrap_or_default()
     )
 }
@@ -37,5 +40,16 @@ pub fn tolerated(length: Duration) -> String {
     format!(
         "; firedrill or a generator stood still for {:.1} s, which `--tolerate-stalls` allows",
         length.as_secs_f64()
+    )
+}
+
+pub fn late_heal((from, to): (Time, Time)) -> String {
+    format!("; but firedrill stood still from {from} to {to}, which delayed a heal: {REPEAT}")
+}
+
+pub fn burst((from, to): (Time, Time)) -> String {
+    format!(
+        "; but firedrill or a generator stood still from {from} to {to}, and then sent the overdue \
+         operations at once: {REPEAT}"
     )
 }

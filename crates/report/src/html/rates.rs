@@ -34,9 +34,15 @@ pub(super) fn load_time(record: &Record) -> Option<(f64, f64)> {
 }
 
 /// Corrects the intervals that the load fills only in part, which would look like an outage. An interval that is at
-/// least half full is scaled. The others are left out, unless they have late events.
+/// least half full is scaled. The others are left out, unless they have late events or a burst.
 pub(super) fn complete(axis: &Axis, load: Option<(f64, f64)>, mut series: Series) -> Series {
     let Some((from, to)) = load else { return series };
+    let inside = |at: &usize| {
+        let start = axis.from + *at as f64 * axis.step;
+        from <= start && start + axis.length(*at) <= to
+    };
+    let highest_inside =
+        (0..axis.intervals).filter(inside).filter_map(|at| series.values[at]).reduce(f64::max);
     for (interval, value) in series.values.iter_mut().enumerate() {
         let start = axis.from + interval as f64 * axis.step;
         let length = axis.length(interval);
@@ -44,7 +50,7 @@ pub(super) fn complete(axis: &Axis, load: Option<(f64, f64)>, mut series: Series
         *value = match share {
             0.999.. => *value,
             0.5.. => value.map(|rate| rate / share),
-            0.0.. => None,
+            0.0.. => value.filter(|rate| Some(*rate) > highest_inside),
             _ => value.filter(|rate| *rate > 0.0),
         };
     }

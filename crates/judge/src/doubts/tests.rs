@@ -1,0 +1,56 @@
+//! Tests the verdicts on service after a stall. The drill has 100 operations a second, and a fault from 3 s to 5 s.
+
+use std::ops::Range;
+
+use super::*;
+use crate::fixtures::ms;
+use crate::judge_tests::passing_record;
+use crate::{Budget, RunCheck};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{DelaySource, Outcome};
+
+/// The runner stalls, and the operations that are due in `errors` fail. Times are in milliseconds.
+fn stalled(stall: Range<f64>, errors: Range<f64>) -> Run {
+    let (mut record, from, to) = (passing_record(), ms(stall.start), ms(stall.end));
+    for operation in &mut record.operations {
+        if (from..to).contains(&operation.intended) {
+            (operation.invoked, operation.returned) = (to, Some(ms(stall.end + 2.0)));
+        }
+        if (ms(errors.start)..ms(errors.end)).contains(&operation.intended) {
+            operation.outcome = Outcome::Fail("status 429".into());
+        }
+    }
+    record.samples.push(DelaySource::Runner.sample(from, to, to.since(from)));
+    record.into()
+}
+
+fn code(run: &Run, check: &str) -> Code {
+    let checks: [RunCheck; 1] = [serde_json::from_str(check).unwrap()];
+    crate::judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding.code
+}
+
+#[test]
+fn stall_below_the_limit_can_hide_slower_answers() {
+    let run = stalled(7000.0..7700.0, 0.0..0.0);
+    assert_eq!(code(&run, r#"{"latency": {"max": "1s"}}"#), Code::RunnerBusy);
+    assert_eq!(code(&run, r#"{"latency": {"p99": "1s", "when": "recovered"}}"#), Code::RunnerBusy);
+    assert_eq!(code(&run, r#"{"latency": {"p90": "1s"}}"#), Code::Ok);
+}
+
+#[test]
+fn errors_fail_unless_the_burst_after_a_stall_can_have_caused_them() {
+    let code =
+        |errors| code(&stalled(1000.0..1400.0, errors), r#"{"availability": {"at_least": "99%"}}"#);
+    assert_eq!(code(1200.0..1800.0), Code::RunnerBusy);
+    assert_eq!(code(200.0..800.0), Code::AvailabilityTooLow);
+    assert_eq!(code(7000.0..7600.0), Code::AvailabilityTooLow);
+}
+
+#[test]
+fn late_heal_prevents_a_verdict_unless_the_stall_is_tolerated() {
+    let (mut run, check) =
+        (stalled(4400.0..5000.0, 0.0..0.0), r#"{"recovery": {"within": "1s", "from": "heal"}}"#);
+    assert_eq!(code(&run, check), Code::RunnerBusy);
+    run.tolerated_stall = Duration::from_secs(1);
+    assert_eq!(code(&run, check), Code::Ok);
+}
