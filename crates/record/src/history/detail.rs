@@ -29,7 +29,7 @@ pub enum Detail {
     Diagnosis,
     /// For how many seconds a guard had no result of its probe.
     Unguarded,
-    /// For how many seconds the runner stalled after a sample was due, or the length of a failed sample that it
+    /// For how many seconds the runner stalled while a sample was due, or the length of a failed sample that it
     /// discarded because of a stall.
     Stall,
 }

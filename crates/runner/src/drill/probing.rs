@@ -19,6 +19,9 @@ use firedrill_probe::{Probe, Reading};
 use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
 use firedrill_workload::Clock;
 
+/// How often a sampler checks whether the runner has stalled.
+const STALL_RESOLUTION: Duration = Duration::from_millis(50);
+
 /// A probe with its schedule.
 #[derive(Debug, Clone)]
 pub struct Probing {
@@ -123,10 +126,12 @@ impl Sampler {
         let mut tick = tokio::time::interval(*every);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let delay = tick.tick().await.elapsed();
-            if delay > MISSED_START {
-                let due = self.clock.now() - delay;
-                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, due, delay)));
+            // A sample that is due near the end of a stall is only a little late, but has missed its time, too.
+            let (due, stall) = with_longest_stall(tick.tick()).await;
+            let length = stall.max(due.elapsed());
+            if length > MISSED_START && due.elapsed() > STALL_RESOLUTION {
+                let began = self.clock.now() - length;
+                self.bus.emit(EventKind::Sample(Detail::Stall.sample(name, began, length)));
             }
         }
     }
@@ -154,10 +159,9 @@ impl Sampler {
 
 /// Returns the output of a future, and the longest time for which the runner stalled meanwhile.
 async fn with_longest_stall<T>(future: impl Future<Output = T>) -> (T, Duration) {
-    const PERIOD: Duration = Duration::from_millis(50);
     let (mut future, mut longest) = (std::pin::pin!(future), Duration::ZERO);
     loop {
-        let due = Instant::now() + PERIOD;
+        let due = Instant::now() + STALL_RESOLUTION;
         let output = timeout_at(due, &mut future).await;
         longest = longest.max(due.elapsed());
         if let Ok(output) = output {
