@@ -20,7 +20,7 @@ pub const MISSED_START: Duration = Duration::from_millis(250);
 const CATCH_UP: u32 = 10;
 
 /// Returns the record in which all operations succeed at once that were due in these stalls, or while the system may
-/// still have suffered from their bursts.
+/// still have been busy with their bursts.
 pub fn without_bursts(record: &Record, stalls: &[(Time, Time)]) -> Record {
     let is_excused = |due: &Time| {
         stalls.iter().any(|(from, to)| (*from..*to + to.since(*from) * CATCH_UP).contains(due))
