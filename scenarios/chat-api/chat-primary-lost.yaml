@@ -29,7 +29,8 @@ workload:
         elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 faults:
   - {at: 10s, for: 35s, inject: {kill: {nodes: db/leader}}}
-  - {at: 65s, for: 35s, inject: {partition: {halves: [api/all, db/leader]}}}
+  # The primary also loses etcd. Patroni would keep one that only the API servers cannot reach.
+  - {at: 65s, for: 35s, inject: {partition: {isolate: db/leader}}}
 checks:
   - lost-writes
   - recovery: {within: 30s}
@@ -38,7 +39,7 @@ checks:
 targets:
   - kubernetes:
       namespace: default
-      groups: {api: {deployment: api}, db: {statefulset: pg}}
+      groups: {api: {deployment: api}, db: {statefulset: pg}, etcd: {deployment: etcd}}
       service: lb
       agent_image: firedrill/agent:0.1.0
   - local:

@@ -22,7 +22,7 @@ services:
       PUSH: http://push-gateway:8080
       SMS: https://sms.example.com
       DEFECT: ${DEFECT:-}
-    expose: ["8080"]
+    ports: ["${PUBLISH_ON:-127.0.0.1}::8080"]
   users: *provider
   push-gateway: *provider
   # Stands in for a host on the internet.

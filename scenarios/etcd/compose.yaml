@@ -7,6 +7,7 @@ version: "2.4"
 
 x-member: &member
   image: firedrill/etcd
+  ports: ["${PUBLISH_ON:-127.0.0.1}::2379"]
   healthcheck:
     test: [CMD, etcdctl, endpoint, health]
     interval: 2s

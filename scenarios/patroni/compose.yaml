@@ -25,6 +25,7 @@ x-etcd: &etcd
 
 x-postgres: &postgres
   image: firedrill/patroni
+  ports: ["${PUBLISH_ON:-127.0.0.1}::5432"]
   healthcheck:                  # healthy: a primary, or a replica that is streaming
     test: [CMD-SHELL, "curl --fail --silent localhost:8008/health && psql --quiet --tuples-only --command='select 1'"]
     interval: 2s

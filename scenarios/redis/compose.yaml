@@ -9,6 +9,7 @@ version: "2.4"
 
 x-box: &box
   image: firedrill/redis
+  ports: ["${PUBLISH_ON:-127.0.0.1}::6379", "${PUBLISH_ON:-127.0.0.1}::26379"]
   healthcheck:                  # healthy: its Sentinel sees the primary, both replicas and both other Sentinels
     test:
       - CMD-SHELL

@@ -58,6 +58,7 @@ fn dispatch(cli: Cli, logs: &logs::Logs) -> Result<Exit, CliError> {
         Command::Resume(args) => commands::halt::resume(&args),
         Command::Status(args) => commands::halt::status(&args),
         Command::Plan(args) => plan::plan(args),
+        Command::Try(args) => commands::tryout::try_out(&args, cli.verbosity),
         Command::Check(args) => {
             check::subprocess::in_child().unwrap_or_else(|| check::check(args, cli.verbosity))
         }

@@ -192,3 +192,14 @@ fn interrupted_drill_gives_no_verdict_on_delivery() {
     drill.interrupt().expect(3, &["before the subscribers were drained"]);
     home.assert_nothing_left();
 }
+
+#[test]
+fn try_shows_frames_and_the_path_of_their_messages() {
+    let home = Home::new();
+    home.write("s.yaml", &scenario("correct", WEBSOCKET, "{delivery: {within: 3s}}"));
+    let expected =
+        [r#"frame > {"proof":1}"#, "`ack` matches", "subscriber = message", "=<redacted>"];
+    home.run("try s.yaml").expect(0, &expected);
+    home.write("s.yaml", &home.read("s.yaml").replace("$.text", "$.body"));
+    home.run("try s.yaml").expect(3, &["the written value is at `$.text`"]);
+}

@@ -33,6 +33,8 @@ fn written_scenario_drills_each_group() {
     assert!(!text.contains("s3cret") && text.contains("zone_label: dc"), "{text}");
     home.run("plan s.yaml").expect(0, &["kill the leader of cache", "kill web (dc1)"]);
     let text = text.replace("[cache1, cache2]", "{selector: [tier=cache]}");
+    // The web server has only files.
+    let text = text.replace("reaches: [cache]", "reaches: []");
     let text = text.replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
     let initialize = "initialize:
   - {in: cache2, run: [redis-cli, -e, -a, s3cret-1, replicaof, cache1, '6379']}
@@ -47,4 +49,27 @@ recover: 3s\n";
     let failing = "initialize: [{in: cache/all, run: [sh, -c, 'echo no such role; exit 7']}]\n";
     home.write("s.yaml", &format!("{text}{failing}"));
     home.run("run s.yaml --yes").expect(3, &["cache1", "exited with code 7: no such role"]);
+}
+
+#[test]
+fn written_scenario_does_not_pass_without_its_database() {
+    if !engine() {
+        return;
+    }
+    let home = Home::new();
+    let second = "cache2: {<<: *redis, labels: {dc: dc2, tier: cache}}";
+    home.write("compose.yaml", &COMPOSE.replace(second, "base: {image: 'debian:bookworm'}"));
+    home.run("new s.yaml --from compose.yaml").expect(0, &[]);
+    let text = home.read("s.yaml").replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
+    home.write("s.yaml", &text.replace("ports: {client: {web: 8000}}", ""));
+    home.run("plan s.yaml").expect(2, &["no node has the port `client`", "{SERVICE: PORT}"]);
+    home.write("s.yaml", &format!("{text}recover: 3s\n"));
+    let line = 1 + text.lines().position(|line| line.contains("requests: [")).unwrap();
+    let advice = format!("change the request at s.yaml:{line} to one that needs cache1");
+    let output = home.run("run s.yaml --yes").expect(3, &["fault 2: healed", "load-missed-group"]);
+    assert!(
+        output.err.split_once("fault 1: injecting").unwrap().0.contains(&advice),
+        "{}",
+        output.err
+    );
 }

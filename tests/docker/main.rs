@@ -17,6 +17,7 @@ mod engine;
 mod exec_clients;
 mod explore;
 mod faults;
+mod first_drill;
 mod groups;
 mod host_unchanged;
 mod image;

@@ -52,7 +52,8 @@ fn faults_heal_provably_without_a_route_to_the_containers() {
     let unpublished = Nodes::running("");
     unpublished.brief_scenario("  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1}}}\n");
     let refused = engine.drill("runner", &unpublished.home, &over_tls).end();
-    let refused = refused.expect(3, &["publish port 7000 on all addresses of the engine's host"]);
+    let refused =
+        refused.expect(3, &["publish port 7000 (`ports` in the Compose file), on all addresses"]);
     assert!(!refused.out.contains("not ready after"), "{}", refused.out);
 }
 

@@ -4,7 +4,8 @@ mod long {
     use std::path::Path;
     use std::process::Command;
 
-    use firedrill_testkit::lab::cluster;
+    use firedrill_testkit::lab::{Members, cluster};
+    use firedrill_testkit::manual::{self, Block};
     use firedrill_testkit::{Home, containers, repository};
 
     const SCENARIO: &str = "scenarios/chat-api/chat-primary-lost.yaml";
@@ -46,24 +47,64 @@ mod long {
         }
     }
 
-    #[test]
-    fn pods_lose_no_message() {
-        let Some(cluster) = cluster().filter(|_| containers::engine()) else { return };
+    fn read(path: &str) -> String {
+        std::fs::read_to_string(repository().join(path)).unwrap()
+    }
+
+    /// Deploys the application in a namespace of its own.
+    fn deploy() -> Option<Members> {
+        let cluster = cluster().filter(|_| containers::engine())?;
         if !cluster.is_lab() {
-            return println!("skipped: only the lab can load the images of scenarios/images");
+            println!("skipped: only the lab can load the images of scenarios/images");
+            return None;
         }
         cluster.load_from_docker("firedrill/patroni");
         cluster.load_from_docker("firedrill/etcd");
-        let read = |path: &str| std::fs::read_to_string(repository().join(path)).unwrap();
         let programs = cluster.kubectl(
             "create configmap chat --from-file scenarios/chat-api --dry-run=client --output yaml",
         );
         let manifest = format!("{programs}\n---\n{}", read("scenarios/chat-api/kubernetes.yaml"));
         let members = cluster.system(&manifest, "statefulsets/pg");
         members.await_ready("deployments/lb");
+        Some(members)
+    }
+
+    #[test]
+    fn first_drill_of_a_deployment_gives_the_verdict_on_its_page() {
+        let Some(members) = deploy() else { return };
+        let (home, page) = (&members.home, "docs/first-drill.md");
+        let adapt = |text: &str| {
+            let text = text.replace(" chat", &format!(" {}", members.namespace));
+            text.replace("registry.example.com/firedrill/agent:0.1.0", &members.cluster.image)
+        };
+        for block in manual::blocks(page, "Drill a Deployment") {
+            match block {
+                // The lab has no registry. Its nodes have the agent's image.
+                Block::Command { line, .. } if line.ends_with("--push") => {}
+                Block::Command { line, output } => match adapt(&line).strip_prefix("kubectl ") {
+                    Some(arguments) => drop(members.cluster.kubectl(arguments)),
+                    None => drop(manual::run(home, &members.as_admin(""), &adapt(&line), &output)),
+                },
+                Block::Yaml(target) if target.starts_with("target:") => {
+                    for block in manual::blocks(page, "Drill a Compose project") {
+                        let Block::Yaml(yaml) = block else { continue };
+                        manual::edit_scenario(home, &yaml);
+                    }
+                    manual::edit_scenario(home, &adapt(&target));
+                }
+                Block::Yaml(yaml) => manual::edit_scenario(home, &yaml),
+            }
+        }
+        assert!(home.runs().iter().any(|run| run.join("report.json").exists()));
+        members.assert_no_agents();
+    }
+
+    #[test]
+    fn pods_lose_no_message() {
+        let Some(members) = deploy() else { return };
         let text = read(SCENARIO)
             .replace("namespace: default", &format!("namespace: {}", members.namespace))
-            .replace("firedrill/agent:0.1.0", &cluster.image);
+            .replace("firedrill/agent:0.1.0", &members.cluster.image);
         members.home.write("s.yaml", &text);
         let account = members.account("s.yaml --target kubernetes").unwrap();
         assert_passes(&members.home, || {

@@ -19,6 +19,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use crate::LaunchError;
 pub use crate::error::CommandError;
 use crate::process::{self, Reaper};
+use firedrill_record::shell::shell_quote;
 
 /// Timeout of a heal command.
 pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
@@ -31,13 +32,7 @@ const OUTPUT_MAX: u64 = 1 << 20;
 
 /// Formats a command for a shell, quoting arguments where necessary.
 pub fn quote(argv: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c);
-    let quote_one = |argument: &String| match !argument.is_empty() && argument.chars().all(is_plain)
-    {
-        true => argument.clone(),
-        false => format!("'{}'", argument.replace('\'', r"'\''")),
-    };
-    argv.iter().map(quote_one).collect::<Vec<_>>().join(" ")
+    Vec::from_iter(argv.iter().map(|word| shell_quote(word))).join(" ")
 }
 
 /// The environment in which a command runs.

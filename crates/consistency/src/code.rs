@@ -295,6 +295,8 @@ codes! {
         VersionUnused "version-unused",
         /// A fault cut off a whole group, which had no traffic on any link of that fault.
         NoTraffic "no-traffic",
+        /// The load did not use a group that it must reach.
+        LoadMissedGroup "load-missed-group",
         /// No operation met a fault, so nothing would have shown its effect.
         NoWitness "no-witness",
         /// A node died of another cause than firedrill.

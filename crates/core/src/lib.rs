@@ -6,6 +6,7 @@
 //! | [`event`] | the events that a drill emits |
 //! | [`secret`] | references to secrets, and their redaction |
 //! | [`runtime`] | starts async runtimes and tasks; use it instead of `tokio::spawn` |
+//! | [`wait`], [`transcript`] | show the user a long wait, and what clients send and receive |
 //! | [`image_reference`] | parses the names of container images |
 //! | [`model`], [`notification`], [`ssl_mode`] | enums that scenarios share with clients and receivers |
 
@@ -19,3 +20,5 @@ pub mod runtime;
 pub mod secret;
 pub mod ssl_mode;
 pub mod status;
+pub mod transcript;
+pub mod wait;

@@ -7,6 +7,8 @@ use serde_json::Value;
 use crate::compose::Compose;
 use crate::compose_output::as_text;
 use crate::error::Error;
+use crate::isolate::configuration::texts;
+use crate::isolate::mount::Mount;
 use firedrill_scenario::draft::Component;
 
 /// Returns the services that would be nodes.
@@ -25,7 +27,17 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
         let env = raw["environment"].as_object().into_iter().flatten();
         // Compose prints a dollar sign as `$$`.
         let value = |value: &Value| (!value.is_null()).then(|| as_text(value).replace("$$", "$"));
+        let keys =
+            raw["depends_on"].as_object().into_iter().flatten().map(|(name, _)| name.clone());
+        let links = items("depends_on").chain(items("links")).map(as_text);
+        let networks = raw["networks"].as_object().into_iter().flat_map(|all| all.values());
+        let aliases = networks.filter_map(|network| network["aliases"].as_array()).flatten();
+        let aliases = aliases.chain([&raw["container_name"], &raw["hostname"]]);
         Component {
+            aliases: aliases.filter_map(Value::as_str).map(String::from).collect(),
+            depends_on: keys.chain(links.map(|link| link.split(':').take(1).collect())).collect(),
+            mounts: items("volumes").filter_map(Mount::parse).map(|mount| mount.target).collect(),
+            configuration: texts(raw, model).into_iter().map(|(_, text)| text).collect(),
             kind: "",
             image: raw["image"].as_str().unwrap_or_default().into(),
             command: words.collect::<Vec<_>>().join(" ").replace("$$", "$"),

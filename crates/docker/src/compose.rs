@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Seek;
+use std::io::{BufRead, BufReader, Seek};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, OnceLock};
@@ -19,6 +19,7 @@ use super::isolate::{Isolated, isolate};
 use super::used_resources::UsedResources;
 use crate::error::{BoxError, Error, ProjectError};
 use firedrill_agent::process;
+use firedrill_core::wait::Reason;
 
 /// A Compose project that the drill creates.
 #[derive(Debug, Clone)]
@@ -255,6 +256,7 @@ impl Compose {
         (project, isolated): (&str, &Isolated),
         mode: &[&str],
         guard: &Path,
+        progress: &Reason,
     ) -> Result<(), Error> {
         let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
         // Pass the model on standard input: it contains the values of variables, which may be secret.
@@ -263,7 +265,8 @@ impl Compose {
         let mut command = process::guarded(guard, &argv)?;
         in_new_process_group(&mut command)
             .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);
-        self.run_command(&mut command, &argv).map(drop)
+        self.run_with(&mut command, &argv, |command| output_with_progress(command, progress))
+            .map(drop)
     }
 
     /// Pulls an image.
@@ -288,10 +291,18 @@ impl Compose {
     }
 
     fn run_command(&self, command: &mut Command, argv: &[String]) -> Result<Output, Error> {
-        let _guard = self.command_lock.lock();
+        self.run_with(command, argv, Command::output)
+    }
 
+    fn run_with(
+        &self,
+        command: &mut Command,
+        argv: &[String],
+        run: impl FnOnce(&mut Command) -> std::io::Result<Output>,
+    ) -> Result<Output, Error> {
+        let _guard = self.command_lock.lock();
         command.envs(engine::environment(self.engine.as_deref()));
-        let output = command.output();
+        let output = run(command);
         let output =
             output.map_err(|source| Error::RunCompose { command: argv.join(" "), source })?;
         if output.status.success() {
@@ -303,6 +314,18 @@ impl Compose {
         let last_lines = lines.split_off(lines.len().saturating_sub(8));
         Err(Error::ComposeFailed { command: argv.join(" "), status: output.status, last_lines })
     }
+}
+
+/// Runs a command, and passes on each line of its standard error. Discards its standard output.
+fn output_with_progress(command: &mut Command, progress: &Reason) -> std::io::Result<Output> {
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let lines = child.stderr.take().into_iter().flat_map(|pipe| BufReader::new(pipe).split(b'\n'));
+    let mut stderr = vec![];
+    for line in lines.map_while(Result::ok).filter(|line| !line.trim_ascii().is_empty()) {
+        progress.set(String::from_utf8_lossy(line.trim_ascii()));
+        stderr.extend(line.into_iter().chain([b'\n']));
+    }
+    Ok(Output { status: child.wait()?, stdout: vec![], stderr })
 }
 
 /// Writes a model to an anonymous in-memory file. JSON is valid YAML.

@@ -112,6 +112,8 @@ pub(super) struct ContainerState {
     pub paused: bool,
     /// `None`: it has no health check.
     pub healthy: Option<bool>,
+    /// The last line of its last health check, or else the exit code.
+    pub health_output: Option<String>,
     pub pid: i64,
     pub exit_code: i64,
     pub addresses: BTreeSet<IpAddr>,
@@ -398,6 +400,12 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let restarts = host.restart_policy.and_then(|policy| policy.name);
     let restarts = matches!(restarts, Some(Policy::ALWAYS | Policy::UNLESS_STOPPED));
     let exited = state.status == Some(ContainerStateStatusEnum::EXITED);
+    let last_check = state.health.as_ref().and_then(|health| health.log.as_ref()?.last());
+    let health_output = last_check.and_then(|check| {
+        let line = check.output.as_deref().and_then(|output| output.trim().lines().last());
+        let line = line.map(|line| line.chars().take(200).collect());
+        line.or_else(|| Some(format!("exit code {}", check.exit_code?)))
+    });
     let health = state.health.and_then(|h| h.status);
     ContainerState {
         container: inspected.id.unwrap_or_default(),
@@ -407,6 +415,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         running: state.running.unwrap_or_default()
             && state.status != Some(ContainerStateStatusEnum::RESTARTING),
         paused: state.paused.unwrap_or_default(),
+        health_output,
         healthy: match health {
             None | Some(HealthStatusEnum::NONE | HealthStatusEnum::EMPTY) => None,
             Some(status) => Some(status == HealthStatusEnum::HEALTHY),

@@ -7,8 +7,8 @@
 //! Compose reads the result from standard input, so no value of a variable reaches the disk. Rejected: an override
 //! file, which cannot remove published ports, nor `external` in all versions of Compose.
 
-mod configuration;
-mod mount;
+pub(crate) mod configuration;
+pub(crate) mod mount;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

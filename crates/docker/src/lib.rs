@@ -130,6 +130,8 @@ pub struct Options {
     pub nodes: Vec<(NodeId, String)>,
     /// The nodes' ports, by name.
     pub ports: BTreeMap<String, PortNumber>,
+    /// The ports to which the drill's clients connect, each as its node and its name.
+    pub needed_ports: Vec<(NodeId, String)>,
     /// The name of the port that accepts connections once a node is ready. A node without this port is ready when it
     /// runs, or if another of its ports has accepted connections, when that port does again.
     pub ready_port: String,

@@ -55,15 +55,16 @@ fn lacks_port(node: &DiscoveredNode, port: u16, all: &[DiscoveredNode]) -> bool 
         && declaring.all(|d| !declared.is_subset(d))
 }
 
+/// Whether a node has this name, or is a replica of this service.
+pub(super) fn belongs_to(service: &str, node: &NodeId) -> bool {
+    node.as_str().strip_prefix(service).is_some_and(|rest| {
+        let number = rest.strip_prefix('-').unwrap_or("-");
+        rest.is_empty() || number.bytes().all(|byte| byte.is_ascii_digit())
+    })
+}
+
 /// Fails if `ports` names a service that has no node.
 pub(super) fn check(named: &BTreeMap<String, PortNumber>, nodes: &[&NodeId]) -> Result<(), Error> {
-    let belongs_to = |service: &str, node: &NodeId| {
-        let rest = node.as_str().strip_prefix(service);
-        rest.is_some_and(|rest| {
-            let number = rest.strip_prefix('-').unwrap_or("-");
-            rest.is_empty() || number.bytes().all(|byte| byte.is_ascii_digit())
-        })
-    };
     for (name, port) in named {
         let PortNumber::Of(numbers) = port else { continue };
         if let Some(unknown) = numbers.keys().find(|key| !nodes.iter().any(|n| belongs_to(key, n)))

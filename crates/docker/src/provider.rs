@@ -1,7 +1,9 @@
 //! Creates the Docker target from a scenario.
 
+mod client_ports;
 mod moved_ports;
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -133,6 +135,7 @@ async fn inspect(
         shaping: OnceLock::new(),
         has_old_kernel: OnceLock::new(),
         containers: OnceLock::new(),
+        address_changes: Mutex::default(),
         names,
         services,
         service_of,
@@ -141,8 +144,11 @@ async fn inspect(
 }
 
 /// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the
-/// file has. The secrets must be resolved.
-fn follow_moved_ports(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+/// file has. The secrets must be resolved. `known` keeps the changes.
+fn follow_moved_ports(
+    prepared: &mut Prepared,
+    known: &Mutex<Option<AddressChanges>>,
+) -> Result<(), Vec<Diagnostic>> {
     let scenario::Target::Docker(spec) = prepared.scenario.target.value.clone() else {
         return Ok(());
     };
@@ -156,8 +162,9 @@ fn follow_moved_ports(prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
             |compose| block_on(|| compose.address_changes())?,
         )
     };
-    let changes = changes().map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
-    moved_ports::follow(prepared, changes)
+    let changes = known.lock().take().map_or_else(changes, Ok);
+    let changes = changes.map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
+    moved_ports::follow(prepared, known.lock().insert(changes))
 }
 
 /// Queries the engine for the containers that the scenario names.
@@ -191,6 +198,7 @@ fn target(
         zones: zones(spec),
         nodes: nodes.collect(),
         ports: groups::ports(spec, prepared.scenario.numbered_ports(), &prepared.scenario.members),
+        needed_ports: client_ports::needed(spec, prepared),
         ready_port: spec.ready.port.value.clone(),
         ready_timeout: spec.ready.timeout.0,
         stop_timeout: spec.stop_timeout.map(|timeout| timeout.0),
@@ -260,6 +268,8 @@ struct DockerPlatform {
     /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
     /// containers.
     containers: OnceLock<Option<Survey>>,
+    /// How the addresses of the drill's copy differ from those of its Compose file, once a scenario has needed that.
+    address_changes: Mutex<Option<AddressChanges>>,
     /// The names of the running containers.
     names: BTreeMap<NodeId, String>,
     /// The services of the drill's own project, and the name of each node's one.
@@ -370,7 +380,19 @@ impl Platform for DockerPlatform {
     }
 
     fn accept(&self, prepared: &mut Prepared, _: bool) -> Result<(), Vec<Diagnostic>> {
-        follow_moved_ports(prepared)
+        client_ports::check(&self.spec, prepared)?;
+        follow_moved_ports(prepared, &self.address_changes)
+    }
+
+    fn continue_from(&self, running: &dyn Platform) {
+        let running = (running as &dyn Any).downcast_ref::<DockerPlatform>();
+        if let Some(running) = running.filter(|running| running.spec == self.spec) {
+            self.address_changes.lock().clone_from(&running.address_changes.lock());
+        }
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        compose_files(&self.spec, &self.file).unwrap_or_default()
     }
 
     fn accept_unplanned(

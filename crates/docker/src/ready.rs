@@ -19,7 +19,7 @@ use crate::error::{NodeError, NotReady};
 use firedrill_agent::control::Agent;
 use firedrill_agent::mysql;
 use firedrill_agent::network::protocol::{Connect, Done, Order};
-use firedrill_core::runtime;
+use firedrill_core::{runtime, wait};
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::Endpoints;
 use firedrill_target::TargetError;
@@ -71,6 +71,32 @@ impl Member {
         can_start: bool,
         is_first_start: bool,
     ) -> Result<(), TargetError> {
+        let ready = self.poll_ready(context, state, can_start, is_first_start);
+        wait::announce(format!("node {}", self.id), ready).await
+    }
+
+    /// Fails if clients cannot reach a port that the drill needs.
+    async fn check_published(
+        &self,
+        context: &Context,
+        agent: &Agent,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        context.route.detect_path(agent, &mut state.observed).await;
+        let needed = context.options.needed_ports.iter().filter(|(node, _)| *node == self.id);
+        let needed = needed.filter_map(|(_, name)| self.ports.get(name).copied());
+        let mut ports = self.ready_port(context).into_iter().chain(needed);
+        let error = ports.find_map(|port| context.route.unpublished(&state.observed, port));
+        error.map_or(Ok(()), |error| Err(self.error(error)))
+    }
+
+    async fn poll_ready(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+        can_start: bool,
+        is_first_start: bool,
+    ) -> Result<(), TargetError> {
         if state.ready && !is_first_start {
             return Ok(());
         }
@@ -93,6 +119,14 @@ impl Member {
                 let container = state.observed.name.clone();
                 return Err(self.error(NodeError::Paused { container }));
             }
+            // A health check can take minutes. The callers report an agent that does not start.
+            if is_first_start
+                && state.observed.running
+                && !self.ports.is_empty()
+                && let Ok(agent) = self.agent(context, state).await
+            {
+                self.check_published(context, &agent, state).await?;
+            }
             let needs_health = is_first_start || state.replacement.is_on_trial;
             let healthy =
                 state.observed.running && (!needs_health || state.observed.healthy != Some(false));
@@ -101,7 +135,7 @@ impl Member {
                 false if state.observed.restarting => {
                     Err(NotReady::CrashLoop { container: state.observed.name.clone() })
                 }
-                false => Err(NotReady::Unhealthy { container: state.observed.name.clone() }),
+                false => Err(unhealthy(&state.observed)),
             };
             let Err(error) = check_ready_port else {
                 (state.ready, state.replacement.is_on_trial) = (true, false);
@@ -117,6 +151,7 @@ impl Member {
                     false => Ok(()), // the proof measures whether it is ready
                 };
             }
+            wait::report(error);
             sleep(POLL_INTERVAL * 2).await;
         }
     }
@@ -147,9 +182,8 @@ impl Member {
         state: &mut NodeState,
     ) -> Result<Result<(), NotReady>, TargetError> {
         let Some(port) = self.ready_port(context) else {
-            let unhealthy = || NotReady::Unhealthy { container: state.observed.name.clone() };
             return Ok(match state.observed.healthy {
-                Some(false) => Err(unhealthy()),
+                Some(false) => Err(unhealthy(&state.observed)),
                 _ if state.replacement.is_on_trial => self.check_served_ports(context, state).await,
                 _ => Ok(()),
             });
@@ -162,10 +196,7 @@ impl Member {
             }
             Err(e) => return Err(e),
         };
-        context.route.detect_path(&agent, &mut state.observed).await;
-        if let Some(error) = context.route.unpublished(&state.observed, port) {
-            return Err(self.error(error));
-        }
+        self.check_published(context, &agent, state).await?;
         let PortState::Closed(address) = accepted(&agent, &state.observed, port).await else {
             return Ok(Ok(()));
         };
@@ -175,6 +206,10 @@ impl Member {
             false => NotReady::PortClosed { address },
         }))
     }
+}
+
+fn unhealthy(observed: &ContainerState) -> NotReady {
+    NotReady::Unhealthy { container: observed.name.clone(), output: observed.health_output.clone() }
 }
 
 /// Finds the ready ports of nodes that have ports, but none with the name of the ready port. A scenario may call the

@@ -114,17 +114,24 @@ impl Member {
         Ok(agent)
     }
 
-    /// Starts the resource agents that a planned condition needs.
+    /// Starts the resource agents that a planned condition needs. Fails if the kernel cannot apply its limits.
     pub(super) async fn prepare(
         &self,
         context: &Context,
         state: &mut NodeState,
         condition: &Condition,
-    ) {
+    ) -> Result<(), TargetError> {
         state.resource_agents.load.planned = !condition.load.is_healthy();
         state.resource_agents.disk_and_clock.planned =
             !condition.disk.is_healthy() || !condition.clock.is_none();
         self.start_planned_agents(context, state).await;
+        if condition.load.has_limits()
+            && state.resource_agents.load.alive().is_some()
+            && !state.observed.paused
+        {
+            self.limits_with(context, state, &condition.load).await?;
+        }
+        Ok(())
     }
 
     /// Starts the planned resource agents that are not running.

@@ -29,6 +29,7 @@ use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
 use firedrill_agent::network::probe::Prober;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
+use firedrill_core::wait;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
@@ -72,7 +73,11 @@ impl Docker {
             let up = |mode: &'static [&'static str]| {
                 let (compose, project) = (compose.clone(), project.clone());
                 let (isolated, guard) = (isolated.clone(), options.binary.clone());
-                blocking(move || compose.up((&project, &isolated), mode, &guard))
+                wait::announce("Compose to start the project".into(), async move {
+                    let progress = wait::Reason::current();
+                    blocking(move || compose.up((&project, &isolated), mode, &guard, &progress))
+                        .await
+                })
             };
             if options.drives.is_empty() {
                 up(&["--detach"]).await?;
@@ -411,14 +416,14 @@ impl Target for Docker {
                 let target = &target;
                 Some(async move {
                     let mut state = member.state.lock().await;
-                    member.prepare(&target.context, &mut state, &condition).await;
+                    member.prepare(&target.context, &mut state, &condition).await
                 })
             });
             // If this is interrupted, requests may still be pending at the engine.
             target.agents_started.store(false, Ordering::Release);
-            join_all(ready).await;
+            let results = join_all(ready).await;
             target.agents_started.store(true, Ordering::Release);
-            Ok(())
+            results.into_iter().collect()
         }
         .boxed()
     }

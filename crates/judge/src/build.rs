@@ -7,6 +7,7 @@ use firedrill_consistency::{Bank, Linearizable};
 use firedrill_consistency::{convergence, counter, list_append, log, lost_writes, queue, set};
 
 use super::availability::Availability;
+use super::heals::Heals;
 use super::latency::{Latency, Timeouts};
 use super::load::Load;
 use super::protection::restores;
@@ -112,7 +113,8 @@ impl Requirement for ScopedCheck {
             Spec::Availability(spec) => Availability(spec).check_in(record, phases.as_ref()),
             Spec::Latency(spec) => Latency(spec, self.timeouts).check_in(record, phases.as_ref()),
             Spec::Recovery(spec) => {
-                restores::add_times(run, &spec, recovery::Recovery(spec.clone()).check(record))
+                let finding = recovery::Recovery(spec.clone()).check_with(record, &Heals::of(run));
+                restores::add_times(run, &spec, finding)
             }
             spec => spec.measurement(budget).check(record),
         }

@@ -5,6 +5,7 @@ use super::availability::Availability;
 use super::delivery::MessageCheck;
 use super::figures::FAULTS;
 pub use super::figures::{Figure, KeyFigures, Metric};
+use super::heals::Heals;
 use super::load::{Load, Point};
 use super::protection::ProtectionCheck;
 use super::recovery::Recovery;
@@ -26,7 +27,7 @@ impl KeyFigures {
             record,
             checks,
             cases,
-            &Recovery(recovery_rule(checks)).times(record),
+            &Recovery(recovery_rule(checks)).times(record, &Heals::default()),
         )
     }
 
@@ -34,7 +35,7 @@ impl KeyFigures {
     pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
         let rule = recovery_rule(checks);
         let steps = crate::deploys::in_steps(run, &run.record, rule.from);
-        let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record));
+        let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record), &Heals::of(run));
         KeyFigures::with_times(&run.record, checks, cases, &times)
     }
 
@@ -184,12 +185,17 @@ pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
 
 /// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
 pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    Recovery(rule.clone()).times(record).into_iter().flatten().collect()
+    Recovery(rule.clone()).times(record, &Heals::default()).into_iter().flatten().collect()
+}
+
+/// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
+pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
+    Recovery(rule.clone()).times(record, &Heals::of(run)).into_iter().flatten().collect()
 }
 
 /// The longest recovery time by this rule, in milliseconds. `None`: that of some fault is unknown.
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    let times = Recovery(rule.clone()).times(record).into_iter();
+    let times = Recovery(rule.clone()).times(record, &Heals::default()).into_iter();
     slowest(times.map(|time| Some(time?.figure)))
 }
 

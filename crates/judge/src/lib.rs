@@ -7,7 +7,8 @@
 //!   [`traffic`] and `guards` judge the drill itself.
 //! - `claim` has the rule by which a measured range becomes a verdict, and `doubts` applies the doubts that checks
 //!   share. `evidence` has the witnesses of the checks of data.
-//! - `window` has the time of a fault, and `return_time` measures how long something takes to come back.
+//! - `window` has the time of a fault, and `heals` that at which its heal takes effect. `return_time` measures how long
+//!   something takes to come back.
 //! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
 //! - [`not_tested`] lists what a pass could not have seen.
 //! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
@@ -44,6 +45,7 @@ mod figures;
 #[path = "../../consistency/src/fixtures.rs"]
 mod fixtures;
 mod guards;
+mod heals;
 mod injection;
 mod judge;
 #[cfg(test)]
@@ -83,6 +85,7 @@ pub use disks::DISKS_CASE_SUFFIX;
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };
+pub use heals::heal_takes_effect;
 pub use judge::judge_all;
 pub use latency::Timeouts;
 pub use saturation::MISSED_START;

@@ -22,6 +22,7 @@ mod times;
 
 use std::time::Duration;
 
+use super::heals::Heals;
 use super::load::Load;
 use super::return_time::{NoStart, Period};
 use super::service::{self, Rule, ServiceReturn};
@@ -134,7 +135,14 @@ impl Check for Recovery {
     }
 
     fn check(&self, record: &Record) -> Finding {
-        match self.results(record) {
+        self.check_with(record, &Heals::default())
+    }
+}
+
+impl Recovery {
+    /// Like [`Check::check`], for a record whose run shows when its heals took effect.
+    pub fn check_with(&self, record: &Record, heals: &Heals) -> Finding {
+        match self.results(record, heals) {
             None => Finding::new(Code::NoOperations, text::NO_OPERATION),
             Some(results) if results.is_empty() => {
                 Finding::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()))
@@ -142,18 +150,16 @@ impl Check for Recovery {
             Some(results) => self.summarize(results),
         }
     }
-}
 
-impl Recovery {
     /// The results of the selected faults. `None`: the record has no load.
-    fn results<'a>(&self, record: &'a Record) -> Option<Vec<FaultResult<'a>>> {
+    fn results<'a>(&self, record: &'a Record, heals: &Heals) -> Option<Vec<FaultResult<'a>>> {
         let load = Load::from_record(record)?;
         let rule = Rule::from_spec(&self.0);
         let (outages, kinds) =
             (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
         let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
         let faults = record.faults.iter().filter(|fault| self.judges(fault));
-        Some(faults.map(|fault| self.check_fault(&service, record, fault)).collect())
+        Some(faults.map(|fault| self.check_fault(&service, record, heals, fault)).collect())
     }
 
     fn judges(&self, fault: &FaultSpan) -> bool {
@@ -179,6 +185,7 @@ impl Recovery {
         &self,
         service: &Service,
         record: &'a Record,
+        heals: &Heals,
         fault: &'a FaultSpan,
     ) -> FaultResult<'a> {
         let without_figures = |code, outcome| FaultResult {
@@ -234,6 +241,7 @@ impl Recovery {
         if let Some((back, resolution)) = back {
             if self.0.from == Since::Injection {
                 result.helped_by = window.helped_by(
+                    heals,
                     |heal| service.was_served(origin, back, heal),
                     |heal| heal <= back + resolution && service.may_be_down(origin, heal, back),
                 );

@@ -1,5 +1,6 @@
 //! The time of a fault: its injection, its heal, and the faults that overlap it.
 
+use super::heals::Heals;
 use super::load::Load;
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
 
@@ -60,6 +61,7 @@ impl<'a> Window<'a> {
     /// or an overlapping one, if service was down at its heal. Such an outage has no upper bound.
     pub fn helped_by(
         &self,
+        heals: &Heals,
         was_served_before: impl Fn(Time) -> bool,
         was_down_at: impl Fn(Time) -> bool,
     ) -> Option<&'a FaultSpan> {
@@ -69,7 +71,10 @@ impl<'a> Window<'a> {
                 let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
                 // The steps of a rollback have the number of their deploy, and come after its heal.
                 let is_own = other.id == self.fault.id && heal.issued >= self.injected.issued;
-                (is_own || overlaps && was_down_at(heal.issued)) && !was_served_before(heal.issued)
+                let may_have_helped =
+                    |at| (is_own || overlaps && was_down_at(at)) && !was_served_before(at);
+                may_have_helped(heal.issued)
+                    && heals.effect(other, heal.issued).is_some_and(may_have_helped)
             })
         })
     }

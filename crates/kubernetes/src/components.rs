@@ -83,6 +83,7 @@ fn component(
     let named = items(container, "ports").find(|port| port["name"] == probe["port"]);
     let port = named.map_or(&probe["port"], |port| &port["containerPort"]);
     let health_check = text(&probe["path"]).map(|path| format!("http://localhost:{port}{path}"));
+    let probe_words = items(&container["readinessProbe"]["exec"], "command").filter_map(text);
     Component {
         name: name.into(),
         kind,
@@ -98,6 +99,9 @@ fn component(
         labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
         env: env.collect(),
         restart: "always".into(),
-        health_check: health_check.unwrap_or_default(),
+        health_check: health_check.unwrap_or_else(|| Vec::from_iter(probe_words).join(" ")),
+        aliases: Vec::from_iter(text(&spec["serviceName"])),
+        mounts: items(container, "volumeMounts").filter_map(|m| text(&m["mountPath"])).collect(),
+        ..Component::default()
     }
 }

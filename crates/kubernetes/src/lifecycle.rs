@@ -16,6 +16,7 @@ use super::{Options, forward};
 use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
+use firedrill_core::wait;
 use firedrill_record::history::NodeEventKind;
 use firedrill_target::Exit;
 use firedrill_target::managed::{NewAgent, ready_within};
@@ -122,15 +123,32 @@ impl Member {
         links_healthy: bool,
         since: Instant,
     ) -> Result<(), TargetError> {
+        let ready = self.poll_ready(context, state, links_healthy, since);
+        wait::announce(format!("node {}", self.id), ready).await
+    }
+
+    async fn poll_ready(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+        links_healthy: bool,
+        since: Instant,
+    ) -> Result<(), TargetError> {
         if state.ready {
             return Ok(());
         }
         let time_limit = ready_within(context.options.ready_timeout, links_healthy);
         let deadline = since + time_limit;
         let mut current = self.current.subscribe();
-        let is_reported_ready =
-            timeout_at(deadline, current.wait_for(|current| current.ready && !current.terminating))
-                .await;
+        let is_ready = |current: &PodState| {
+            match current.container.running {
+                _ if current.uid.is_empty() => wait::report("it has no pod"),
+                true => wait::report(format_args!("pod {} is not ready", current.pod)),
+                false => wait::report(format_args!("its container {}", current.container.reason)),
+            }
+            current.ready && !current.terminating
+        };
+        let is_reported_ready = timeout_at(deadline, current.wait_for(is_ready)).await;
         let is_reported_ready = is_reported_ready.is_ok_and(|result| result.is_ok());
         self.refresh(state);
         while is_reported_ready && Instant::now() < deadline {
@@ -139,6 +157,7 @@ impl Member {
                 self.notice(context, NodeEventKind::Ready);
                 return Ok(());
             }
+            wait::report("its ready port does not accept connections");
             sleep(POLL_INTERVAL).await;
             self.refresh(state);
         }

@@ -33,6 +33,7 @@ use super::zones::MachineZones;
 use firedrill_agent::control::{NodeAddresses, ProcessFaults, Wiring};
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::condition::{Condition, Controller, Life, Power};
+use firedrill_core::wait;
 use firedrill_record::inventory::{AddressBook, Endpoints, Inventory, Location, Node, NodeId};
 use firedrill_target::{self as target, TargetError};
 
@@ -100,7 +101,7 @@ impl RunningTarget {
             member.await_ready(&self.context, &mut state, true, Instant::now()).await
         });
         try_join_all(ready).await?;
-        self.await_ports().await
+        wait::announce("the ports of the pods".into(), self.await_ports()).await
     }
 
     /// Waits until the ready port accepts connections, because a pod without a readiness probe is ready before that.
@@ -128,8 +129,9 @@ impl RunningTarget {
                 is_in_group || serving.is_empty() || serving.contains(&container(m))
             };
             let Some(awaited) = closed.iter().copied().find(is_awaited) else { break };
+            let (pod, port) = (awaited.current.borrow().pod.clone(), ports.ready[&awaited.id]);
+            wait::report(format_args!("port {port} of {pod} does not accept connections"));
             if Instant::now() >= deadline {
-                let (pod, port) = (awaited.current.borrow().pod.clone(), ports.ready[&awaited.id]);
                 return Err(awaited.failed(NodeError::PortClosed { pod, port, timeout }));
             }
             sleep(CONNECT_TIMEOUT).await;

@@ -22,6 +22,7 @@ use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
 use firedrill_agent::proxy::Meter;
 use firedrill_core::condition::{Life, Version};
 use firedrill_core::runtime;
+use firedrill_core::wait;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::{Exit, Notice, TargetError};
@@ -203,6 +204,12 @@ impl LocalNode {
     }
 
     async fn await_ready(&self, state: &mut State, can_start: bool) -> Result<(), TargetError> {
+        let subject =
+            format!("port `{}` of node {} at {}", self.ready_port, self.launch.node, self.ready);
+        wait::announce(subject, self.poll_ready(state, can_start)).await
+    }
+
+    async fn poll_ready(&self, state: &mut State, can_start: bool) -> Result<(), TargetError> {
         let started_at = Instant::now();
         let limit =
             if can_start { self.ready_timeout } else { self.ready_timeout.min(READY_WITH_FAULTS) };
@@ -216,7 +223,8 @@ impl LocalNode {
                 });
             }
             let left = limit.saturating_sub(started_at.elapsed());
-            if let Ok(Ok(_)) = timeout(left, self.meter.connect(self.ready)).await {
+            let attempt = timeout(left, self.meter.connect(self.ready)).await;
+            if attempt.is_ok_and(|result| result.map_err(wait::report).is_ok()) {
                 state.ready = true;
                 self.notice(NodeEventKind::Ready);
                 return Ok(());

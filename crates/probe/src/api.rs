@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::{Error, Reading};
+use crate::exchange::show_page;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
 use firedrill_http::tls;
@@ -101,9 +102,11 @@ impl Api {
             }
         }
         let exchange = async {
-            let response = self.send(url).await?;
+            let response = self.send(url.clone()).await?;
             let (status, now) = (response.status().as_u16(), server_time(&response));
-            Ok::<_, reqwest::Error>((status, now, web::body(response).await?))
+            let body = web::body(response).await?;
+            show_page(url.as_str(), status, body.as_deref());
+            Ok::<_, reqwest::Error>((status, now, body))
         };
         match timeout(self.timeout, exchange).await {
             Ok(Ok((status, now, Some(body)))) => Ok((parse_response(status, &body)?, now)),

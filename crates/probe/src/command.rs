@@ -23,6 +23,8 @@ impl Probe for Program {
     fn sample(&self) -> BoxFuture<'_, Result<Reading, Error>> {
         Box::pin(async {
             let result = command::output(self.argv.clone(), self.timeout, self.env.clone()).await;
+            let answer = || result.as_ref().map_or_else(CommandError::reason, String::clone);
+            crate::exchange::show(&command::quote(&self.argv), answer);
             let value = match result {
                 Ok(output) => parse_output(&output),
                 Err(

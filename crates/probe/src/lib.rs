@@ -29,6 +29,7 @@ mod api;
 mod command;
 mod diagnosis;
 mod error;
+mod exchange;
 pub mod instances;
 mod lag;
 pub mod page;

@@ -8,6 +8,7 @@ use reqwest::redirect::{Attempt, Policy};
 use reqwest::{Client, Url};
 
 use super::{Error, Probe, Reading};
+use crate::exchange::show_page;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{self as web, Access};
 use firedrill_http::tls;
@@ -63,6 +64,7 @@ impl Page {
         let response = self.client.get(url).send().await?;
         let status = response.status();
         if !self.expected.allows(status.as_u16()) {
+            show_page(url, status.as_u16(), None);
             let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
             // The query of a login page often has a token.
             let location = location.and_then(|location| location.split('?').next());
@@ -72,7 +74,9 @@ impl Page {
             let reason = format!("status {}{}", status.as_u16(), redirect.unwrap_or_default());
             return Ok(Ok(SampleValue::Fails(reason)));
         }
-        Ok(match (&self.expected.contains, web::body(response).await?) {
+        let body = web::body(response).await?;
+        show_page(url, status.as_u16(), body.as_deref());
+        Ok(match (&self.expected.contains, body) {
             (Some(_), None) => Err(Error::TooLong),
             (Some(text), Some(body)) if !String::from_utf8_lossy(&body).contains(text) => {
                 Ok(SampleValue::Fails(format!("the answer does not contain `{text}`")))

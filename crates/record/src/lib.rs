@@ -5,3 +5,4 @@ pub mod history;
 pub mod inventory;
 pub mod parallel;
 pub mod quantity;
+pub mod shell;

@@ -3,6 +3,7 @@
 use super::plain::one_line;
 use super::run::RunReport;
 use firedrill_core::secret::{REDACTED, variable};
+use firedrill_record::shell::shell_quote;
 
 /// Stands for the file of a scenario that firedrill made from its arguments.
 pub const COMMAND_LINE: &str = "(command line)";
@@ -13,7 +14,7 @@ pub(super) fn next_steps(run: &RunReport) -> Vec<String> {
     if let Some(folder) = &run.folder {
         let folder = one_line(folder);
         lines.push(format!("  record  {folder}"));
-        lines.push(format!("  judge   firedrill check {folder}"));
+        lines.push(format!("  judge   firedrill check {}", shell_quote(&folder)));
     }
     for (at, line) in repeat(run).iter().enumerate() {
         lines.push(format!("  {:<8}{line}", if at == 0 { "repeat" } else { "" }));
@@ -64,14 +65,6 @@ fn repeat_options(set: &[String]) -> (String, Vec<String>) {
         options += &format!(" --set {}", shell_quote(&option));
     }
     (options, missing)
-}
-
-/// Quotes a word for a shell if necessary.
-pub fn shell_quote(word: &str) -> String {
-    match word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c)) {
-        true => word.to_string(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
 }
 
 #[cfg(test)]

@@ -36,7 +36,8 @@ impl RunReport {
             availability(&self, &figures, &judged),
         ];
         let steps = in_steps(run, record, rule.from);
-        self.recoveries = key_figures::recovery_times(steps.as_ref().unwrap_or(record), &rule);
+        self.recoveries =
+            key_figures::recovery_times_in(run, steps.as_ref().unwrap_or(record), &rule);
         self.key_figures = Some(figures);
         self
     }

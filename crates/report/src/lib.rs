@@ -50,7 +50,7 @@ pub mod traffic;
 #[cfg(test)]
 mod fixtures;
 
-pub use commands::{COMMAND_LINE, shell_quote};
+pub use commands::COMMAND_LINE;
 pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;
 pub use layout::{plural, table, wrap};

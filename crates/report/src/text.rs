@@ -7,12 +7,13 @@ use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 
 use super::causes::first_clause;
-use super::commands::{next_steps, shell_quote};
+use super::commands::next_steps;
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status, WorkloadReport};
 use super::runs::repetitions;
 use super::{explain, operations, plain, suite_names};
+use firedrill_record::shell::shell_quote;
 
 pub use super::layout::Colour;
 

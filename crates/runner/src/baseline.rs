@@ -8,6 +8,7 @@ use crate::error::{BaselineError, InvalidScenario};
 use firedrill_judge::RunCheck;
 use firedrill_judge::regression::{Baseline, FORMAT, RegressionCheck};
 use firedrill_record::history::encoding;
+use firedrill_record::shell::quote_path;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::Place;
 
@@ -43,7 +44,8 @@ pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidSc
         let (next_to, here) = (file.with_file_name(&check.baseline), Path::new(&check.baseline));
         let path = if !next_to.exists() && here.exists() { here } else { &next_to };
         let baseline = read(path).map_err(|error| {
-            let help = format!("write it with `firedrill baseline RUN... -o {}`", path.display());
+            let help =
+                format!("write it with `firedrill baseline RUN... -o {}`", quote_path(&path));
             let error = sources.diagnose(place, error.to_string(), Some(help));
             InvalidScenario::from_diagnostics(file, &[error])
         })?;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use firedrill_agent::command::CommandError;
+use firedrill_core::wait;
 use firedrill_record::history::MemberStatus;
 use firedrill_record::history::file::HistoryError;
 use firedrill_record::inventory::NodeId;
@@ -179,8 +180,11 @@ pub(crate) enum Abort {
          {limit}; raise the hard limit (`ulimit -Hn`), or use fewer subscribers"
     )]
     TooFewFiles { subscribers: u32, needed: u64, limit: u64 },
-    #[error("no steady state before the first fault: {0}; nothing was injected")]
-    NotSteady(String),
+    #[error(
+        "no steady state before the first fault: {why}; nothing was injected{}",
+        if *is_overdue { "; if it only needs more time, raise `steady_state.wait`" } else { "" }
+    )]
+    NotSteady { why: String, is_overdue: bool },
     #[error(
         "fault {} was not injected after waiting for {}: {objection}",
         id + 1,
@@ -230,7 +234,7 @@ pub(crate) enum GroupError {
          a `client`"
     )]
     LeaderOutside(NodeId),
-    #[error("{last} (after {}); nothing was injected", seconds(*limit))]
+    #[error("{last} (after {}); nothing was injected{}", seconds(*limit), wait::advice(limit))]
     NotReady { limit: Duration, last: Box<GroupError> },
     #[error("its client finds no healthy member; {node}: {}", describe_status(status))]
     NoMember { node: NodeId, status: MemberStatus },

@@ -12,6 +12,7 @@
 //! | [`reports`], [`live`], `log_excerpts`, [`operator`] | the page and the result in a run's folder |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
+//! | [`tryout`] | the stages before the first fault, without a run |
 //! | [`drill`] | stages, schedule, reconciler, guards |
 //! | `control`, `events`, [`record`], [`notify`] | commands, events, and two subscribers |
 //! | [`journal`], [`watchdog`], [`takeover`], `leftovers` | heal when the runner cannot |
@@ -66,6 +67,7 @@ pub mod secrets;
 pub mod shared;
 pub mod takeover;
 pub mod traffic;
+pub mod tryout;
 pub mod watchdog;
 
 pub use control::{Command, Commands, Controller, Demand, Injection, Steering, channel};

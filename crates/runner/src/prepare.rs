@@ -56,6 +56,19 @@ impl Runner {
         accept(self.plan(file, &overrides, programs)?, file, false)
     }
 
+    /// Like [`Runner::prepare`], for a new version of a scenario whose system is `running`.
+    pub fn prepare_again(
+        &self,
+        file: &Path,
+        overrides: &Overrides,
+        programs: &Programs,
+        running: &Prepared,
+    ) -> Result<Prepared, InvalidScenario> {
+        let prepared = self.plan(file, overrides, programs)?;
+        prepared.platform.continue_from(running.platform.as_ref());
+        accept(prepared, file, true)
+    }
+
     /// Like [`Runner::prepare`], but without checking permissions or reading secrets.
     pub fn plan(
         &self,

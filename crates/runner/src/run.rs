@@ -149,7 +149,7 @@ impl Runner {
     }
 
     /// Gets the permit, and creates the run's folder. `Err`: why the drill does not run.
-    async fn admit(
+    pub(crate) async fn admit(
         &self,
         prepared: &Prepared,
         options: &mut RunOptions<'_>,
@@ -226,7 +226,7 @@ impl Runner {
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.
-    async fn safety(
+    pub(crate) async fn safety(
         &self,
         prepared: &Prepared,
         paths: &RunPaths,

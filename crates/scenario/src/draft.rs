@@ -2,14 +2,18 @@
 //!
 //! Invariant: the scenario contains no password, only references to them.
 
+mod database;
 mod dependencies;
+mod evidence;
+mod jobs;
 mod recognize;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use recognize::{DraftGroup, Importance, Password};
+use database::Password;
+use recognize::{DraftGroup, Importance};
 
 /// A Compose service, a Deployment or a StatefulSet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,6 +38,14 @@ pub struct Component {
     pub health_check: String,
     /// The ports of the Kubernetes Services that select it, as `NAME:PORT`, each with its `targetPort`.
     pub services: Vec<(String, Option<u16>)>,
+    /// The further names by which others can call it.
+    pub aliases: Vec<String>,
+    /// The components that start before it.
+    pub depends_on: Vec<String>,
+    /// The paths at which it mounts files and volumes.
+    pub mounts: Vec<String>,
+    /// The texts of its settings and of the configuration files that it mounts.
+    pub configuration: Vec<String>,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Its environment. `None`: the value comes from elsewhere, such as a Kubernetes Secret.
@@ -112,6 +124,7 @@ const HEAD: &str = "\
 # A first drill of this system: the groups that matter most each lose one member.
 #
 #   firedrill plan FILE     shows which faults the drill would inject, where and when
+#   firedrill try FILE      sends each request without a fault, and shows its answer
 #   firedrill run FILE      runs the drill, checks the results, and writes a report
 ";
 
@@ -137,8 +150,9 @@ impl Draft {
         components: &[Component],
     ) -> Result<Draft, NoEntryPoint> {
         let is_compose = matches!(origin, Origin::Compose(_));
+        let components = &evidence::with_ports(components);
         let (jobs, services): (Vec<_>, Vec<_>) =
-            components.iter().cloned().partition(|one| is_compose && one.is_job());
+            components.iter().cloned().partition(|one| is_compose && one.may_end(components));
         let groups = recognize::groups(&services, is_compose);
         let names = || NoEntryPoint::of(components);
         let http = recognize::entry_point(&groups);
@@ -150,7 +164,7 @@ impl Draft {
         let mut draft =
             Draft { text: format!("{HEAD}name: {name}\n\ntarget:\n"), ..Draft::default() };
         match origin {
-            Origin::Compose(files) => draft.compose_target(files, &groups, components),
+            Origin::Compose(files) => draft.compose_target(files, &groups, &services, &jobs),
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
         }
         if let Some((group, port)) = http {
@@ -170,6 +184,7 @@ impl Draft {
         draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
         match clients.first().filter(|_| http.is_none()) {
             None => {
+                draft.reaches(&groups, entry);
                 let host = recognize::routed_host(components, entry);
                 let headers = host
                     .map(|host| format!(", headers: {{Host: {}}}", quote(host)))
@@ -184,14 +199,27 @@ impl Draft {
                 draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
             }
         }
-        draft.faults_and_checks(&groups, &jobs, entry, http.is_none());
+        draft.faults_and_checks(&groups, entry, http.is_none());
         Ok(draft)
     }
 
-    fn compose_target(&mut self, files: &[String], groups: &[DraftGroup], all: &[Component]) {
+    fn compose_target(
+        &mut self,
+        files: &[String],
+        groups: &[DraftGroup],
+        all: &[Component],
+        jobs: &[Component],
+    ) {
         let files = if let [file] = files { quote(file) } else { list(files) };
         self.text += "  docker:\n    # The drill uses a copy of this project, and removes it.\n";
         self.text += &format!("    compose: {files}\n");
+        if !jobs.is_empty() {
+            let [nodes, jobs] = [all, jobs].map(|all| list(all.iter().map(|one| &one.name)));
+            self.text += &format!(
+                "    # The nodes. These other services may end by themselves, so they get no \
+                 fault: {jobs}\n    services: {nodes}\n"
+            );
+        }
         let declared = groups.iter().filter(|group| group.components.len() > 1);
         for (i, group) in declared.enumerate() {
             if i == 0 {
@@ -241,6 +269,15 @@ impl Draft {
         }
     }
 
+    /// Requires that the load uses the databases of the application.
+    fn reaches(&mut self, groups: &[DraftGroup], entry: &DraftGroup) {
+        let used = recognize::used_databases(groups, entry);
+        if !used.is_empty() {
+            self.text += "  # The drill passes only if the request below uses these databases.\n";
+            self.text += &format!("  reaches: {}\n", list(used.iter().map(|group| &group.name)));
+        }
+    }
+
     /// The port and the client of a database.
     fn client(&mut self, group: &DraftGroup, stem: &str) -> (u16, String) {
         let Some(database) = &group.database else { return Default::default() };
@@ -264,13 +301,7 @@ impl Draft {
         )
     }
 
-    fn faults_and_checks(
-        &mut self,
-        groups: &[DraftGroup],
-        jobs: &[Component],
-        entry: &DraftGroup,
-        has_data: bool,
-    ) {
+    fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
         self.text += "\n# See `firedrill list faults`.\nfaults:\n";
         let mut groups =
             Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
@@ -289,12 +320,6 @@ impl Draft {
             let (mark, at, nodes) = (if i < count { "" } else { "# " }, 5 + 25 * i, quote(&nodes));
             self.text += &format!(
                 "  {mark}- {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}}}}}}}\n"
-            );
-        }
-        if !jobs.is_empty() {
-            let names = list(jobs.iter().map(|job| &job.name));
-            self.text += &format!(
-                "  # These seem to be jobs that end by themselves, so they get no fault: {names}\n"
             );
         }
         self.text += "\n# Each fault waits until the system has recovered from the one before.\n\

@@ -4,6 +4,7 @@
 //! `db/client` for each number that a group states. Only that group's client sees it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -103,6 +104,37 @@ impl Scenario {
             Some(Port::Number(_)) if self.local_ports(group).is_none() => format!("{group}/leader"),
             Some(port) => port.to_string(),
             None => self.group_port(group),
+        }
+    }
+
+    /// The name of the nodes' port to which the workload connects, among the target's `ports`. `None`: the client
+    /// finds its servers itself.
+    pub fn workload_port(&self, ports: &[&String]) -> Option<String> {
+        let workload = self.workload.as_ref()?;
+        let client = workload.group.as_ref().map_or(CLIENT.into(), |group| self.group_port(group));
+        let takes_any_port = match (&workload.client.value, workload.http()) {
+            (ClientSpec::Exec(_), _) => return None,
+            (_, Some(http)) => match http.node_access()?.port {
+                Some(name) if name != CLIENT => return Some(name.into()),
+                named => named.is_none(),
+            },
+            (client, _) => {
+                matches!(client, ClientSpec::Store | ClientSpec::Mqtt(_) | ClientSpec::Nats(_))
+            }
+        };
+        let is_open = takes_any_port && client == CLIENT && !ports.contains(&&client);
+        Some(ports.first().filter(|_| is_open).map_or(client, |first| first.to_string()))
+    }
+
+    /// The longest `ready.timeout` of the target.
+    pub fn ready_timeout(&self) -> Duration {
+        match &self.target.value {
+            Target::Local(local) => {
+                let of_groups = local.parts().into_iter().map(|(_, part)| part.ready.timeout.0);
+                of_groups.fold(local.ready.timeout.0, Duration::max)
+            }
+            Target::Docker(docker) => docker.ready.timeout.0,
+            Target::Kubernetes(pods) => pods.ready.timeout.0,
         }
     }
 

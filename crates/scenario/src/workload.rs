@@ -24,6 +24,10 @@ pub struct Workload {
     pub client: At<ClientSpec>,
     /// The group to whose members the clients connect, at the group's port. Default: the nodes with the port `client`.
     pub group: Option<At<String>>,
+    /// The groups that the load must reach, such as the database behind an API. If a fault affects one that the load
+    /// has not used, the drill is inconclusive. Default: none.
+    #[serde(default)]
+    pub reaches: Vec<At<String>>,
     /// The data model: the type of operations, and how to check their results.
     pub model: Model,
     /// Maximum number of concurrent operations. Each worker is a client with its own identity. 1 to 10000. Default:

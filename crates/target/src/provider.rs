@@ -144,6 +144,13 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn accept(&self, _prepared: &mut Prepared, _is_first: bool) -> Result<(), Vec<Diagnostic>> {
         Ok(())
     }
+    /// Declares that the system of an earlier version of the scenario is running. [`Platform::accept`] then keeps the
+    /// addresses that it has chosen for that one.
+    fn continue_from(&self, _running: &dyn Platform) {}
+    /// The files that describe the system, in addition to the scenario.
+    fn files(&self) -> Vec<PathBuf> {
+        vec![]
+    }
     /// Like [`Platform::accept`], for the conditions of a fault that is not in the plan.
     fn accept_unplanned(
         &self,

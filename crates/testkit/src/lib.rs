@@ -19,6 +19,7 @@ mod home;
 pub mod images;
 pub mod lab;
 pub mod lock;
+pub mod manual;
 pub mod mock;
 pub mod parallel;
 pub mod ports;

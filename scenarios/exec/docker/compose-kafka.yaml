@@ -4,6 +4,7 @@ version: "2.4"
 
 x-node: &node
   image: firedrill/kafka
+  ports: ["${PUBLISH_ON:-127.0.0.1}::9092"]
   stop_signal: SIGKILL            # the last node otherwise waits for a controller
 
 services:

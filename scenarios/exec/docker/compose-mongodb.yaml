@@ -4,6 +4,7 @@ version: "2.4"
 
 x-member: &member
   image: firedrill/mongodb
+  ports: ["${PUBLISH_ON:-127.0.0.1}::27017"]
   command: [--replSet, drill, --oplogSize, "100", --quiet]
   stop_signal: SIGKILL            # a member otherwise waits 15 s for its clients to leave
 

@@ -3,7 +3,7 @@
 use clap::builder::StyledStr;
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Write and run drills", &["new", "plan", "run", "explore", "list"]),
+    ("Write and run drills", &["new", "plan", "try", "run", "explore", "list"]),
     ("Read results", &["explain", "report", "check", "history", "compare", "baseline", "prune"]),
     ("Inject faults by hand", &["nodes", "inject", "serve"]),
     ("Stop and repair", &["status", "halt", "resume", "heal"]),

@@ -7,6 +7,7 @@ pub mod help;
 pub mod internal;
 pub mod runs;
 pub mod steering;
+pub mod tryout;
 
 use std::path::PathBuf;
 
@@ -51,6 +52,8 @@ pub enum Command {
     Run(RunArgs),
     /// Show which faults a drill would inject, where and when, without running it
     Plan(PlanArgs),
+    /// Send each request of a scenario without a fault, and show the answers
+    Try(tryout::TryArgs),
     /// Search for faults that the system does not survive, and shrink each to a small drill
     Explore(explore::ExploreArgs),
     /// Inject one fault into running containers or pods, prove it, and heal it

@@ -29,6 +29,7 @@ pub mod schedule;
 pub mod schema;
 mod scopes;
 pub mod store;
+pub mod tryout;
 pub mod unplanned;
 mod warnings;
 pub mod watchdog;

@@ -7,11 +7,12 @@ use std::path::Path;
 use crate::cli::args::{NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
+use firedrill_record::shell::quote_path;
 use firedrill_scenario as scenario;
 
 pub fn new(args: NewArgs) -> Result<Exit, CliError> {
     let starter = scenario::starter(args.target.into());
-    let path = args.file.display();
+    let path = quote_path(&args.file);
     let Some(system) = starter.system else {
         write_new(&args.file, &starter.scenario(""))?;
         terminal::say(&format!("wrote {path}; to see its plan, run `firedrill plan {path}`"));
@@ -26,7 +27,7 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
         let _ = fs::remove_file(&beside);
     }
     written?;
-    let system = beside.display();
+    let system = quote_path(&beside);
     let first = match args.target {
         TargetKind::Kubernetes => format!("create its pods with `kubectl apply -f {system}`, and "),
         TargetKind::Local | TargetKind::Docker => String::new(),

@@ -8,6 +8,7 @@ use crate::cli::args::NewArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::secret::files;
+use firedrill_record::shell::quote_path;
 use firedrill_scenario::draft::{Component, Draft, Origin};
 use firedrill_target::restore_kubernetes::Kind;
 
@@ -43,8 +44,11 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     for variable in &draft.variables {
         terminal::say(&format!("set {variable} to the database's password"));
     }
-    let path = args.file.display();
-    terminal::say(&format!("wrote {path}; to see its plan, run `firedrill plan {path}`"));
+    let path = quote_path(&args.file);
+    terminal::say(&format!(
+        "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \
+         requests, `firedrill try {path}`"
+    ));
     Ok(Exit::Pass)
 }
 

@@ -14,7 +14,7 @@ use crate::cli::args::steering::{DueArgs, ScheduleArgs, Scheduler, Times};
 use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
-use firedrill_report::shell_quote;
+use firedrill_record::shell::shell_quote;
 use firedrill_runner::{check_unread_rules, read_scenario};
 use firedrill_scenario::{After, Scenario, Target, When};
 

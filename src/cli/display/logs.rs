@@ -21,6 +21,7 @@ use tracing_subscriber::{Layer, fmt};
 
 use crate::cli::args::Verbosity;
 use firedrill_core::secret::{files, scrub_bytes};
+use firedrill_core::wait;
 
 /// Capacity of each queue, in lines.
 const QUEUE: usize = 10_000;
@@ -61,7 +62,7 @@ fn filter(verbosity: Verbosity, requested: Option<String>) -> Targets {
     let level = match (verbosity.quiet, verbosity.verbose) {
         // kube_runtime warns about watches without permission. firedrill reports these itself.
         (true, _) => "error",
-        (false, 0) => "warn,kube_runtime=error",
+        (false, 0) => &format!("warn,kube_runtime=error,{}=info", wait::LOG_TARGET),
         (false, 1) => "warn,kube_runtime=error,firedrill=info,firedrill_store=info",
         (false, 2) => "info,firedrill=debug,firedrill_store=debug",
         (false, _) => "debug,firedrill=trace,firedrill_store=trace",

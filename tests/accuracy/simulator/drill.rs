@@ -64,7 +64,9 @@ pub fn run<P: Target + Driver + Clone + 'static, T>(
         finish(&platform)
     });
     let run = Run::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
-    let has_warning = !forecast::warnings(&prepared.scenario, &prepared.plan).is_empty();
+    // A healthy system has to pass overlapping faults, too, if its outages end in time.
+    let warnings = forecast::warnings(&prepared.scenario, &prepared.plan);
+    let has_warning = warnings.iter().any(|w| w.cause != forecast::Cause::OverlappingHeal);
     (Drill { run, checks: assemble::checks(&prepared.scenario), has_warning }, result)
 }
 

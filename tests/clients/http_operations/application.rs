@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use firedrill_testkit::Home;
 use firedrill_testkit::mock::{MockServer, Response};
+use firedrill_testkit::{Home, eventually};
 use serde_json::{Value, json};
 
 use super::{drill, scenario};
@@ -93,7 +93,7 @@ fn data_stays_after_a_failure_or_with_keep() {
 
 #[test]
 fn failed_preparation_shows_the_answer_without_secrets_and_cleans_up() {
-    let answer = r#"cannot capture `token`: `$.jwt` matches nothing; the answer (200) begins with: {"id":7,"session":"<redacted>"}"#;
+    let answer = r#"cannot capture `token`: `$.jwt` matches nothing; there are values at `$.id`, `$.session`; the answer (200) begins with: {"id":7,"session":"<redacted>"}"#;
     for (right, wrong, message, logouts) in [
         ("$.session", "$.jwt", answer, None),
         ("owner:", "user:", "`prepare.1`: POST /rooms: status 400", Some(1)),
@@ -106,4 +106,55 @@ fn failed_preparation_shows_the_answer_without_secrets_and_cleans_up() {
         assert!(rooms.lock().unwrap().is_empty());
         assert!(logouts.is_none_or(|count| count == server.requests_to("/logout").len()));
     }
+}
+
+#[test]
+fn try_shows_each_request_once_and_cleans_up() {
+    let ((server, rooms), home) = (chat(1), Home::new());
+    let rest = "steady_state: {success: 10%, rate: 10%}\n\
+                faults: [{at: 1s, for: 1s, inject: {command: {inject: [touch, injected], heal: ['true']}}}]\n";
+    let text =
+        scenario(&server.url(), "set", OPTIONS, "[lost-writes]").replace("duration: 2s\n", rest);
+    home.write("s.yaml", &text);
+    let expected = [
+        r#"< {"id":"<redacted>","session":"<redacted>"}"#,
+        r#"= `{header: X-Room}` matches "!a/0:b""#,
+        r#"= `$[*].body` matches "drill fd"#,
+        "cleanup.1",
+        "READY  a drill can start: firedrill run s.yaml",
+    ];
+    let output = home.run("try s.yaml").expect(0, &expected);
+    assert_eq!(output.out.matches("> PUT ").count(), 1, "{}", output.out);
+    assert_token_is_hidden(&home, &(output.out + &output.err));
+    assert!(rooms.lock().unwrap().is_empty() && !home.path("injected").exists());
+    assert_eq!(home.runs(), [home.path("reports/.try")]);
+    home.assert_nothing_left();
+}
+
+#[test]
+fn try_keeps_the_system_until_the_target_changes() {
+    let ((server, rooms), home) = (chat(1), Home::new());
+    let text = scenario(&server.url(), "set", OPTIONS, "[lost-writes]")
+        + "steady_state: {success: 10%, rate: 10%}\nteardown: [{run: [sh, -c, 'echo >>ends']}]\n";
+    home.write("s.yaml", &text.replace("$[*].body", "$[*].text"));
+    let mut watch = home.start("try s.yaml --watch");
+    let await_attempt = |count: usize| {
+        eventually("the attempt has ended", || {
+            let output = watch.stderr();
+            if output.matches("to try again").count() >= count { Ok(()) } else { Err(output) }
+        });
+    };
+    await_attempt(1);
+    for (count, text) in [(2, "name: ["), (3, &text)] {
+        home.write("s.yaml", text);
+        await_attempt(count);
+    }
+    assert!(!home.path("ends").exists());
+    home.write("s.yaml", &text.replace("a: dc1", "b: dc1"));
+    await_attempt(4);
+    watch.wait_for("the target has changed");
+    let output = watch.interrupt().expect(0, &["the written value, which is at `$[*].body`"]);
+    assert_eq!(output.out.matches("a drill can start").count(), 2, "{}", output.out);
+    assert_eq!((home.read("ends").lines().count(), rooms.lock().unwrap().len()), (2, 0));
+    home.assert_nothing_left();
 }

@@ -66,12 +66,12 @@ pub(crate) enum NodeError {
         "its pause ended early, and a user or another drill has paused it again; it stays paused"
     )]
     PausedByOthers,
-    #[error("not ready after {timeout:?}: {source}")]
+    #[error("not ready after {timeout:?}: {source}{}", firedrill_core::wait::advice(.timeout))]
     NotReady { timeout: Duration, source: NotReady },
     #[error(
-        "this machine reaches neither its address nor a published port: publish port {port} on all \
-         addresses of the engine's host (`ports` in the Compose file), or run firedrill in a \
-         container on that host"
+        "this machine reaches neither its address nor a published port: publish port {port} \
+         (`ports` in the Compose file), on all addresses if the engine is on another host, or run \
+         firedrill in a container on that host"
     )]
     UnpublishedPort { port: u16 },
     #[error("cannot run a command in its container: {0}")]
@@ -124,8 +124,11 @@ fn exit_hint(code: i64) -> &'static str {
 pub(crate) enum NotReady {
     #[error("its container {container} exits repeatedly")]
     CrashLoop { container: String },
-    #[error("its container {container} is not healthy")]
-    Unhealthy { container: String },
+    #[error(
+        "its container {container} is not healthy (last check: {})",
+        .output.as_deref().unwrap_or("none yet")
+    )]
+    Unhealthy { container: String, output: Option<String> },
     /// The node's process ended while its agent started.
     #[error(transparent)]
     NoAgent(Box<TargetError>),

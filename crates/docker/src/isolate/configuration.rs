@@ -104,7 +104,7 @@ fn lines(value: &Value) -> Vec<String> {
 }
 
 /// The configuration of a service, each text with a description of its source.
-fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
+pub(crate) fn texts(service: &Value, model: &Value) -> Vec<(String, String)> {
     let fields = [("environment", "\n"), ("entrypoint", " "), ("command", " ")];
     let field = |(key, separator)| (format!("`{key}`"), lines(&service[key]).join(separator));
     let mut texts = fields.map(field).to_vec();

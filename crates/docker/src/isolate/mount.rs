@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// A mount of a volume or folder, in short or long syntax.
-pub(super) struct Mount {
+pub(crate) struct Mount {
     pub source: String,
     pub target: String,
     pub is_folder: bool,

@@ -46,11 +46,11 @@ fn runs_programs(prepared: &Prepared) -> bool {
 /// Rewrites the addresses, and pins their ports. Fails if an address cannot follow its port.
 pub(super) fn follow(
     prepared: &mut Prepared,
-    mut changes: AddressChanges,
+    changes: &mut AddressChanges,
 ) -> Result<(), Vec<Diagnostic>> {
-    let result = check_monitoring(&prepared.scenario, &changes);
-    let result = result.and_then(|()| rewrite_addresses(&mut prepared.scenario, &mut changes));
-    let result = result.and_then(|()| check_faults(prepared, &mut changes));
+    let result = check_monitoring(&prepared.scenario, changes);
+    let result = result.and_then(|()| rewrite_addresses(&mut prepared.scenario, changes));
+    let result = result.and_then(|()| check_faults(prepared, changes));
     result.map_err(|(place, conflict)| {
         vec![prepared.scenario.sources.diagnose(place, conflict.to_string(), None)]
     })?;
@@ -61,7 +61,7 @@ pub(super) fn follow(
         ));
     }
     if let Target::Docker(spec) = &mut prepared.scenario.target.value {
-        spec.pinned_ports = changes.pinned;
+        spec.pinned_ports.clone_from(&changes.pinned);
     }
     Ok(())
 }

@@ -184,6 +184,7 @@ impl<'a> Measurement<'a> {
                 };
                 let was_interrupted = !during.is_empty() || first.least > UNINTERRUPTED;
                 recovery.helped_by = window.helped_by(
+                    &self.facts.heals,
                     |heal| first.to.is_some_and(|to| to < heal) && !is_silent_at(heal),
                     |heal| was_interrupted || is_silent_at(heal),
                 );

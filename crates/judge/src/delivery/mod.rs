@@ -43,6 +43,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::heals::Heals;
 use super::requirement::{Drill, Requirement, Subject};
 use super::spec::Since;
 use super::{Code, Finding};
@@ -202,6 +203,7 @@ struct Facts<'a> {
     /// The steps of deploys that can end a connection, each with its start and its end.
     replacements: Vec<[Time; 2]>,
     record: &'a Record,
+    heals: Heals,
     subscriptions: &'a Subscriptions,
     publications: Publications<'a>,
     /// The disjoint intervals in which the runner or the client program was slow, in order.
@@ -242,6 +244,7 @@ impl<'a> Facts<'a> {
         }
         Facts {
             replacements,
+            heals: Heals::of(run),
             record,
             subscriptions,
             publications: Publications::new(record),

@@ -3,8 +3,12 @@
 use std::ops::Range;
 
 use crate::fixtures::{add, done, kill, ms, record, whole};
+use crate::heals::Heals;
 use crate::spec::{Recovery, Since};
 use crate::{Code, Finding, Spec};
+use firedrill_record::history::FaultSpan;
+use firedrill_record::history::run::{NodeChange, NodeState, Run};
+use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
 use firedrill_record::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
 use firedrill_record::quantity::{Rate, Span};
 
@@ -160,6 +164,50 @@ fn heal_of_an_overlapping_fault_may_end_the_outage() {
     record.faults.push(kill(1, ms(14_000.0), ms(25_000.0)));
     let finding = judge(&record, 5);
     assert_eq!((finding.code, finding.fault), (Code::EndedByHeal, Some(1)), "{finding:?}");
+}
+
+/// n1 is cut off from n2 from 6 s to 12 s. Another fault stops a node from 10 s to 25 s. Service is back after 18 s.
+fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
+    let mut run = Run::from(mix(2, 6000.0..18_000.0));
+    let cut = FaultSpan { fault: "partition".into(), ..kill(0, ms(6000.0), ms(12_000.0)) };
+    run.record.faults = vec![cut, kill(1, ms(10_000.0), ms(25_000.0))];
+    let mut scope = FaultScope::default();
+    scope.links.insert(FaultedLink::new("n1".into(), Some(Party::Node("n2".into())), [].into()));
+    run.traffic.faults.push(scope);
+    run.changes.push(NodeChange::new(1, node.into(), Some(state), String::new()));
+    let kind = NodeEventKind::Ended("signal 9".into());
+    let end = NodeEvent { at: ms(10_000.0), node: node.into(), kind };
+    run.record.nodes.extend((state == NodeState::Down).then_some(end));
+    run
+}
+
+fn judge_run(run: &Run) -> Code {
+    let check = super::Recovery(Recovery::within(Span::secs(14)));
+    check.check_with(&run.record, &Heals::of(run)).code
+}
+
+#[test]
+fn healed_link_of_a_dead_or_paused_node_ends_no_outage() {
+    for state in [NodeState::Down, NodeState::Paused] {
+        let codes = ["n1", "n2", "n3"].map(|node| judge_run(&cut_off_and_stopped(node, state)));
+        assert_eq!(codes, [Code::Ok, Code::Ok, Code::EndedByHeal], "{state:?}");
+    }
+    let mut run = cut_off_and_stopped("n1", NodeState::Down);
+    let between_others = FaultedLink::new("n2".into(), Some(Party::Clients), [].into());
+    run.traffic.faults[0].links.insert(between_others);
+    assert_eq!(judge_run(&run), Code::EndedByHeal);
+}
+
+#[test]
+fn healed_link_counts_when_the_replacement_runs() {
+    let codes = [11_000.0, 15_000.0, 20_000.0].map(|at| {
+        let mut run = cut_off_and_stopped("n1", NodeState::Down);
+        run.record.header.target = "kubernetes".into();
+        let start = NodeEvent { at: ms(at), node: "n1".into(), kind: NodeEventKind::Started };
+        run.record.nodes.push(start);
+        judge_run(&run)
+    });
+    assert_eq!(codes, [Code::EndedByHeal, Code::EndedByHeal, Code::Ok]);
 }
 
 #[test]

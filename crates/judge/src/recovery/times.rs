@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AfterHeal, FaultResult, Recovery, RecoveryOutcome, Uncertainty, millis};
 use crate::figures::Figure;
+use crate::heals::Heals;
 use crate::spec::Since;
 use firedrill_record::history::{Record, Time};
 
@@ -24,8 +25,8 @@ pub struct RecoveryTime {
 
 impl Recovery {
     /// The time of each fault, and that after its heal if the heal disturbed the service. `None`: it is unknown.
-    pub(crate) fn times(&self, record: &Record) -> Vec<Option<RecoveryTime>> {
-        let results = self.results(record).unwrap_or_default();
+    pub(crate) fn times(&self, record: &Record, heals: &Heals) -> Vec<Option<RecoveryTime>> {
+        let results = self.results(record, heals).unwrap_or_default();
         let times = |result| std::iter::once(self.time(result)).chain(after_heal(result).map(Some));
         results.iter().flat_map(times).collect()
     }

@@ -4,6 +4,7 @@ use super::{Comparison, Noise, Outcome};
 use crate::describe::count;
 use crate::figures::KeyFigures;
 use crate::{Code, Verdict};
+use firedrill_record::shell::shell_quote;
 
 pub(super) const NOT_COMPARABLE: &str =
     "the drill is inconclusive, so its figures are not compared";
@@ -15,7 +16,8 @@ pub(super) fn not_read(file: &str) -> String {
 pub(super) fn mismatch(file: &str, [name, here, there]: [&str; 3]) -> String {
     format!(
         "this run has {name} `{here}`, but the baseline has `{there}`; write a new one with \
-         `firedrill baseline RUN... -o {file}`"
+         `firedrill baseline RUN... -o {}`",
+        shell_quote(file)
     )
 }
 

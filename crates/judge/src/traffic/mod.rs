@@ -3,6 +3,7 @@
 //!
 //! A run without measured traffic is judged without it.
 
+mod groups;
 mod load;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -19,6 +20,7 @@ use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
+pub use groups::{reached_groups, unreached_warnings};
 pub(crate) use load::{Reach, busy_at_times, busy_routes, reach, steady};
 
 /// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
@@ -201,13 +203,16 @@ fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
 /// Judges the traffic. `None`: it was not measured.
 pub(crate) fn judge(run: &Run, has_checks: bool) -> Option<Finding> {
     let (all, faults) = (run.traffic.all(), NetworkFault::all(run));
-    run.record.header.inventory.ids().find(|node| all.measures(node))?;
+    let unreached = groups::doubt(run).filter(|_| has_checks);
+    if unreached.is_none() {
+        run.record.header.inventory.ids().find(|node| all.measures(node))?;
+    }
     let missed = (reach(run) == Reach::Missed).then(|| (Code::LoadMissedNodes, text::missed(run)));
     let unfelt = faults.clone().find_map(|fault| {
         let is_planned = has_checks && fault.span().is_planned() && !fault.scope.is_from_search;
         Some((fault.doubt(is_planned)?, Some(fault.span())))
     });
-    let (doubt, fault) = missed.map(|doubt| (doubt, None)).or(unfelt).unzip();
+    let (doubt, fault) = missed.or(unreached).map(|doubt| (doubt, None)).or(unfelt).unzip();
     let (code, summary) = doubt.unzip();
     let mut finding = Claim::violations(0)
         .without_witnesses(code)

@@ -84,6 +84,37 @@ fn fault_needs_traffic_on_its_links() {
 }
 
 #[test]
+fn load_must_reach_a_required_group_that_has_a_fault() {
+    let drill = |flows: &[(Route, u64)]| {
+        let mut run = run(&[], flows);
+        run.record.operations.iter_mut().for_each(|operation| operation.node = None);
+        run.changes.push(NodeChange::new(0, "n2".into(), Some(NodeState::Degraded), String::new()));
+        run.groups[1].client = Some("postgres".into());
+        run.traffic.required.names.push("b".into());
+        run.traffic.required.place = "s.yaml:7".into();
+        run
+    };
+    let used = drill(&[(route("n1", "n3"), 200)]);
+    assert_eq!((outcome(&used), unreached_warnings(&used)), (String::new(), vec![]));
+    // A health check, replication, and the queries for the leader.
+    let mut unused =
+        drill(&[(route("n1", "n2"), 2), (route("n3", "n2"), 200), (route("clients", "n2"), 200)]);
+    assert_outcome(&unused, "load-missed-group", "change the request at s.yaml:7");
+    assert_eq!(unreached_warnings(&unused).len(), 1);
+    let mut unmeasured = unused.clone();
+    unused.changes.pop();
+    assert_eq!(outcome(&unused), "");
+    unmeasured.traffic.samples.clear();
+    let operations = &mut unmeasured.record.operations;
+    operations.retain(|operation| operation.outcome.is_ok());
+    assert_outcome(&unmeasured, "load-missed-group", "is not measured");
+    let injected = unmeasured.record.faults[0].injected.as_ref().unwrap().effective;
+    let met = unmeasured.record.operations.iter_mut().find(|o| o.invoked > injected).unwrap();
+    met.outcome = firedrill_record::history::Outcome::Fail("status 500".into());
+    assert_eq!(groups::doubt(&unmeasured), None);
+}
+
+#[test]
 fn silent_group_is_only_untested_in_a_search_or_without_counters() {
     let mut searched = run(&["n2", "n3"], &[(route("clients", "n1"), 200)]);
     let mut unmeasured = searched.clone();

@@ -71,6 +71,23 @@ pub(super) fn missed(run: &Run) -> String {
     format!("the load caused no traffic at any node, so it went to another system; {setting}")
 }
 
+pub(super) fn unreached(run: &Run, GroupRecord { name, .. }: &GroupRecord) -> String {
+    format!(
+        "the load does not use {name}, so the drill cannot pass; change the request at {} to one \
+         that needs {name}, or remove {name} from `reaches`",
+        run.traffic.required.place
+    )
+}
+
+pub(super) fn maybe_unreached(run: &Run, GroupRecord { name, .. }: &GroupRecord) -> String {
+    format!(
+        "the traffic of {name} is not measured, so only an error during its fault can show that \
+         the load uses it; make sure that the request at {} needs {name}, and then remove {name} \
+         from `reaches`",
+        run.traffic.required.place
+    )
+}
+
 pub(super) fn bypassed(fault: &FaultSpan, Route { caller, server, port, .. }: &Route) -> String {
     let remedy = match caller {
         Party::Node(_) => format!(

@@ -8,6 +8,7 @@ use tower::BoxError;
 use super::{ApiError, IMAGE_HELP, join};
 use crate::container_status::StatusReason;
 use firedrill_core::condition::Taint;
+use firedrill_core::wait::advice;
 
 /// A node is not ready, or cannot have a fault.
 #[derive(Debug, thiserror::Error)]
@@ -58,15 +59,19 @@ pub(crate) enum NodeError {
     #[error("no port for it here: {0}")]
     LocalPort(io::Error),
 
-    #[error("it has no pod: nothing took its place after {timeout:?}")]
+    #[error("it has no pod: nothing took its place after {timeout:?}{}", advice(.timeout))]
     NoReplacement { timeout: Duration },
-    #[error("pod {pod}: its container {reason} after {timeout:?}")]
+    #[error("pod {pod}: its container {reason} after {timeout:?}{}", advice(.timeout))]
     ContainerNotStarted { pod: String, reason: StatusReason, timeout: Duration },
-    #[error("pod {pod} is not ready: see `kubectl describe pod {pod}` after {timeout:?}")]
+    #[error(
+        "pod {pod} is not ready after {timeout:?}: see `kubectl describe pod {pod}`{}",
+        advice(.timeout)
+    )]
     NotReady { pod: String, timeout: Duration },
     #[error(
         "pod {pod}: port {port} accepts no connection after {timeout:?}, although the cluster \
-         reports the pod as ready; check the target's `ports` and `ready`"
+         reports the pod as ready; check the target's `ports` and `ready`{}",
+        advice(.timeout)
     )]
     PortClosed { pod: String, port: u16, timeout: Duration },
     #[error("pod {pod} does not end within {timeout:?}")]

@@ -4,7 +4,7 @@ use crate::Ports;
 use crate::error::{SetupError, UnsupportedFault};
 use firedrill_core::condition::{Condition, Port};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
-use firedrill_scenario::{ClientSpec, ContainerPort, GroupPort, Kubernetes, Scenario};
+use firedrill_scenario::{ContainerPort, GroupPort, Kubernetes, Scenario};
 
 const CLIENT: &str = "client";
 
@@ -33,22 +33,8 @@ pub(super) fn read(scenario: &Scenario, spec: &Kubernetes) -> Ports {
     }
     let group = scenario.workload.as_ref().and_then(|workload| workload.group.as_deref());
     let has_entry_point = spec.service.is_some() || spec.ingress.is_some();
-    let first = spec.ports.keys().next().filter(|_| !spec.ports.contains_key(CLIENT));
-    let of_group = group.map(|group| scenario.group_port(group));
-    let client = || of_group.clone().unwrap_or(CLIENT.into());
-    let default = || first.filter(|_| group.is_none() && !has_entry_point).cloned();
-    ports.workload = scenario.client().and_then(|spec| match (&spec.value, spec.http()) {
-        (ClientSpec::Exec(_), _) => None,
-        (_, Some(http)) => Some(match http.node_access()?.port {
-            Some(CLIENT) => client(),
-            Some(name) => name.into(),
-            None => default().unwrap_or_else(client),
-        }),
-        (ClientSpec::Store | ClientSpec::Mqtt(_) | ClientSpec::Nats(_), _) => {
-            Some(default().unwrap_or_else(client))
-        }
-        _ => Some(client()),
-    });
+    let names = Vec::from_iter(spec.ports.keys().filter(|_| group.is_none() && !has_entry_point));
+    ports.workload = scenario.workload_port(&names);
     ports.workload_group = group.cloned();
     ports
 }

@@ -220,6 +220,17 @@ pub struct FaultScope {
     pub is_from_search: bool,
 }
 
+/// The groups that the load must reach.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RequiredGroups {
+    /// Their names.
+    pub names: Vec<String>,
+    /// The file and the line of the load's requests.
+    pub place: String,
+}
+
 /// A fact about the traffic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -233,6 +244,8 @@ pub enum TrafficObservation {
     Sample(TrafficSample),
     /// The scope of a network fault that was injected.
     Fault(FaultScope),
+    /// The groups that the load must reach.
+    Required(RequiredGroups),
 }
 
 /// The traffic of a run. Runs of earlier releases have none.
@@ -247,6 +260,8 @@ pub struct Traffic {
     pub samples: Vec<TrafficSample>,
     /// The scopes of the network faults.
     pub faults: Vec<FaultScope>,
+    /// The groups that the load must reach.
+    pub required: RequiredGroups,
 }
 
 impl Traffic {
@@ -259,6 +274,7 @@ impl Traffic {
             TrafficObservation::Background(sample) => self.idle = Some(sample),
             TrafficObservation::Sample(sample) => self.samples.push(sample),
             TrafficObservation::Fault(scope) => self.faults.push(scope),
+            TrafficObservation::Required(groups) => self.required = groups,
         }
     }
 

@@ -169,6 +169,6 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "not_tested": Vec::from_iter(report.not_tested.iter().map(|gap| explain::find(&gap.code))),
-        "heal": report.folder.as_deref().map(crate::commands::shell_quote),
+        "heal": report.folder.as_deref().map(firedrill_record::shell::shell_quote),
     })
 }

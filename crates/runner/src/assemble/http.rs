@@ -69,6 +69,7 @@ impl Converter<'_> {
             requests.push(Request {
                 // Without a login, there is only one request, and errors need not name it.
                 name: client.login.as_ref().map(|_| format!("GET {name}")),
+                place: Some("request".into()),
                 path: self.templates.path(path),
                 headers: self.headers(&HttpRequest::default())?,
                 status: client.status.0.clone(),
@@ -102,15 +103,18 @@ impl Converter<'_> {
         })
     }
 
+    fn is_credential(&self, name: &str, source: &AnswerSelector) -> bool {
+        is_secret(name)
+            || self.client.is_in_header(name)
+            || matches!(source, AnswerSelector::Json(path) if is_secret(path))
+    }
+
     fn step(&self, request: &HttpRequest) -> Result<Step, Error> {
         let scenario::ForEach { key: is_for_each_key, user: is_for_each_user } =
             request.for_each.unwrap_or_default();
         let capture = |(name, source): (&String, &At<AnswerSelector>)| {
             // Each secret slows down all output, and the values of keys and users are mostly ids.
-            let is_credential = is_secret(name)
-                || self.client.is_in_header(name)
-                || matches!(&source.value, AnswerSelector::Json(path) if is_secret(path));
-            let is_secret = request.for_each.is_none() || is_credential;
+            let is_secret = request.for_each.is_none() || self.is_credential(name, source);
             Ok(Capture { name: name.clone(), selector: selector(source)?, is_secret })
         };
         let captures = request.capture.iter().map(capture).collect::<Result<_, Error>>()?;
@@ -200,8 +204,14 @@ impl Converter<'_> {
             (.., Some(body)) => Some(templates.plain(text(body)?)),
             _ => None,
         };
+        let mut all = self.client.all_requests();
+        let place = all.find(|(_, other)| other.value == *request).map(|(place, _)| place);
+        let returns_secret = matches!(place.as_deref(), Some("login" | "operations.grant"))
+            || request.capture.iter().any(|(name, source)| self.is_credential(name, source));
         Ok(Request {
             name: Some(request.name()),
+            place: Some(place.unwrap_or_else(|| request.name())),
+            returns_secret,
             method: method.parse().map_err(|_| Error::InvalidMethod(method.to_string()))?,
             path: templates.path(&format!("{}{path}", self.prefix)),
             headers,

@@ -235,6 +235,15 @@ fn tls_config(options: scenario::TlsOptions) -> Tls {
 
 /// Creates the options of a drill.
 pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, Error> {
+    options_with(prepared, paths, AddressBook::default())
+}
+
+/// The same for nodes whose addresses are in this book.
+pub(crate) fn options_with(
+    prepared: &Prepared,
+    paths: &RunPaths,
+    book: AddressBook,
+) -> Result<drill::Options, Error> {
     let Prepared { scenario, plan, .. } = prepared;
     let workload = scenario.workload.as_ref();
     let surge = scenario.surge_factors().map(|(_, factor)| factor).reduce(f64::max);
@@ -265,7 +274,7 @@ pub fn options(prepared: &Prepared, paths: &RunPaths) -> Result<drill::Options, 
         let availability = spec.abort_when.availability?;
         Some(Guard { availability, window: spec.abort_when.length.0 })
     };
-    let (book, shared) = (AddressBook::default(), Arc::new(prepared.clone()));
+    let shared = Arc::new(prepared.clone());
     let probes = probes::create(scenario, plan, paths, &book)?;
     // The final reads must begin after the time limit of the last removal or revocation.
     let deadlines = scenario.protection_checks().filter_map(|check| check.value.within());

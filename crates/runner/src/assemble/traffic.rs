@@ -9,6 +9,7 @@ use firedrill_core::condition::Condition;
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
+use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
 use firedrill_scenario::{ClientSpec, HttpClient, Target, split_url};
 use firedrill_target::provider::Prepared;
@@ -37,8 +38,26 @@ pub(super) fn options(prepared: &Prepared) -> Options {
         has_tested_program: is_tested && is_exec,
         has_node_fault,
         is_trial: prepared.is_trial,
+        required: required_groups(prepared),
         ..Options::default()
     }
+}
+
+/// The groups of `reaches` that a fault may affect.
+fn required_groups(Prepared { scenario, plan, .. }: &Prepared) -> Option<RequiredGroups> {
+    let workload = scenario.workload.as_ref().filter(|load| !load.reaches.is_empty())?;
+    let upcoming = plan.upcoming();
+    let has_fault = |name: &String| {
+        let mut members = scenario.members.get(name).into_iter().flatten();
+        let is_open = plan.faults.is_empty() || !scenario.on_demand.is_empty();
+        is_open || members.any(|node| upcoming.contains_key(node))
+    };
+    let request =
+        workload.http().and_then(|h| h.requests.iter().chain(h.operations.values()).next());
+    let mut groups = RequiredGroups::default();
+    groups.names.extend(workload.reaches.iter().map(|name| name.value.clone()).filter(has_fault));
+    groups.place = scenario.sources.label(request.map_or(workload.client.place, |r| r.place));
+    Some(groups)
 }
 
 /// A call of the workload's model that adds nothing.

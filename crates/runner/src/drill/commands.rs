@@ -10,6 +10,7 @@ use super::groups::Systems;
 use crate::error::{Abort, GroupError};
 use firedrill_agent::command;
 use firedrill_core::event::EventKind;
+use firedrill_core::wait;
 use firedrill_record::history::run::{Stage, Step};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
@@ -47,8 +48,8 @@ impl Drill {
                 nodes: if command.uses_data() { &all } else { &[] },
                 are_down: false,
             };
-            let result =
-                self.run_command(command, purpose, systems, self.stop.soft.cancelled()).await;
+            let run = self.run_command(command, purpose, systems, self.stop.soft.cancelled());
+            let result = wait::announce("`initialize`".into(), run).await;
             result.ok_or(Abort::Interrupted)?.map_err(Abort::Initialize)?;
         }
         self.emit(EventKind::Stage(Stage::Startup));
@@ -112,6 +113,7 @@ impl Drill {
                 if !command.retry || remaining() < 3 * PAUSE {
                     return Err(error);
                 }
+                wait::report(error);
                 sleep(PAUSE).await;
             }
         }

@@ -11,18 +11,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::{sleep, timeout};
 
 use super::members::Roster;
 use super::{Drill, MakeDriver};
 use crate::error::{Abort, GroupError};
+use firedrill_core::wait;
 use firedrill_record::history::MemberStatus;
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_scenario::fault::Leader;
 use firedrill_workload::client::Driver;
 pub use leader::LeaderQuery;
 
-/// How long a group may take to answer after its nodes have started.
+/// How long a group may take to answer after its nodes have started, unless `ready.timeout` is longer.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How often to query the leader.
 pub(super) const LEADER_PERIOD: Duration = Duration::from_millis(500);
@@ -114,12 +115,25 @@ impl System {
         }
     }
 
+    /// Like [`System::leader`], but asks the members why there is none.
+    pub async fn leader_or_cause(&self) -> Result<NodeId, GroupError> {
+        match self.leader().await {
+            Err(GroupError::NoLeader) if self.finder.is_none() => {
+                Err(self.unreachable_members().await.unwrap_or(GroupError::NoLeader))
+            }
+            result => result,
+        }
+    }
+
     /// Asks for the leader until there is one, at most for `limit`. The error is that of the last complete attempt.
     pub async fn await_leader(&self, limit: Duration) -> Result<NodeId, GroupError> {
         let deadline = tokio::time::Instant::now() + limit;
         loop {
             match self.leader().await {
-                Err(_) if tokio::time::Instant::now() < deadline => sleep(PAUSE / 2).await,
+                Err(error) if tokio::time::Instant::now() < deadline => {
+                    wait::report(error);
+                    sleep(PAUSE / 2).await;
+                }
                 result => return result,
             }
         }
@@ -139,12 +153,12 @@ impl System {
             self.driver.prepare().await?;
         }
         let needs_client = group.client.is_some() && group.redundancy.is_some();
-        let deadline = tokio::time::Instant::now() + READY_TIMEOUT;
+        let limit = wait::ready_timeout(READY_TIMEOUT);
         let mut last = GroupError::NoLeader;
         let attempts = async {
             loop {
                 let found = match group.needs_leader {
-                    true => self.leader().await.map(drop),
+                    true => self.leader_or_cause().await.map(drop),
                     false => Ok(()),
                 };
                 last = match found {
@@ -153,16 +167,14 @@ impl System {
                         Some(error) => error,
                         None => return,
                     },
-                    Err(GroupError::NoLeader) if self.finder.is_none() => {
-                        self.unreachable_members().await.unwrap_or(GroupError::NoLeader)
-                    }
                     Err(error) => error,
                 };
+                wait::report(&last);
                 sleep(PAUSE).await;
             }
         };
-        let result = timeout_at(deadline, attempts).await;
-        result.map_err(|_| GroupError::NotReady { limit: READY_TIMEOUT, last: last.into() })
+        let result = timeout(limit, attempts).await;
+        result.map_err(|_| GroupError::NotReady { limit, last: last.into() })
     }
 
     /// Returns what the client reports about the members, if none of them is healthy.
@@ -199,11 +211,14 @@ impl Systems {
             try_join_all(systems.filter_map(|system| {
                 let group = system.group.as_ref()?;
                 let failed = |error| Abort::Group { group: group.name.clone(), error };
-                Some(async move { system.prepare(group).await.map_err(failed) })
+                let ready = wait::announce(format!("group {}", group.name), system.prepare(group));
+                Some(async move { ready.await.map_err(failed) })
             }))
         };
         with_client(true).await?;
-        self.workload.driver.prepare().await.map_err(Abort::failed)?;
+        wait::announce("the workload's first answers".into(), self.workload.driver.prepare())
+            .await
+            .map_err(Abort::failed)?;
         with_client(false).await.map(drop)
     }
 }

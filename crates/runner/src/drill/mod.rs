@@ -39,6 +39,7 @@ mod status;
 pub mod subscribers;
 mod timeline;
 pub mod traffic;
+pub(crate) mod tryout;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -194,68 +195,16 @@ pub type MakeDriver =
 
 /// Runs a drill. Fails only if the record cannot be created; later errors are in [`End`].
 pub async fn run(
-    mut options: Options,
+    options: Options,
     target: Arc<dyn Target>,
     make_driver: MakeDriver,
     safety: Safety,
     commands: &mut Commands,
     subscribers: Vec<Subscriber>,
 ) -> Result<End, HistoryError> {
-    let clock = Clock::start();
-    options.header.began = jiff::Timestamp::now().to_string();
-    let plan = &options.plan;
-    let group = |group: &Arc<groups::Group>| {
-        let client = group.client.as_ref().map(|client| client.name.into());
-        GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
-    };
-    let start = Start {
-        header: options.header.clone(),
-        load: plan.load,
-        faults: plan.faults.iter().map(timeline::planned_span).collect(),
-        notes: options.notes.clone(),
-        groups: options.groups.iter().map(group).collect(),
-        requests: options.requests.clone(),
-    };
-    let bus = Arc::new(Bus::new(clock, Recorder::create(&options.folder, &start)?, subscribers));
-    bus.emit(EventKind::Started(Box::new(start)));
-    options.tolerated_stall.into_iter().for_each(|time| bus.emit(EventKind::ToleratedStall(time)));
-    for fault in &options.plan.faults {
-        let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
-        fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));
-    }
-    let checker = options.live_checker.take().map(|checker| live_checker::start(checker, clock));
-    let (checker, alarm) = checker.unzip();
-    let drill = Drill {
-        options,
-        target,
-        clock,
-        monitor: Arc::new(Monitor::new(bus.clone(), checker)),
-        bus,
-        safety,
-        stop: commands.stop.clone(),
-        dead: Arc::default(),
-        healed: Mutex::default(),
-        command_targets: Arc::default(),
-        alarm: alarm.unwrap_or_default(),
-        samples: Arc::default(),
-        subscribers: Mutex::default(),
-        protection: Default::default(),
-        disks: Default::default(),
-        deploys: Default::default(),
-        calls: Default::default(),
-        traffic_sample: Default::default(),
-        reserve: Arc::default(),
-        remote: OnceLock::new(),
-        pace: Default::default(),
-        scaling: Default::default(),
-        steady_members: Mutex::default(),
-    };
-    let (aborted, mut left_behind) = drill.run_stages(make_driver, commands).await;
-    left_behind.extend(close(drill.safety, &drill.stop.hard));
-    let aborted = aborted.map(|abort| drill.stop.describe(&abort));
-    let end = End { at: clock.now(), aborted, left_behind };
-    drill.bus.emit_at(end.at, EventKind::Ended(end.clone()));
-    Ok(end)
+    let drill = Drill::new(options, target, safety, commands.stop.clone(), subscribers)?;
+    let result = drill.run_stages(Box::pin(drill.with_nodes(make_driver, commands))).await;
+    Ok(drill.end(result))
 }
 
 /// Reverts the remaining changes in the journal, and stops the watchdog. Returns what could not be reverted. The
@@ -312,9 +261,85 @@ struct Drill {
     scaling: scaling::State,
     /// The polls that are part of the steady state.
     steady_members: Mutex<Vec<members::LatestPoll>>,
+    /// Whether it ends as soon as its first fault could start.
+    is_tryout: bool,
 }
 
 impl Drill {
+    /// Starts the clock and the record.
+    fn new(
+        mut options: Options,
+        target: Arc<dyn Target>,
+        safety: Safety,
+        stop: Stop,
+        subscribers: Vec<Subscriber>,
+    ) -> Result<Drill, HistoryError> {
+        let clock = Clock::start();
+        options.header.began = jiff::Timestamp::now().to_string();
+        let plan = &options.plan;
+        let group = |group: &Arc<groups::Group>| {
+            let client = group.client.as_ref().map(|client| client.name.into());
+            GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
+        };
+        let start = Start {
+            header: options.header.clone(),
+            load: plan.load,
+            faults: plan.faults.iter().map(timeline::planned_span).collect(),
+            notes: options.notes.clone(),
+            groups: options.groups.iter().map(group).collect(),
+            requests: options.requests.clone(),
+        };
+        let bus =
+            Arc::new(Bus::new(clock, Recorder::create(&options.folder, &start)?, subscribers));
+        bus.emit(EventKind::Started(Box::new(start)));
+        options
+            .tolerated_stall
+            .into_iter()
+            .for_each(|time| bus.emit(EventKind::ToleratedStall(time)));
+        for fault in &options.plan.faults {
+            let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
+            fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));
+        }
+        let checker =
+            options.live_checker.take().map(|checker| live_checker::start(checker, clock));
+        let (checker, alarm) = checker.unzip();
+        Ok(Drill {
+            options,
+            target,
+            clock,
+            monitor: Arc::new(Monitor::new(bus.clone(), checker)),
+            bus,
+            safety,
+            stop,
+            dead: Arc::default(),
+            healed: Mutex::default(),
+            command_targets: Arc::default(),
+            alarm: alarm.unwrap_or_default(),
+            samples: Arc::default(),
+            subscribers: Mutex::default(),
+            protection: Default::default(),
+            disks: Default::default(),
+            deploys: Default::default(),
+            calls: Default::default(),
+            traffic_sample: Default::default(),
+            reserve: Arc::default(),
+            remote: OnceLock::new(),
+            pace: Default::default(),
+            scaling: Default::default(),
+            steady_members: Mutex::default(),
+            is_tryout: false,
+        })
+    }
+
+    /// Reverts what the journal still has, and ends the record with the result of [`Drill::run_stages`].
+    fn end(self, (aborted, mut left_behind): (Option<Abort>, Vec<String>)) -> End {
+        left_behind.extend(close(self.safety, &self.stop.hard));
+        let aborted = aborted.map(|abort| self.stop.describe(&abort));
+        let end = End { at: self.clock.now(), aborted, left_behind };
+        self.bus.emit_at(end.at, EventKind::Ended(end.clone()));
+        end
+    }
+
     fn emit(&self, kind: EventKind) {
         self.bus.emit(kind);
     }

@@ -143,6 +143,14 @@ impl Monitor {
         self.figures.lock()
     }
 
+    /// Whether all operations of some kind have failed so far.
+    pub(super) fn has_failing_kind(&self) -> bool {
+        self.figures()
+            .kinds
+            .values()
+            .any(|kind| kind.success == Time::ZERO && kind.failure > Time::ZERO)
+    }
+
     /// Starts to keep the unique values of the writes that succeed.
     pub(super) fn keep_values(&self) {
         self.figures().values = Some(vec![]);

@@ -23,7 +23,7 @@ use firedrill_scenario::fault::{Effect, Leaders, Spec};
 use firedrill_scenario::plan::PlannedFault;
 
 /// How often the guards are checked.
-const TICK: Duration = Duration::from_millis(100);
+pub(super) const TICK: Duration = Duration::from_millis(100);
 /// How many ticks pass between two progress events.
 const TICKS_PER_PROGRESS: u32 = 3;
 /// How long to look for the leader before giving up on a fault that targets it.
@@ -197,7 +197,12 @@ impl Drill {
     }
 
     /// Emits the progress, and checks the guards.
-    fn tick(&self, load_start: Time, counts_from: Time, ticks: u32) -> Result<(), Abort> {
+    pub(super) fn tick(
+        &self,
+        load_start: Time,
+        counts_from: Time,
+        ticks: u32,
+    ) -> Result<(), Abort> {
         let now = self.clock.now();
         if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
             let elapsed = now.since(load_start);
@@ -293,7 +298,7 @@ impl Drill {
     /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
     /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
     /// time has passed.
-    fn check_steady_state(
+    pub(super) fn check_steady_state(
         &self,
         systems: &Systems,
         timeline: &mut Timeline,
@@ -340,7 +345,7 @@ impl Drill {
             false if load_held => missed.unwrap_or_default(),
             false => self.describe_unsteady(&steady),
         };
-        Err(Abort::NotSteady(why))
+        Err(Abort::NotSteady { why, is_overdue: dead.is_empty() })
     }
 
     async fn inject(
@@ -351,6 +356,9 @@ impl Drill {
         fault: PlannedFault,
     ) -> CompletedChange {
         let id = fault.id;
+        if id == 0 {
+            self.warn_of_unreached_groups().await;
+        }
         self.review_restarts(reconciler).await;
         if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_) | Spec::Surge(_))) {
             self.disturb_versions(reconciler).await;

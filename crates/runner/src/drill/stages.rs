@@ -11,11 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::groups::{LEADER_PERIOD, System, Systems};
 use super::members::Watch;
 use super::reconcile::Reconciler;
-use super::{Drill, MakeDriver};
+use super::{Drill, MakeDriver, tryout};
 use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
-use firedrill_core::runtime;
+use firedrill_core::{runtime, wait};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Header, LoadSpan, Membership, Time};
 use firedrill_record::inventory::Inventory;
@@ -33,11 +33,11 @@ const HARD_STOP_LIMIT: Duration = Duration::from_secs(5);
 const NEVER: Time = Time(u64::MAX);
 
 impl Drill {
-    /// Runs all stages. Returns why the drill ended early, and what could not be restored.
+    /// Runs the setup, the `work` with the nodes, and all stages after it. Returns why the drill ended early, and what
+    /// could not be restored.
     pub(super) async fn run_stages(
         &self,
-        make_driver: MakeDriver,
-        commands: &mut Commands,
+        work: impl Future<Output = Result<(), Abort>>,
     ) -> (Option<Abort>, Vec<String>) {
         let teardown = async {
             self.reserve_files()?;
@@ -50,7 +50,7 @@ impl Drill {
         let mut result = self.announce_abort(self.set_up().await);
         let mut left_behind = vec![];
         if result.is_ok() {
-            result = self.announce_abort(self.with_nodes(make_driver, commands).await);
+            result = self.announce_abort(work.await);
             self.emit(EventKind::Stage(Stage::Restore));
             left_behind = self.restore().await;
             self.search_output().await;
@@ -64,11 +64,20 @@ impl Drill {
     }
 
     /// Runs the stages that need the nodes. The caller shuts the nodes down.
-    async fn with_nodes(
+    pub(super) async fn with_nodes(
         &self,
         make_driver: MakeDriver,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
+        let inventory = self.start_nodes().await?;
+        self.unless_stopped(self.test_url()).await??;
+        let systems = self.systems(&self.options.book, &make_driver)?;
+        self.with_clients(&inventory, &systems, commands).await?;
+        self.unless_stopped(self.search_stopped_nodes()).await
+    }
+
+    /// Starts or finds the nodes, and the agents that the plan needs.
+    pub(super) async fn start_nodes(&self) -> Result<Inventory, Abort> {
         self.emit(EventKind::Stage(Stage::Startup));
         self.watch_notices();
         self.journal(self.target.restores_start()).await?;
@@ -78,39 +87,51 @@ impl Drill {
         self.watch_client_path();
         let mut upcoming = self.options.traffic.agents_for.clone();
         upcoming.extend(self.options.plan.upcoming());
-        self.unless_stopped(self.target.prepare(upcoming)).await?.map_err(Abort::failed)?;
+        let agents =
+            wait::announce("the agents of the faults".into(), self.target.prepare(upcoming));
+        self.unless_stopped(agents).await?.map_err(Abort::failed)?;
         self.emit(EventKind::NodesReady(inventory.clone()));
         book.complete(&inventory);
-        self.unless_stopped(self.test_url()).await??;
-        let systems = self.systems(&book, &make_driver)?;
+        Ok(inventory)
+    }
+
+    /// Prepares the clients, runs the load and the final reads, and removes the clients' data.
+    pub(super) async fn with_clients(
+        &self,
+        inventory: &Inventory,
+        systems: &Systems,
+        commands: &mut Commands,
+    ) -> Result<(), Abort> {
         let (journal, guard) = (self.safety.journal.clone(), self.safety.guard.clone());
         let (target, run) = (self.target.clone(), self.options.header.run.clone());
-        let mut reconciler = Reconciler::new(target, &inventory, self.clock, journal, run, guard);
+        let mut reconciler = Reconciler::new(target, inventory, self.clock, journal, run, guard);
         reconciler.command_targets = self.command_targets.clone();
         reconciler.excused = self.disks.excused.clone();
         Box::pin(self.watch_calls(&reconciler, systems.workload.driver.as_ref())).await?;
-        let credentials = self.prepare_protection(&systems).await?;
-        self.initialize(&systems).await?;
-        self.announce_data(&systems).await;
+        let credentials = self.prepare_protection(systems).await?;
+        self.initialize(systems).await?;
+        self.announce_data(systems).await;
         let prepare = async {
-            systems.prepare().await?;
+            let timeout =
+                self.options.admission.as_ref().map(|drill| drill.scenario.ready_timeout());
+            wait::with_ready_timeout(timeout.unwrap_or_default(), systems.prepare()).await?;
             self.test_program(systems.workload.driver.as_ref()).await
         };
         if let Err(abort) = self.unless_stopped(prepare).await.flatten() {
-            self.remove_credentials(&systems, credentials).await;
+            self.remove_credentials(systems, credentials).await;
             let is_prepared = matches!(abort, Abort::ProgramMissesNodes);
             if is_prepared || systems.workload.driver.is_partly_prepared() {
                 self.clean_up(systems.workload.driver.as_ref(), Some(&abort)).await;
             }
             return Err(abort);
         }
-        self.announce_data(&systems).await; // an exec client names its data only now
+        self.announce_data(systems).await; // an exec client names its data only now
         let clients = || systems.all().filter(|system| system.has_client());
         let rosters = join_all(clients().map(|s| s.roster.watch(s.driver.clone()))).await;
         let leaders: Vec<_> = systems.all().filter_map(|s| self.watch_leader(s)).collect();
         let members: Vec<_> = clients().filter_map(|s| self.watch_members(s)).collect();
         let markers: Vec<_> = clients().filter_map(System::write_markers).collect();
-        let loaded = self.load(reconciler, &inventory, &systems, commands).await;
+        let loaded = self.load(reconciler, inventory, systems, commands).await;
         drop(markers);
         commands.reject_waiting();
         let drained = self.drain(loaded.is_ok()).await;
@@ -134,18 +155,19 @@ impl Drill {
                 .await
                 .transpose()?;
             self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
-            self.unless_stopped(Box::pin(self.search_running_nodes())).await?;
+            if !self.is_tryout {
+                self.unless_stopped(Box::pin(self.search_running_nodes())).await?;
+            }
             let degraded = self.steady_members.lock().iter().find_map(|poll| poll.objection(None));
             degraded.map_or_else(|| self.check_health(), |why| Err(Abort::StillDegraded(why)))
         };
         let read = read.await;
         drop(leaders);
-        self.remove_credentials(&systems, credentials).await;
+        self.remove_credentials(systems, credentials).await;
         for system in clients().filter(|system| system.is_written()) {
             self.clean_up(system.driver.as_ref(), read.as_ref().err()).await;
         }
-        read?;
-        self.unless_stopped(self.search_stopped_nodes()).await
+        read
     }
 
     /// Polls the members of a system for a check or the steady state. Also returns how long they may take to recover.
@@ -255,8 +277,14 @@ impl Drill {
             Some(runtime::spawn(engine::run_with(workers, options, sink, clock, stop)))
         });
         let schedule = async {
-            let scheduled =
-                self.schedule(&reconciler, systems, inventory, &mut counts_from, commands).await;
+            let scheduled = match self.is_tryout {
+                true => {
+                    self.unless_stopped(tryout::await_steady_state(self, systems)).await.flatten()
+                }
+                false => {
+                    self.schedule(&reconciler, systems, inventory, &mut counts_from, commands).await
+                }
+            };
             end_of_load.cancel();
             self.record_guards(counts_from);
             self.emit(EventKind::LoadEnded(LoadSpan {

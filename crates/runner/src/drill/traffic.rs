@@ -12,8 +12,10 @@ use crate::error::Abort;
 use firedrill_agent::sockets;
 use firedrill_core::condition::{Condition, Peer, Port};
 use firedrill_core::event::EventKind;
+use firedrill_judge::traffic::unreached_warnings;
+use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_record::history::traffic::{
-    FaultScope, FaultedLink, Party, TrafficObservation, TrafficSample,
+    FaultScope, FaultedLink, Party, RequiredGroups, TrafficObservation, TrafficSample,
 };
 use firedrill_record::history::{Call, Outcome, Process, Reply, Time};
 use firedrill_record::inventory::NodeId;
@@ -42,6 +44,8 @@ pub struct Options {
     pub has_node_fault: bool,
     /// Whether a search has chosen the faults.
     pub is_trial: bool,
+    /// The groups that the load must reach.
+    pub required: Option<RequiredGroups>,
     /// See [`crate::RunOptions::agents_for`].
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
@@ -130,7 +134,12 @@ impl Drill {
     pub(super) async fn start_counting(&self) -> bool {
         let is_measured = self.target.traffic().await.is_some();
         let Options { is_indirect, has_node_fault, .. } = self.options.traffic;
-        if is_measured && (is_indirect || has_node_fault && self.options.workload.is_some()) {
+        let required = self.options.traffic.required.clone();
+        let is_compared = has_node_fault || required.is_some();
+        required
+            .into_iter()
+            .for_each(|all| self.emit(EventKind::Traffic(TrafficObservation::Required(all))));
+        if is_measured && (is_indirect || is_compared && self.options.workload.is_some()) {
             let from = self.clock.now();
             sleep(PERIOD).await;
             let observation =
@@ -138,6 +147,19 @@ impl Drill {
             self.record_traffic(from, observation).await;
         }
         is_measured
+    }
+
+    /// Warns of each group that the load must reach, and has not reached so far.
+    pub(super) async fn warn_of_unreached_groups(&self) {
+        if self.options.traffic.required.is_none() {
+            return;
+        }
+        let history = self.options.folder.join(HISTORY_FILE);
+        let read = move || Run::read(&history).map(|run| unreached_warnings(&run));
+        // The verdict reports a record that cannot be read.
+        if let Ok(Ok(warnings)) = tokio::task::spawn_blocking(read).await {
+            warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+        }
     }
 
     /// Records the traffic until `end`, if it is measured.

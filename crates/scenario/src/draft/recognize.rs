@@ -1,6 +1,8 @@
-//! Guesses the parts of a system from names, images and ports: its groups, its databases, and where users connect.
+//! Guesses the parts of a system: its groups, where users connect, and the databases that their requests need.
 
 use super::Component;
+use super::database::{Database, is_database_port};
+use super::evidence::{PROXIES, has_word, is_listed};
 use crate::fault::NODE_KEYWORDS;
 
 /// Components that are replicas of each other.
@@ -11,189 +13,70 @@ pub(super) struct DraftGroup<'a> {
     pub database: Option<Database>,
 }
 
-/// A database for which firedrill has a client.
-#[derive(Debug)]
-pub(super) struct Database {
-    pub client: &'static str,
-    pub port: u16,
-    /// The options of the client, without the password.
-    pub fields: Vec<(&'static str, String)>,
-    pub password: Option<Password>,
-}
-
-#[derive(Debug, Clone)]
-pub(super) enum Password {
-    Text(String),
-    /// The name of the variable that has it in the container.
-    Elsewhere(&'static str),
-}
-
-/// The clients, each with its port and the words in the names of its images.
-const DATABASES: [(&str, u16, &[&str]); 4] = [
-    (
-        "postgres",
-        5432,
-        &["postgres", "postgresql", "patroni", "spilo", "postgis", "timescaledb", "pgvector"],
-    ),
-    ("mysql", 3306, &["mysql", "mariadb", "percona"]),
-    ("redis", 6379, &["redis", "valkey"]),
-    ("etcd", 2379, &["etcd"]),
-];
-/// Words that show a tool or a proxy for a database, in an image or a command.
-const TOOLS: &[&str] = &[
-    "exporter",
-    "commander",
-    "sentinel",
-    "haproxy",
-    "nginx",
-    "pgbouncer",
-    "router",
-    "backup",
-    "sleep",
-    "python",
-    "python3",
-];
-const PROXIES: &[&str] =
-    &["nginx", "haproxy", "traefik", "caddy", "envoy", "httpd", "lb", "proxy", "gateway"];
-/// Servers that do not speak HTTP with users.
-const BACKGROUND: &str =
-    "kafka zookeeper mongo mongodb rabbitmq nats memcached mosquitto sentinel pgbouncer proxysql";
+/// Databases for which firedrill has no client.
+pub(super) const OTHER_DATABASES: &str =
+    "mongo mongod mongodb cassandra scylla couchdb cockroach mssql clickhouse";
+/// Other servers that do not speak HTTP with users.
+pub(super) const BACKGROUND: &str =
+    "kafka zookeeper rabbitmq nats memcached mosquitto sentinel pgbouncer proxysql";
 /// Servers for the operators. They speak HTTP.
-const OPERATIONS: &str = "grafana prometheus alertmanager exporter adminer pgadmin pgadmin4 \
-    phpmyadmin mailhog mailpit maildev kibana jaeger zipkin loki promtail tempo cadvisor \
-    portainer watchtower commander flower otel opentelemetry dozzle ui express insight \
-    redisinsight admin";
+pub(super) const OPERATIONS: &str = "grafana prometheus alertmanager exporter adminer pgadmin \
+    pgadmin4 phpmyadmin mailhog mailpit maildev kibana jaeger zipkin loki promtail tempo cadvisor \
+    portainer watchtower commander flower otel opentelemetry dozzle ui insight redisinsight admin";
+/// Servers that an application uses in addition to its databases. They speak HTTP.
+const SIDE_SERVICES: &str = "keycloak minio elasticsearch cadvisor exporter";
 /// Proxies. If one is published, and is not where the clients connect, the load bypasses it.
 const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysql";
-/// Words in the names of services that run once.
-const JOBS: &str = "init initialize initializer initdb setup migrate migration migrations \
-    migrator seed seeder bootstrap provision configure configurator create createbuckets install \
-    installer import fixtures permissions chown certbot \
-    collectstatic prestart createsuperuser composer wpcli";
-/// Programs that end at once.
-const SHORT_PROGRAMS: &[&str] = &["echo", "true", "exit", "chown", "chmod", "cp", "mkdir"];
+/// Words in the names of services that serve the files of a page.
+const STATIC_SITES: &str = "frontend front client static assets spa www site docs landing vite";
+/// The usual ports of HTTP, the most likely first.
+const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
 /// Words that tell the members of one group apart.
 const ROLES: &[&str] =
     &["primary", "master", "replica", "slave", "standby", "secondary", "leader", "follower"];
 const ZONE_LABELS: &[&str] = &["zone", "dc", "datacenter", "az"];
 
-fn has_word(text: &str, words: &[&str]) -> bool {
-    text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| words.contains(&word))
-}
-
 impl Component {
-    /// The name of its image, without registry and tag.
-    fn image_name(&self) -> &str {
-        let name = self.image.rsplit('/').next().unwrap_or_default();
-        name.split([':', '@']).next().unwrap_or_default()
-    }
-
-    fn is(&self, words: &[&str]) -> bool {
-        has_word(self.image_name(), words) || has_word(&self.name, words)
-    }
-
-    fn is_one_of(&self, words: &str) -> bool {
-        self.is(&Vec::from_iter(words.split(' ')))
-    }
-
-    /// Whether it seems to end by itself.
-    pub(super) fn is_job(&self) -> bool {
-        let is_named = has_word(&self.name, &Vec::from_iter(JOBS.split(' ')));
-        let is_short =
-            self.command.split(' ').next().is_some_and(|program| SHORT_PROGRAMS.contains(&program));
-        let has_task =
-            has_word(&self.command, &["migrate", "collectstatic", "install", "create", "upgrade"]);
-        // A command may prepare a server, and then start it.
-        let is_task = has_task && !self.command.contains(['&', ';']);
-        let runs_once = self.restart == "no" && self.health_check.is_empty() && !self.is_database();
-        self.ports.is_empty()
-            && !["always", "unless-stopped"].contains(&self.restart.as_str())
-            && !has_word(&self.name, &["worker", "consumer", "server"])
-            && (is_named || is_short || is_task || runs_once)
-    }
-
-    /// The path that its health check requests at this port.
-    pub(super) fn health_path(&self, port: u16) -> Option<&str> {
-        let url = self.health_check.split([' ', '"', '\'', ';', ')']).find_map(|word| {
-            word.strip_prefix("http://").or(word.starts_with("localhost:").then_some(word))
-        })?;
-        let (host, path) = url.split_at(url.find('/')?);
-        let is_port =
-            host.rsplit_once(':').map_or(Some(80), |(_, own)| own.parse().ok()) == Some(port);
-        (is_port && !path.contains(['$', '{'])).then_some(path)
-    }
-
     /// Its name without numbers and roles.
     fn stem(&self) -> String {
         let parts = self.name.split(['-', '_', '.']).map(|p| p.trim_end_matches(char::is_numeric));
         parts.filter(|part| !part.is_empty() && !ROLES.contains(part)).collect::<Vec<_>>().join("-")
     }
 
-    /// The first of these variables that it has.
-    fn variable(&self, names: &[&'static str]) -> Option<(&'static str, Option<String>)> {
-        names.iter().find_map(|name| Some((*name, self.env.get(*name)?.clone())))
+    /// Whether it is one of these servers, and not an application that is named after one.
+    fn is_server(&self, words: &str) -> bool {
+        is_listed(self.program().unwrap_or(self.image_name()), words)
+            || self.is(words) && !self.ports.iter().any(|port| HTTP_PORTS.contains(port))
     }
 
-    /// The argument after an option of its command.
-    fn option(&self, name: &str) -> Option<&str> {
-        let mut words = self.command.split_whitespace();
-        let value = loop {
-            match words.next()?.strip_prefix(name) {
-                Some("") => break words.next()?,
-                Some(rest) if rest.starts_with('=') => break &rest[1..],
-                _ => {}
-            }
-        };
-        Some(value.trim_matches(['"', '\'']))
+    fn is_for_operators(&self) -> bool {
+        self.is(OPERATIONS) || self.image_name() == "mongo-express"
     }
 
-    /// Whether it runs a database server, by its image and its command.
-    fn is_database(&self) -> bool {
-        DATABASES.iter().any(|(.., words)| has_word(self.image_name(), words))
-            && !has_word(self.image_name(), TOOLS)
-            && !has_word(&self.command, TOOLS)
-    }
-
-    fn database(&self) -> Option<Database> {
-        let (client, port, _) =
-            DATABASES.into_iter().find(|(.., w)| has_word(self.image_name(), w))?;
-        let variable = self.variable(&["PGPORT", "MYSQL_TCP_PORT"]).and_then(|(_, value)| value);
-        let option = self.option("--port").or(self.option("-p")).map(String::from);
-        let port = option.or(variable).and_then(|port| port.parse().ok()).unwrap_or(port);
-        let is_other = !self.ports.is_empty() && !self.ports.contains(&port);
-        if is_other || !self.is_database() {
-            return None;
+    /// Whether it answers `GET /` with a file. `None`: its configuration does not show that.
+    fn serves_files(&self) -> Option<bool> {
+        let text = String::from_iter(self.proxy_configuration().flat_map(|t| t.split_whitespace()));
+        if text.is_empty() {
+            let has_pages = self.mounts.iter().any(|path| has_word(path, "html htdocs"));
+            let is_file_server =
+                ["http.server", "http-server"].iter().any(|p| self.command.contains(p));
+            return (has_pages && self.is(PROXIES) || is_file_server).then_some(true);
         }
-        let field = |field, names| Some((field, self.variable(names)?.1?));
-        let (fields, passwords): (_, &[_]) = match client {
-            "postgres" => (
-                [
-                    field("user", &["POSTGRES_USER", "POSTGRESQL_USERNAME"]),
-                    field("database", &["POSTGRES_DB", "POSTGRESQL_DATABASE"]),
-                ],
-                &["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD", "PATRONI_SUPERUSER_PASSWORD"],
-            ),
-            "mysql" if self.env.keys().any(|name| name.ends_with("_RANDOM_ROOT_PASSWORD")) => (
-                [
-                    field("user", &["MYSQL_USER", "MARIADB_USER"]),
-                    field("database", &["MYSQL_DATABASE", "MARIADB_DATABASE"]),
-                ],
-                &["MYSQL_PASSWORD", "MARIADB_PASSWORD"],
-            ),
-            "mysql" => ([None, None], &["MYSQL_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD"]),
-            "redis" => ([None, None], &["REDIS_PASSWORD", "VALKEY_PASSWORD"]),
-            _ => ([None, None], &[]),
+        let mut roots = text.split("location/{").skip(1).filter_map(|rest| rest.split('}').next());
+        // `@` leads to another location of nginx.
+        let forwards = roots.any(|block| block.contains("_pass") || block.contains('@'));
+        let has_files = text.contains("location") || text.contains("file_server");
+        Some(has_files && !forwards && !text.contains("fastcgi"))
+    }
+
+    fn http_port(&self) -> Option<u16> {
+        let is_http = |port: &u16| {
+            ![22, 443, 5005, 6432, 8443, 9229].contains(port) && !is_database_port(*port)
         };
-        let password = match (self.variable(passwords), self.option("--requirepass")) {
-            (_, Some(text)) if !text.starts_with('$') => Some(Password::Text(text.into())),
-            (Some((_, Some(text))), _) => (!text.is_empty()).then_some(Password::Text(text)),
-            (Some((name, None)), _) => Some(Password::Elsewhere(name)),
-            (None, _) => {
-                let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
-                passwords.iter().copied().find(is_in_file).map(Password::Elsewhere)
-            }
-        };
-        Some(Database { client, port, fields: fields.into_iter().flatten().collect(), password })
+        let usual = HTTP_PORTS.into_iter().find(|port| self.ports.contains(port));
+        let is_web_server = has_word(self.image_name(), "nginx httpd caddy");
+        let default = (self.ports.is_empty() && is_web_server).then_some(80);
+        usual.or(self.ports.iter().copied().find(is_http)).or(default)
     }
 }
 
@@ -216,10 +99,9 @@ impl DraftGroup<'_> {
         let any = |is_so: fn(&Component) -> bool| self.components.iter().any(|one| is_so(one));
         if self.name == entry.name {
             Importance::Entry
-        } else if any(|one| one.is_one_of(OPERATIONS) || one.is_published && one.is_one_of(FRONTS))
-        {
+        } else if any(|one| one.is_for_operators() || one.is_published && one.is(FRONTS)) {
             Importance::Tool
-        } else if any(|one| one.is_database() || one.is_one_of(BACKGROUND)) {
+        } else if self.is_database() || any(|one| one.is_server(BACKGROUND)) {
             Importance::Store
         } else if self.components.len() > 1 || any(|one| !one.ports.is_empty() || one.replicas > 1)
         {
@@ -229,6 +111,38 @@ impl DraftGroup<'_> {
         } else {
             Importance::Worker
         }
+    }
+
+    fn is_database(&self) -> bool {
+        let is_other = |one: &&Component| one.is_server(OTHER_DATABASES) && !one.is_for_operators();
+        self.database.is_some() || self.components.iter().any(is_other)
+    }
+
+    fn client(&self) -> Option<&'static str> {
+        self.database.as_ref().map(|database| database.client)
+    }
+
+    /// Whether this holds for a member of each group.
+    fn is_related(&self, other: &DraftGroup, holds: fn(&Component, &Component) -> bool) -> bool {
+        self.name != other.name
+            && self.components.iter().any(|a| other.components.iter().any(|b| holds(a, b)))
+    }
+
+    fn calls(&self, other: &DraftGroup) -> bool {
+        self.is_related(other, Component::calls)
+    }
+
+    /// The databases that it calls, directly or through groups that are no databases.
+    fn databases<'a>(&self, all: &'a [DraftGroup<'a>]) -> Vec<&'a DraftGroup<'a>> {
+        let mut found = Vec::from_iter(all.iter().filter(|group| self.calls(group)));
+        while let Some(next) = all.iter().find(|group| {
+            found.iter().all(|known| known.name != group.name)
+                && found.iter().any(|known| !known.is_database() && known.calls(group))
+        }) {
+            found.push(next);
+        }
+        found.retain(|group| group.is_database());
+        found
     }
 
     /// Whether it is a database with several members.
@@ -242,7 +156,7 @@ impl DraftGroup<'_> {
 pub(super) fn groups(all: &[Component], may_merge: bool) -> Vec<DraftGroup<'_>> {
     let mut groups: Vec<DraftGroup> = vec![];
     for component in all {
-        let (stem, database) = (component.stem(), component.database());
+        let (stem, database) = (component.stem(), component.database(all));
         let client = database.as_ref().map(|database| database.client);
         let name = if stem.is_empty() { client.unwrap_or("nodes").into() } else { stem.clone() };
         let is_like = |other: &Component| other.stem() == stem && other.image == component.image;
@@ -272,43 +186,94 @@ pub(super) fn groups(all: &[Component], may_merge: bool) -> Vec<DraftGroup<'_>> 
     groups
 }
 
+/// Why users may connect to a group. Earlier fields count more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct EntryRank {
+    is_for_users: bool,
+    is_application: bool,
+    is_dynamic: bool,
+    is_published: bool,
+    reaches_database: bool,
+    /// Whether it calls a database itself, or is known to forward its requests.
+    is_on_path: bool,
+    is_proxy: bool,
+    has_usual_port: bool,
+}
+
 /// The group to which users most likely send HTTP requests, with its port.
 pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGroup<'a>, u16)> {
-    let is_other_protocol = |port: &u16| {
-        [22, 443, 5005, 6432, 8443, 9229].contains(port) || DATABASES.iter().any(|d| d.1 == *port)
-    };
-    let candidates = groups.iter().filter(|group| group.database.is_none()).filter_map(|group| {
-        let component = group
-            .components
-            .first()
-            .filter(|component| !component.is_one_of(BACKGROUND) && !component.is_database())?;
-        // A project without anything else may be the monitoring itself.
-        let is_tool = component.is_one_of(OPERATIONS);
-        if is_tool && groups.iter().any(|group| group.database.is_some()) {
+    let has_known_calls =
+        groups.iter().any(|g| !g.is_database() && !g.databases(groups).is_empty());
+    let candidates = groups.iter().filter(|group| !group.is_database()).filter_map(|group| {
+        let one = group.components.first()?;
+        // A project without anything else may be the monitoring itself. One that is built is no standard tool.
+        let is_tool = one.is_for_operators()
+            && !one.image.is_empty()
+            && groups.iter().any(|group| group.database.is_some());
+        if is_tool || one.is_server(BACKGROUND) || one.has_database_image() {
             return None;
         }
-        let is_side = component.is(&["keycloak", "minio", "elasticsearch", "cadvisor", "exporter"]);
-        let ports = || component.ports.iter().copied().filter(|port| !is_other_protocol(port));
-        let usual = [80, 8080, 8000, 3000].into_iter().find(|port| component.ports.contains(port));
-        let is_web_server = has_word(component.image_name(), &["nginx", "httpd", "caddy"]);
-        let default = (component.ports.is_empty() && is_web_server).then_some(80);
-        let port = usual.or(ports().next()).or(default)?;
-        Some((
-            (!is_tool, !is_side, component.is_published, component.is(PROXIES), usual.is_some()),
-            group,
-            port,
-        ))
+        let (port, is_proxy) = (one.http_port()?, one.is(PROXIES));
+        let calls_database = groups.iter().any(|other| other.is_database() && group.calls(other));
+        let calls_any = groups.iter().any(|other| group.calls(other));
+        let is_web_server = one.is("nginx httpd caddy") && !has_word(&one.name, "lb proxy gateway");
+        let is_balancer = is_proxy && !is_web_server;
+        let has_address = groups.iter().any(|g| group.is_related(g, Component::has_address_of));
+        let looks_static = one.is(STATIC_SITES) && !calls_database && !is_balancer
+            || is_web_server && has_known_calls && !calls_any;
+        let rank = EntryRank {
+            is_for_users: !one.is_for_operators(),
+            is_application: !one.is(SIDE_SERVICES),
+            is_dynamic: !one.serves_files().unwrap_or(looks_static),
+            is_published: one.is_published,
+            reaches_database: !group.databases(groups).is_empty() || is_balancer && !calls_any,
+            is_on_path: calls_database || is_balancer || is_proxy && has_address,
+            is_proxy,
+            has_usual_port: HTTP_PORTS.contains(&port),
+        };
+        Some((rank, group, port))
     });
-    candidates.rev().max_by_key(|(rank, ..)| *rank).map(|(_, group, port)| (group, port))
+    candidates.rev().max_by(|a, b| a.0.cmp(&b.0)).map(|(_, group, port)| (group, port))
+}
+
+/// The databases that requests to `entry` should use. If the application names none, its code may call any that does
+/// not just serve another database.
+pub(super) fn used_databases<'a>(
+    groups: &'a [DraftGroup],
+    entry: &DraftGroup,
+) -> Vec<&'a DraftGroup<'a>> {
+    let databases = || groups.iter().filter(|group| group.is_database());
+    let mut used = entry.databases(groups);
+    if used.is_empty() {
+        used.extend(databases());
+    }
+    used.retain(|group| {
+        let is_like =
+            |other: &&DraftGroup| other.name != group.name && other.client() == group.client();
+        let has_role = group.components.iter().all(|one| {
+            has_word(
+                &one.name.replace(char::is_numeric, ""),
+                "replica slave standby secondary follower",
+            )
+        });
+        let is_standby = databases()
+            .filter(is_like)
+            .any(|other| has_role || group.calls(other) && !other.calls(group));
+        let coordinates = group.client() == Some("etcd")
+            && databases().any(|other| other.calls(group) || other.client() == Some("postgres"))
+            && !entry.is_related(group, Component::has_address_of);
+        !is_standby && !coordinates
+    });
+    used
 }
 
 /// The host for which Traefik routes requests, by the first rule in the labels.
 pub(super) fn routed_host<'a>(all: &'a [Component], entry: &DraftGroup) -> Option<&'a str> {
-    let services = all.iter().filter(|one| !one.is(&["traefik"]) && !one.is_one_of(OPERATIONS));
+    let services = all.iter().filter(|one| !one.is("traefik") && !one.is_for_operators());
     let host = services
         .flat_map(|one| one.labels.values())
         .find_map(|rule| rule.split_once("Host(`")?.1.split_once('`'));
-    host.map(|(host, _)| host).filter(|_| entry.components.iter().any(|one| one.is(&["traefik"])))
+    host.map(|(host, _)| host).filter(|_| entry.components.iter().any(|one| one.is("traefik")))
 }
 
 /// The label that names the zones, such as `dc` or `com.example.zone`.

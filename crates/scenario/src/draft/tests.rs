@@ -151,3 +151,118 @@ fn side_services_and_bypassed_proxies_are_not_drilled_first() {
     let text = draft(&[published("edge", "traefik", 80), routed]).text;
     assert!(text.contains("{get: /, headers: {Host: app.test}}"), "{text}");
 }
+
+impl Component {
+    fn published(self) -> Component {
+        Component { is_published: true, ..self }
+    }
+    fn running(self, command: &str) -> Component {
+        Component { command: command.into(), ..self }
+    }
+    fn checked(self, command: &str) -> Component {
+        Component { health_check: command.into(), ..self }
+    }
+    fn after(mut self, name: &str) -> Component {
+        self.depends_on.push(name.into());
+        self
+    }
+    fn with(mut self, name: &str, value: &str) -> Component {
+        self.env.insert(name.into(), Some(value.into()));
+        self
+    }
+}
+
+#[track_caller]
+fn assert_has(components: &[Component], parts: &[&str]) {
+    let text = draft(components).text;
+    for part in parts {
+        assert!(text.contains(part), "{part}\n{text}");
+    }
+}
+
+#[test]
+fn services_of_one_image_are_told_apart_by_what_they_do() {
+    let pg = |name| service(name, "patroni", &[5432]).running("sh -c exec /pg etcd:2379");
+    let all = [
+        service("lb", "patroni", &[80])
+            .published()
+            .running("/lb api:8080")
+            .checked("curl localhost/up"),
+        service("api", "patroni", &[]).running("/api pg1,pg2"),
+        pg("pg1"),
+        pg("pg2"),
+        service("etcd", "etcd", &[]),
+    ];
+    assert_has(
+        &all,
+        &["{client: {lb: 80}}", "reaches: [pg]\n", "{get: \"/up\"}", "api/one", "groups:\n  pg: {"],
+    );
+}
+
+#[test]
+fn database_needs_no_known_image() {
+    let (api, db) = (service("api", "flask-redis", &[5001]), service("db", "acme/base", &[]));
+    for all in [
+        [api.clone(), db.clone().running("sh -c sleep 1 && exec /usr/bin/postgres -D /data")],
+        [api.clone(), db.clone().checked("CMD-SHELL pg_isready -U app")],
+        [api.clone().with("DB", "postgresql+asyncpg://app:api@db/api"), db.clone()],
+        [api, service("db", "", &[5432])],
+    ] {
+        assert_has(
+            &all,
+            &["{client: {api: 5001}}", "db: {port: 5432, client: postgres}", "reaches: [db]"],
+        );
+    }
+}
+
+#[test]
+fn load_avoids_static_files() {
+    let web = || service("web", "nginx", &[80]).published().after("express");
+    let configured = |text: &str| Component { configuration: vec![text.into()], ..web() };
+    for (front, entry) in [
+        (Component { mounts: vec!["/usr/share/nginx/html".into()], ..web() }, "express: 4000"),
+        (Component { depends_on: vec![], ..web() }, "express: 4000"),
+        (
+            service("frontend", "", &[3000]).published().with("API", "http://express:4000"),
+            "express: 4000",
+        ),
+        (
+            configured("location / { root /a; } location /api { proxy_pass http://express:4000; }"),
+            "express: 4000",
+        ),
+        (
+            configured(
+                "location /static { root /a; } location / { proxy_pass http://express:4000; }",
+            ),
+            "web: 80",
+        ),
+    ] {
+        for is_published in [false, true] {
+            let api = Component { is_published, ..service("express", "", &[4000]).after("db") };
+            let all = [front.clone(), api, service("db", "mongo", &[])];
+            assert_has(&all, &[&format!("{{client: {{{entry}}}}}"), "reaches: [db]"]);
+        }
+    }
+}
+
+#[test]
+fn load_need_not_reach_standbys_and_unused_databases() {
+    let api = service("api", "", &[8000]);
+    let (main, copy) = (service("main", "redis", &[]), service("copy", "redis", &[]));
+    let standby = copy.clone().running("redis-server --replicaof main 6379");
+    assert_has(&[api.clone(), main.clone(), standby], &["reaches: [main]\n"]);
+    assert_has(&[api.clone(), main.clone(), copy.clone()], &["reaches: [main, copy]\n"]);
+    assert_has(&[api.with("REDIS_HOST", "main"), main, copy], &["reaches: [main]\n"]);
+}
+
+#[test]
+fn service_that_may_end_is_no_node() {
+    let all = [
+        Component { restart: "always".into(), ..service("base", "app", &[]) },
+        service("app", "app", &[]),
+        service("prices", "app", &[]).running("python load_prices.py"),
+        service("mail", "app", &[]).running("celery -A proj worker"),
+        service("web", "app", &[8000]).after("base").after("prices"),
+    ];
+    assert_has(&all, &["no fault: [base, app, prices]", "services: [mail, web]"]);
+}

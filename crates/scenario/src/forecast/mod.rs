@@ -1,6 +1,7 @@
 //! Finds the checks that cannot fail or cannot pass with the timing, the rate and the time-out of a plan, before a
 //! drill spends minutes on them.
 
+mod heals;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -14,7 +15,7 @@ use firedrill_core::model::Model;
 use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::spec::{Latency, Recovery, Since};
 use firedrill_judge::{RunCheck, ScopedCheck};
-use firedrill_judge::{Spec, Timeouts, ends_by_itself};
+use firedrill_judge::{Spec, Timeouts};
 use firedrill_record::history::{RateCurve, Time};
 use firedrill_record::quantity::Span;
 
@@ -39,6 +40,8 @@ pub enum Cause {
     NoTimeForWindow,
     /// The workload's reads may not show whether a fault has lost a write.
     HiddenLoss,
+    /// Another fault is healed while `recovery` or `reconnect` waits for a failover.
+    OverlappingHeal,
 }
 
 /// A reason why a check cannot fail or cannot pass.
@@ -66,12 +69,14 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
         let mut add = |cause, text| add(cause, Some(index), check.place, text);
         match &check.value {
             RunCheck::Record(ScopedCheck { spec: Spec::Recovery(rule), .. }) => {
-                add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, plan));
+                add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, scenario, plan));
+                add(Cause::OverlappingHeal, overlapping_heal(&name, rule, scenario, plan));
                 add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
             }
             RunCheck::Messages(MessageCheck::Reconnect(check), _) => {
                 let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
-                add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, plan));
+                add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, scenario, plan));
+                add(Cause::OverlappingHeal, overlapping_heal(&name, &rule, scenario, plan));
             }
             RunCheck::Record(ScopedCheck {
                 spec: Spec::Latency(limits),
@@ -102,15 +107,42 @@ fn judged<'a>(rule: &'a Recovery, plan: &'a Plan) -> impl Iterator<Item = &'a Pl
     })
 }
 
-fn heal_before_limit(name: &str, rule: &Recovery, plan: &Plan) -> Option<String> {
-    let short = judged(rule, plan).filter(|fault| {
-        rule.from == Since::Injection
-            && fault.length <= rule.within.0
-            && !ends_by_itself(&fault.fault, &plan.target)
-            && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
-            // Whether a restart policy brings a container back shows only in the drill.
-            && !(fault.fault == "crash" && plan.target == "docker")
-    });
+/// Whether the heal of `healed` can end the outage of `fault` before the limit has passed.
+fn is_healed_early(
+    rule: &Recovery,
+    [fault, healed]: [&PlannedFault; 2],
+    scenario: &Scenario,
+    plan: &Plan,
+) -> bool {
+    let limit = fault.at.saturating_add(rule.within.0);
+    rule.from == Since::Injection
+        && healed.end() <= limit
+        && heals::needs_heal(healed, plan)
+        && heals::effect_time(healed, plan, &scenario.members) <= limit
+}
+
+fn overlapping_heal(
+    name: &str,
+    rule: &Recovery,
+    scenario: &Scenario,
+    plan: &Plan,
+) -> Option<String> {
+    let is_early = |pair: [&PlannedFault; 2]| is_healed_early(rule, pair, scenario, plan);
+    // A fault that is itself too short has its own warning.
+    judged(rule, plan).filter(|fault| !is_early([fault, fault])).find_map(|fault| {
+        let mut others = plan.faults.iter().filter(|f| fault.at < f.end() && f.end() < fault.end());
+        let healed = others.find(|other| is_early([fault, other]))?;
+        Some(text::overlapping_heal(name, rule, fault, healed))
+    })
+}
+
+fn heal_before_limit(
+    name: &str,
+    rule: &Recovery,
+    scenario: &Scenario,
+    plan: &Plan,
+) -> Option<String> {
+    let short = judged(rule, plan).filter(|f| is_healed_early(rule, [f, f], scenario, plan));
     let short: Vec<&PlannedFault> = short.collect();
     let shortest = short.iter().min_by_key(|fault| fault.length)?;
     Some(text::heal_before_limit(name, rule, shortest, short.len() - 1))

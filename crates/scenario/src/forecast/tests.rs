@@ -39,6 +39,23 @@ fn fault_must_outlast_the_limit_of_recovery() {
 }
 
 #[test]
+fn heal_counts_only_if_its_nodes_run() {
+    let of = |length: &str, second: &str, check| {
+        let cut = format!("{{at: 5s, for: {length}, inject: {{partition: {{isolate: leader}}}}}}");
+        messages("50/s", &format!("{cut}, {{at: 9s, for: 25s, inject: {{{second}}}}}"), check, "")
+    };
+    let (all, second) = ("recovery: {within: 24s}", "recovery: {within: 24s, fault: 2}");
+    for fault in ["kill: {nodes: leader}", "pause: {nodes: leader}"] {
+        assert_eq!([of("6s", fault, all), of("6s", fault, second)], ["", ""]);
+    }
+    assert_eq!(
+        of("6s", "kill: {nodes: n1}", second),
+        "s.yaml:5: recovery has no verdict if the outage of `kill` at 9s lasts until `partition` at 5s is healed, 2s later; give that fault `for: 29s` or more, or count `from: heal`"
+    );
+    assert_eq!(of("29s", "kill: {nodes: n1}", all), "");
+}
+
+#[test]
 fn latency_limit_must_not_exceed_the_timeout() {
     let message = messages("50/s", KILL, "latency: {p50: 10ms, max: 2s}", "");
     assert!(message.contains("`max: 2s`") && message.contains("such as 4s"), "{message}");

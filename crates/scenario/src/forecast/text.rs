@@ -40,6 +40,24 @@ pub fn heal_before_limit(
     )
 }
 
+/// `healed`: the fault that ends during `fault`.
+pub fn overlapping_heal(
+    check: &str,
+    rule: &Recovery,
+    fault: &PlannedFault,
+    healed: &PlannedFault,
+) -> String {
+    let end = fault.at.saturating_add(rule.within.0).saturating_add(rule.window.0);
+    format!(
+        "{check} has no verdict if the outage of {} lasts until {} is healed, {} later; give that \
+         fault `for: {}` or more, or count `from: heal`",
+        describe(fault),
+        describe(healed),
+        Span(healed.end().saturating_sub(fault.at)),
+        Span(end.saturating_sub(healed.at)),
+    )
+}
+
 pub fn timeout_before_limit(check: &str, field: &str, limit: Span, timeout: Span) -> String {
     format!(
         "{check} cannot fail for `{field}: {limit}`, because operations time out after {timeout}; \

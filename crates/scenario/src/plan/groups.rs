@@ -28,7 +28,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let mut named: Vec<(String, Place)> = vec![];
     named.extend(scenario.groups.iter().map(|(name, group)| (name.clone(), group.place)));
     named.extend(scenario.blast_radius.groups.iter().map(|(name, n)| (name.clone(), n.place)));
-    let workload = scenario.workload.iter().filter_map(|workload| workload.group.as_ref());
+    let workload = scenario.workload.iter().flat_map(|load| load.group.iter().chain(&load.reaches));
     named.extend(workload.map(|name| (name.value.clone(), name.place)));
     let served = scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref());
     named.extend(served.map(|name| (name.value.clone(), name.place)));

@@ -37,6 +37,7 @@ pub use crate::error::{BindError, NotAdmitted, PlanError};
 pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
 pub use build::{FAULTS_MAX, build};
 pub use gate::{Gate, GateCondition};
+pub(crate) use possible::all_leaders;
 pub use possible::{PossibleFault, possible_faults};
 
 /// Returns why a target cannot apply a condition to a node.

@@ -94,7 +94,7 @@ pub(super) fn sample_leaders(
 const COMBINATIONS_MAX: usize = 10_000;
 
 /// All combinations of leaders that these groups may have.
-pub(super) fn all_leaders(
+pub(crate) fn all_leaders(
     needed: &BTreeSet<Option<String>>,
     inventory: &Inventory,
     groups: &Groups,

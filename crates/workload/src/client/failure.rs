@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::error::{Error, Unready};
+use firedrill_core::wait;
 
 /// How long a server may reject the client's settings. Some systems create their users after they start.
 pub(super) const SETUP_GRACE: Duration = Duration::from_secs(5);
@@ -46,13 +47,14 @@ impl<E: Into<Error>> From<E> for Failure {
     }
 }
 
-/// Repeats an attempt until it succeeds, at most for `limit`. After that time, the error reports `state`.
+/// Repeats an attempt until it succeeds, at most for `limit` or a longer `ready.timeout`. After that time, the error
+/// reports `state`.
 pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
     limit: Duration,
     state: Unready,
     attempt: impl Fn() -> F,
 ) -> Result<(), Error> {
-    let started_at = Instant::now();
+    let (started_at, limit) = (Instant::now(), wait::ready_timeout(limit));
     let mut rejected_since: Option<Instant> = None;
     loop {
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
@@ -65,6 +67,7 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
         if started_at.elapsed() >= limit {
             return Err(Error::NotReady { state, limit, last: error.into() });
         }
+        wait::report(error);
         sleep(Duration::from_millis(100)).await;
     }
 }
@@ -91,8 +94,10 @@ mod tests {
         assert_eq!(retry_with(&[]).await, (Ok(()), Duration::ZERO));
         assert_eq!(retry_with(&[Cause::Tls]).await, (Err("no".into()), Duration::ZERO));
         assert_eq!(retry_with(&[Cause::Settings]).await, (Err("no".into()), SETUP_GRACE));
-        let late = Err("etcd was not ready within 30s: no".to_string());
+        let late = Err("etcd was not ready within 30s: no; if it only needs more time, set the target's `ready.timeout` above 30s".to_string());
         assert_eq!(retry_with(&[Cause::Server]).await, (late, Duration::from_secs(30)));
+        let longer = Duration::from_secs(90);
+        assert_eq!(wait::with_ready_timeout(longer, retry_with(&[Cause::Server])).await.1, longer);
         let (_, elapsed) = retry_with(&[Cause::Settings, Cause::Server, Cause::Settings]).await;
         assert_eq!(elapsed, SETUP_GRACE + Duration::from_millis(200));
     }

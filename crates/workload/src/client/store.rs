@@ -20,6 +20,7 @@ use rand::RngExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
+use firedrill_core::wait;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_store::protocol::{Accounts, Redirect, Request, Response, Status, Subscription};
@@ -128,6 +129,7 @@ impl StoreDriver {
                 },
                 Outcome::Fail(reason) | Outcome::Unknown(reason) => last = reason,
             }
+            wait::report(&last);
             tokio::time::sleep(BACKOFF).await;
         }
         let nodes = self.cluster.nodes.len();

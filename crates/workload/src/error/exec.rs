@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use firedrill_core::wait::advice;
 use firedrill_record::inventory::NodeId;
 
 /// An error that only the `exec` client has.
@@ -53,7 +54,10 @@ pub enum ExecError {
     UnknownMember { command: String, member: NodeId },
     #[error("unexpected response of `{command}` to `prepare`: {response}")]
     UnexpectedPrepareResponse { command: String, response: String },
-    #[error("`{command}` failed to prepare: {error} (see its log)")]
+    #[error(
+        "`{command}` failed to prepare: {error} (see its log){}",
+        if let ExecError::Timeout(limit) = &**.error { advice(limit) } else { String::new() }
+    )]
     Prepare { command: String, error: Box<ExecError> },
 }
 

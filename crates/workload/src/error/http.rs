@@ -83,8 +83,8 @@ pub enum AnswerError {
     NotJson,
     #[error("the answer reports an error")]
     Reported,
-    #[error("`{0}` matches nothing")]
-    NoMatch(String),
+    #[error("`{selector}` matches nothing{hint}")]
+    NoMatch { selector: String, hint: String },
     #[error("`{0}` matches several values, expected one")]
     SeveralMatches(String),
     #[error("`{selector}` is not {expected}")]
@@ -106,6 +106,8 @@ pub enum AnswerError {
 /// Requests that succeed, but do not do what their operations must.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum MappingError {
+    #[error("wrong mapping: `{selector}` does not select the written value, which is at `{path}`")]
+    WrongPath { selector: String, path: String },
     #[error(
         "wrong mapping: `{write}` wrote \"{value}\", but it was not read back within {}, nor were \
          the values before it; `{}` matches {count} other values; check both requests{} and \

@@ -39,9 +39,12 @@ pub enum MessagingError {
     #[error("{0}; `{{cursor}}` was empty: to leave it out then, use `receive.query`")]
     EmptyCursor(Box<Error>),
     #[error(
-        "`receive.cursor` matches nothing, so subscribers cannot resume; a message came in `{0}`"
+        "`receive.cursor` matches nothing, so subscribers cannot resume; a message came in \
+         `{frame}`{hint}"
     )]
-    NoCursor(String),
+    NoCursor { frame: String, hint: String },
+    #[error("it is subscribed, but finds no message in what arrives, such as `{frame}`{hint}")]
+    NoValue { frame: String, hint: String },
     #[error("expected server-sent events again, found status {0} with another type")]
     NoEvents(u16),
     #[error(

@@ -17,6 +17,7 @@ mod store;
 use std::sync::Arc;
 use std::time::Duration;
 
+use firedrill_core::wait;
 use firedrill_record::inventory::NodeId;
 
 #[cfg(feature = "http")]
@@ -129,7 +130,7 @@ pub enum Error {
         error: Box<Error>,
     },
     /// The system did not become ready for the load.
-    #[error("{state} within {}s: {last}", .limit.as_secs())]
+    #[error("{state} within {}s: {last}{}", .limit.as_secs(), wait::advice(.limit))]
     NotReady {
         /// What the driver waited for in vain.
         state: Unready,
@@ -186,6 +187,11 @@ impl Error {
     /// Keeps the message of a server, a library or the operating system.
     pub(crate) fn external(message: impl ToString) -> Error {
         Error::External(message.to_string())
+    }
+
+    /// Whether only some subscribers have had no message, as at the start of a slow load.
+    pub fn may_be_early(&self) -> bool {
+        matches!(self, Error::Messaging(MessagingError::Silent { count, total, .. }) if count < total)
     }
 
     /// Adds the name of the server.

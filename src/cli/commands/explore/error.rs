@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use crate::cli::CliError;
 use firedrill_explore::{Exclusion, MergeError};
 use firedrill_record::quantity::Span;
+use firedrill_record::shell::quote_path;
 
 /// An error in the user's input.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +33,7 @@ pub enum ExploreError {
     NoSearch(PathBuf),
     #[error("{}: the file is missing, damaged or of a later version", .0.display())]
     Unreadable(PathBuf),
-    #[error("a trial is not restored yet; first run `firedrill heal {}`", .0.display())]
+    #[error("a trial is not restored yet; first run `firedrill heal {}`", quote_path(.0))]
     NotRestored(PathBuf),
     #[error("the search in {} is still running", .0.display())]
     StillRunning(PathBuf),

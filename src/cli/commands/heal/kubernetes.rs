@@ -13,6 +13,7 @@ use crate::cli::display::{output, terminal};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError};
 use firedrill_kubernetes::provider;
+use firedrill_record::shell::shell_quote;
 use firedrill_runner::consent::Programs;
 use firedrill_runner::journal::{self, Runner};
 use firedrill_runner::read_for_cleanup;
@@ -72,7 +73,7 @@ impl Cluster {
             terminal::say(&format!("{file}: not restored: {why}"));
         }
         let is_running = |run: &str| drills.running.contains_key(run) && !args.force;
-        let option = format!(" --cluster-of {file}");
+        let option = format!(" --cluster-of {}", shell_quote(&file.to_string()));
         let (count, exit) = sweep(which, true, &option, &is_running, folders, args)?;
         let is_idle = drills.running.is_empty() && drills.errors.is_empty();
         Ok((count + drills.stopped.len(), if is_idle { exit } else { Exit::NotRestored }))

@@ -20,6 +20,7 @@ use super::scopes::Scopes;
 use crate::cli::args::HealArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
+use firedrill_record::shell::shell_quote;
 use firedrill_runner::journal::{self, Contents, REPLAY_LIMIT, Runner};
 use firedrill_runner::reports;
 use firedrill_runner::shared::RunEntries;
@@ -253,7 +254,7 @@ pub fn runs(out: &Path) -> Result<Option<Vec<PathBuf>>, CliError> {
 
 /// Replays the journal of one run, unless the run may still be in progress. `None`: nothing to do.
 pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliError> {
-    let name = display_path(folder);
+    let name = shell_quote(&display_path(folder));
     let found = match journal::find(folder) {
         Ok(found) => found,
         Err(e) => {

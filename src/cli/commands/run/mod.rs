@@ -11,10 +11,11 @@ mod not_started;
 pub mod signals;
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use self::launch::Launch;
 use crate::cli::UsageError;
+use crate::cli::args::steering::PermitArgs;
 use crate::cli::args::{RunArgs, Verbosity};
 use crate::cli::display::logs::Logs;
 use crate::cli::display::terminal::Show;
@@ -23,8 +24,9 @@ use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
 use firedrill_core::runtime::Runtime;
 use firedrill_report::RunReport;
+use firedrill_runner::consent::Programs;
 use firedrill_runner::{
-    InvalidScenario, Prepared, Runner, find_scenarios, missing_program, not_run, notify,
+    InvalidScenario, Overrides, Prepared, Runner, find_scenarios, missing_program, not_run, notify,
     skipped_subfolders,
 };
 
@@ -160,6 +162,21 @@ pub fn scenario_files(
     find_scenarios(paths, recursive)
 }
 
+/// Brings back the nodes that dead drills have removed, and plans a scenario whose clients run on this machine.
+pub fn prepare(
+    path: &Path,
+    overrides: &Overrides,
+    programs: &Programs,
+    permit: &PermitArgs,
+    yes: bool,
+) -> Result<Prepared, InvalidScenario> {
+    confirm::restore_nodes(path, overrides, programs, permit, yes)?;
+    let drill = crate::cli::runner().prepare(path, overrides, programs)?;
+    let reachable = drill.platform.check_reachable(&drill);
+    reachable.map_err(|errors| InvalidScenario::from_diagnostics(path, &errors))?;
+    Ok(drill)
+}
+
 /// Plans every scenario once per repetition. Also returns the rejected ones.
 fn prepare_all(
     runner: &Runner,
@@ -168,13 +185,7 @@ fn prepare_all(
     let (mut drills, mut invalid) = (vec![], vec![]);
     let (overrides, programs) = (args.variation.overrides(), confirm::programs(args.yes));
     for path in scenario_files(&args.scenarios, args.recursive)? {
-        let restored = confirm::restore_nodes(&path, &overrides, &programs, &args.permit, args.yes);
-        let first = restored.and_then(|()| {
-            let drill = runner.prepare(&path, &overrides, &programs)?;
-            let reachable = drill.platform.check_reachable(&drill);
-            reachable.map_err(|errors| InvalidScenario::from_diagnostics(&path, &errors))?;
-            Ok(drill)
-        });
+        let first = prepare(&path, &overrides, &programs, &args.permit, args.yes);
         let seed = first.as_ref().map(|drill| drill.plan.seed).ok();
         let seeds = (1..u64::from(args.repeat)).filter_map(|n| Some(seed?.wrapping_add(n)));
         let repetitions =

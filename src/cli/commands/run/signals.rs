@@ -14,7 +14,16 @@ const FINISH_LIMIT: Duration = Duration::from_secs(1);
 
 /// Turns signals into commands until the runtime ends. Must be called within a runtime. `finishes`: the first signal
 /// is the regular end of the drill.
-pub fn forward_to(controller: Controller, mut finishes: bool) -> Result<(), CliError> {
+pub fn forward_to(controller: Controller, finishes: bool) -> Result<(), CliError> {
+    forward_with(controller, finishes, "healing all faults, then reporting")
+}
+
+/// The same, with another description of what follows the first signal.
+pub fn forward_with(
+    controller: Controller,
+    mut finishes: bool,
+    next_step: &'static str,
+) -> Result<(), CliError> {
     let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::Signals)?;
     let mut terminate = signal(SignalKind::terminate()).map_err(CliError::Signals)?;
     let mut hangup = signal(SignalKind::hangup()).map_err(CliError::Signals)?;
@@ -26,7 +35,7 @@ pub fn forward_to(controller: Controller, mut finishes: bool) -> Result<(), CliE
                 _ = hangup.recv() => "SIGHUP",
             };
             if std::mem::take(&mut finishes) && !controller.is_stopped() {
-                terminal::say(&format!("{name}: healing all faults, then reporting"));
+                terminal::say(&format!("{name}: {next_step}"));
                 let user = operator::user();
                 // Before the load has started, nothing takes the action.
                 let finished =
@@ -38,9 +47,7 @@ pub fn forward_to(controller: Controller, mut finishes: bool) -> Result<(), CliE
                 terminal::say(&format!("{name} again: exiting without waiting"));
                 controller.send(Command::StopNow);
             } else {
-                terminal::say(&format!(
-                    "{name}: healing all faults, then reporting; repeat to exit without waiting"
-                ));
+                terminal::say(&format!("{name}: {next_step}; repeat to exit without waiting"));
                 controller.send(Command::Stop);
             }
         }

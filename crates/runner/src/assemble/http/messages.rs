@@ -36,7 +36,11 @@ impl Converter<'_> {
         };
         Ok(Some(Messaging {
             publish,
-            subscribe: Request { purpose: Purpose::Read, ..self.subscribe()? },
+            subscribe: Request {
+                place: Some("subscribe".into()),
+                purpose: Purpose::Read,
+                ..self.subscribe()?
+            },
             receive,
             history: client
                 .history

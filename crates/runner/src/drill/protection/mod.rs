@@ -140,15 +140,22 @@ impl Drill {
         self.protection.ledger.get().map_or(self.monitor.clone(), |ledger| ledger.clone())
     }
 
+    /// Creates the folder `{backups}`, if the scenario needs it.
+    pub(super) fn create_backup_folder(&self) -> Result<(), Abort> {
+        let mut options =
+            self.options.protection.iter().filter(|o| o.prepared.scenario.has_backups());
+        options
+            .try_for_each(|o| files::create_folder(&backups_in(&o.paths.data)))
+            .map_err(Abort::failed)
+    }
+
     /// Prepares all that must exist before the first write. Returns the journal's entry for credentials.
     pub(super) async fn prepare_protection(&self, systems: &Systems) -> Result<Option<u32>, Abort> {
         let Some(Options { prepared, paths, .. }) = &self.options.protection else {
             return Ok(None);
         };
         let (scenario, workload) = (&prepared.scenario, &systems.workload);
-        if scenario.has_backups() {
-            files::create_folder(&backups_in(&paths.data)).map_err(Abort::failed)?;
-        }
+        self.create_backup_folder()?;
         if scenario.has_check("data-loss")
             || scenario.has_check("erasure")
             || scenario.has_backups()

@@ -28,6 +28,7 @@ use crate::Model;
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
 use firedrill_core::secret::Secret;
+use firedrill_core::wait;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{
     Call, Key, MemberStatus, Members, Membership, Outcome, Process, Reply,
@@ -231,7 +232,10 @@ impl Driver for Exec {
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             let command = self.options.command.join(" ");
-            match self.send(&Request::Prepare { prepare: true }, PREPARE_TIMEOUT).await {
+            match self
+                .send(&Request::Prepare { prepare: true }, wait::ready_timeout(PREPARE_TIMEOUT))
+                .await
+            {
                 Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => Ok(()),
                 Ok(Response::Prepared(prepared)) => {
                     let nodes = self.options.book.nodes();

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::Model;
 use crate::error::ExecError;
+use firedrill_core::transcript;
 use firedrill_record::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_record::inventory::{Endpoints, NodeId};
 
@@ -165,7 +166,9 @@ impl Request<'_> {
             #[serde(flatten)]
             context: Context<'a>,
         }
-        line(&Message { id, request: self, context })
+        let line = line(&Message { id, request: self, context });
+        transcript::show("exec >", || line.clone());
+        line
     }
 }
 
@@ -234,6 +237,7 @@ pub(super) struct Envelope {
 impl Envelope {
     /// Parses a line. The error describes the problem with it.
     pub(super) fn parse(line: &str) -> Result<Envelope, ExecError> {
+        transcript::show("exec <", || line.into());
         let excerpt = excerpt(line);
         match serde_json::from_str(line) {
             Ok(fields) => Ok(Envelope { fields, excerpt }),

@@ -14,9 +14,10 @@ use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use reqwest::{Response, Url};
 use serde_json::Value;
 
-use super::root_cause;
+use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret, scrub};
+use firedrill_core::transcript;
 
 /// The maximum size of a body, before and after decompression.
 pub(super) const BODY_LIMIT: usize = 64 << 20;
@@ -36,7 +37,16 @@ pub(super) struct Answer {
     pub(super) headers: HeaderMap,
     /// Decompressed. Empty if it is long, and the request does not need it.
     pub(super) body: Vec<u8>,
+    pub(super) shown: Shown,
     json: std::sync::OnceLock<Option<Value>>,
+}
+
+/// How the transcript has shown an answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shown {
+    No,
+    WithoutValues,
+    Whole,
 }
 
 impl Answer {
@@ -65,7 +75,19 @@ impl Answer {
                 .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
         let (status, url) = (response.status().as_u16(), response.url().clone());
-        Ok(Answer { status, url, headers, body, json: Default::default() })
+        Ok(Answer { status, url, headers, body, shown: Shown::No, json: Default::default() })
+    }
+
+    /// Adds what firedrill takes from it to the transcript, if that has shown it.
+    pub(super) fn show(&self, result: impl FnOnce() -> String) {
+        if self.shown != Shown::No {
+            transcript::print([format!("  = {}", result())]);
+        }
+    }
+
+    /// The JSONPath at which it has a text.
+    pub(super) fn path_of(&self, text: &str) -> Option<String> {
+        paths::of_text(self.json()?, |found| found.contains(text))
     }
 
     /// The body as JSON. JSON lines are an array.
@@ -220,6 +242,44 @@ impl Selector {
 
     /// All matches except nulls, with arrays replaced by their items. The answer may lack the field or the header.
     pub(super) fn matches(&self, answer: &Answer) -> Result<Vec<Value>, AnswerError> {
+        let found = self.find(answer);
+        answer.show(|| self.describe(answer, found.as_deref()));
+        found
+    }
+
+    fn describe(&self, answer: &Answer, found: Result<&[Value], &AnswerError>) -> String {
+        let is_hidden = answer.shown != Shown::Whole
+            || transcript::is_secret_name(self.text.trim_end_matches('}'));
+        let result = match (found, &self.source, answer.json()) {
+            (Err(error), ..) => format!("nothing: {error}"),
+            (Ok([]), Source::Json(query, _), Some(json)) if query_json(query, json).is_empty() => {
+                let path = paths::of_name(json, query).filter(|path| *path != self.text);
+                path.map_or("nothing".into(), |path| format!("nothing; did you mean `{path}`?"))
+            }
+            (Ok([]), ..) => "nothing".into(),
+            _ if is_hidden => REDACTED.into(),
+            (Ok([one]), ..) => transcript::mask(&one.to_string()),
+            (Ok(all), ..) => {
+                format!("{} values: {}", all.len(), transcript::mask(&Value::from(all).to_string()))
+            }
+        };
+        format!("`{}` matches {result}", self.text)
+    }
+
+    /// `wants_written`: it should select what firedrill has written.
+    fn no_match(&self, answer: &Answer, wants_written: bool) -> AnswerError {
+        let hint = match (&self.source, answer.json()) {
+            (Source::Json(query, _), Some(json)) => paths::hint(json, query, wants_written),
+            (Source::Header(_), _) => {
+                let names = Vec::from_iter(answer.headers.keys().map(|name| name.as_str()));
+                format!("; the headers are {}", names.join(", "))
+            }
+            _ => String::new(),
+        };
+        AnswerError::NoMatch { selector: self.text(), hint }
+    }
+
+    fn find(&self, answer: &Answer) -> Result<Vec<Value>, AnswerError> {
         let text = |bytes| String::from_utf8_lossy(bytes);
         Ok(match &self.source {
             Source::Json(query, _) => {
@@ -254,7 +314,7 @@ impl Selector {
             (Source::Json(query, parents), Some(json)) => has_container(query, parents, json),
             (source, _) => matches!(source, Source::Body),
         };
-        if is_present { Ok(found) } else { Err(AnswerError::NoMatch(self.text())) }
+        if is_present { Ok(found) } else { Err(self.no_match(answer, true)) }
     }
 
     /// The length of the list that the path begins with. It includes items that the rest of the path does not match.
@@ -271,7 +331,11 @@ impl Selector {
 
     /// Exactly one value.
     pub(super) fn one(&self, answer: &Answer) -> Result<Value, AnswerError> {
-        self.optional(answer)?.ok_or_else(|| AnswerError::NoMatch(self.text()))
+        match self.optional(answer) {
+            Ok(Some(value)) => Ok(value),
+            Ok(None) | Err(AnswerError::NoMatch { .. }) => Err(self.no_match(answer, false)),
+            Err(error) => Err(error),
+        }
     }
 
     pub(super) fn single(&self, mut found: Vec<Value>) -> Result<Option<Value>, AnswerError> {
@@ -336,93 +400,11 @@ impl Answer {
             url: "http://api/v1/list?from=a&limit=2".parse().unwrap(),
             headers: headers.iter().map(header).collect::<HeaderMap>(),
             body: body.into(),
+            shown: Shown::No,
             json: Default::default(),
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::io::Write;
-
-    use super::*;
-
-    #[test]
-    fn answer_without_the_list_is_not_an_empty_list() {
-        let count = |path, body| {
-            Selector::json(path).unwrap().all(&Answer::of(body, &[])).ok().map(|all| all.len())
-        };
-        for (path, body, expected) in [
-            ("$.m[*].text", r#"{"m": [{"text": "a"}, {"state": 1}, {"text": null}]}"#, Some(1)),
-            ("$.m", r#"{"m": ["a", "b"]}"#, Some(2)),
-            ("$['a-b'][*]", r#"{"a-b": []}"#, Some(0)),
-            ("$.m[*].text", r#"{"m": null}"#, Some(0)),
-            ("$.m.text", r#"{"m": null}"#, Some(0)),
-            ("$[*].text", "[]", Some(0)),
-            ("$..text", "{}", Some(0)),
-            ("$.m[*].text", r#"{"error": "no database"}"#, None),
-            ("$[*].text", r#"{"error": "no database"}"#, None),
-            ("$.m[*].text", r#"{"m": "unavailable"}"#, None),
-            ("$.m[*].text", r#"{"m": [{"text": "a"}"#, None),
-            ("$.m[*].text", "", None),
-            ("$.value", "{}", None),
-            ("$.m[*].text", r#"{"m": null, "errors": [{"message": "no database"}]}"#, None),
-            ("$.m[*].text", r#"{"m": [], "error": "no database"}"#, None),
-            ("$.m[*].text", r#"{"m": [], "error": null, "errors": []}"#, Some(0)),
-        ] {
-            assert_eq!(count(path, body), expected, "{path} in {body}");
-        }
-    }
-
-    #[test]
-    fn errors_without_data_are_no_success() {
-        for (body, expected) in [
-            (r#"{"errors": [{"message": "down"}], "data": null}"#, true),
-            (
-                r#"{"errors": [{"message": "down"}], "data": {"send": null}, "extensions": {}}"#,
-                true,
-            ),
-            (r#"{"errors": [{"message": "down"}]}"#, true),
-            (r#"{"errors": [{"message": "down"}], "data": {"room": 1, "users": null}}"#, false),
-            (r#"{"errors": [], "data": null}"#, false),
-            (r#"{"errors": [{"id": 7}], "total": 1}"#, false),
-        ] {
-            assert_eq!(Answer::of(body, &[]).has_only_errors(), expected, "{body}");
-        }
-    }
-
-    #[test]
-    fn json_lines_are_a_list() {
-        for (body, count) in [("", 0), ("{\"m\": 1}\n", 1), ("{\"m\": 1}\n{\"m\": 2}\n", 2)] {
-            let answer = Answer::of(body, &[("content-type", "application/x-ndjson")]);
-            assert_eq!(Selector::json("$[*].m").unwrap().all(&answer).unwrap().len(), count);
-        }
-    }
-
-    #[test]
-    fn length_of_a_list_includes_items_without_the_field() {
-        let answer = Answer::of(r#"{"m": [{"text": "a"}, {"photo": 1}]}"#, &[]);
-        for path in ["$.m[*].text", "$.m[?@.text].text"] {
-            assert_eq!(Selector::json(path).unwrap().list_length(&answer), Some(2), "{path}");
-        }
-    }
-
-    #[test]
-    fn excerpt_hides_credentials_that_were_not_captured() {
-        let body = r#"{"access_token": "abc", "jwt": "eyJhbGciOiJIUzI1NiJ9", "user": "drill"}"#;
-        let excerpt = Answer::of(body, &[]).excerpt(true);
-        assert_eq!(excerpt, r#"{"access_token":"<redacted>","jwt":"<redacted>","user":"drill"}"#);
-        assert_eq!(Answer::of(&"é".repeat(999), &[]).excerpt(false).chars().count(), 303);
-    }
-
-    #[test]
-    fn gzip_must_be_complete_and_within_the_limit() {
-        let mut encoder = flate2::write::GzEncoder::new(vec![], Default::default());
-        encoder.write_all(&[b'x'; 1000]).unwrap();
-        let packed = encoder.finish().unwrap();
-        assert_eq!(decompress(&packed, 1000).unwrap().len(), 1000);
-        assert!(matches!(decompress(&packed, 999), Err(AnswerError::TooLong(_))));
-        let cut = decompress(&packed[..packed.len() - 1], 1000);
-        assert!(matches!(cut, Err(AnswerError::InvalidGzip(_))));
-    }
-}
+mod tests;

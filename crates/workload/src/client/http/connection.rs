@@ -12,7 +12,8 @@ use reqwest::redirect::Policy;
 use reqwest::{Response, Url};
 
 use super::alias::Alias;
-use super::answer::{Answer, excerpt};
+use super::answer::Answer;
+use super::exchange::{Exchange, without_values};
 use super::next_page::Page;
 use super::reach::without_query;
 use super::request::{Purpose, Request, TIMEOUTS};
@@ -127,6 +128,8 @@ impl Connection {
 
     /// The error for an answer, which may quote a token.
     fn reject(&self, mut answer: Answer, error: impl Into<Error>) -> RequestError {
+        let error = error.into();
+        answer.show(|| format!("no success: {error}"));
         answer.body = self.session.redact(&String::from_utf8_lossy(&answer.body)).into();
         RequestError::rejected(answer, error)
     }
@@ -209,7 +212,8 @@ impl Connection {
                 match capture.find(&answer) {
                     Ok(value) => self.session.capture(&capture.name, value),
                     Err(error) => {
-                        answer.body = excerpt(&answer.body, true).into();
+                        answer.body =
+                            without_values(&String::from_utf8_lossy(&answer.body), "").into();
                         return Err(RequestError::rejected(answer, error));
                     }
                 }
@@ -234,11 +238,13 @@ impl Connection {
             if !was_logged_in {
                 self.log_in(server, placeholders).await?;
             }
-            let (response, url) = self.begin(server, request, placeholders, page, headers).await?;
+            let (response, url, exchange) =
+                self.begin(server, request, placeholders, page, headers).await?;
             let is_login_page = response.url().path() != url.path()
                 && self.service.is_login_page(response.url(), server, self.own(placeholders));
             let status = if is_login_page { UNAUTHORIZED } else { response.status().as_u16() };
             if request.accepts(status) {
+                exchange.into_iter().for_each(|exchange| exchange.open(status, response.headers()));
                 return Ok(response);
             }
             // Servers often refuse a WebSocket with 400 or 403.
@@ -246,7 +252,7 @@ impl Connection {
             if is_refused {
                 self.end_session();
             }
-            let answer = Answer::read(response, true).await.map_err(RequestError::lost)?;
+            let answer = self.read(response, true, exchange).await?;
             if !is_refused || !was_logged_in || self.service.login.is_none() {
                 return Err(self.reject(answer, HttpError::Status(status)));
             }
@@ -261,7 +267,7 @@ impl Connection {
         placeholders: Placeholders<'_>,
         page: Option<&Page>,
         headers: &[(&str, &str)],
-    ) -> Result<(Response, Url), RequestError> {
+    ) -> Result<(Response, Url, Option<Exchange>), RequestError> {
         self.is_logging_in =
             self.service.login.as_ref().is_some_and(|login| std::ptr::eq(login, request));
         let allowed = match request.purpose {
@@ -295,16 +301,34 @@ impl Connection {
         if let Some(body) = body {
             builder = builder.body(body);
         }
-        let response = builder.send().await.map_err(|e| {
+        let sent = builder.build().map_err(|e| RequestError::unsent(Error::from_request(&e)))?;
+        let mut exchange = Exchange::new(request, &sent, &self.session, page.is_some());
+        let response = self.http.execute(sent).await.map_err(|e| {
             let is_lost = !(e.is_connect() || e.is_builder() || e.is_redirect());
             let mut error = Error::from_request(&e);
             let followed = self.redirects.lock().last.take().filter(|_| !e.is_redirect());
             if let Some((status, location)) = followed {
                 error = HttpError::AfterRedirect { status, location, error: error.into() }.into();
             }
+            exchange.take().into_iter().for_each(|exchange| exchange.fail(&error));
             RequestError { is_lost, ..RequestError::unsent(error) }
         })?;
-        Ok((response, url))
+        Ok((response, url, exchange))
+    }
+
+    async fn read(
+        &self,
+        response: Response,
+        keeps_body: bool,
+        exchange: Option<Exchange>,
+    ) -> Result<Answer, RequestError> {
+        let mut answer = Answer::read(response, keeps_body || exchange.is_some()).await;
+        match (exchange, &mut answer) {
+            (Some(exchange), Ok(answer)) => exchange.answer(answer, &self.session),
+            (Some(exchange), Err(error)) => exchange.fail(error),
+            (None, _) => {}
+        }
+        answer.map_err(RequestError::lost)
     }
 
     /// Sends a request without a login.
@@ -315,12 +339,13 @@ impl Connection {
         placeholders: Placeholders<'_>,
         page: Option<&Page>,
     ) -> Result<Answer, RequestError> {
-        let (response, url) = self.begin(server, request, placeholders, page, &[]).await?;
+        let (response, url, exchange) =
+            self.begin(server, request, placeholders, page, &[]).await?;
         self.is_closed = closes_connection(response.version(), response.headers());
         let keeps_body =
             request.purpose != Purpose::Page || request.contains.is_some() || self.is_logging_in;
         let placeholders = self.own(placeholders);
-        let mut answer = Answer::read(response, keeps_body).await.map_err(RequestError::lost)?;
+        let mut answer = self.read(response, keeps_body, exchange).await?;
         let status = answer.status;
         let is_login_page = |to: &Url| {
             let is_moved = !self.is_logging_in && to.path() != url.path();
@@ -331,6 +356,9 @@ impl Connection {
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
         }
         if request.is_negative(status) {
+            answer.show(|| {
+                format!("status {status} is a result here: not found, not swapped, or denied")
+            });
             return Ok(answer);
         }
         let location = answer.headers.get(LOCATION).filter(|_| request.purpose == Purpose::Write);

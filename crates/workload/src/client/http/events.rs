@@ -123,7 +123,7 @@ impl Listener {
         self.form = Some(Form::Polls);
         let Member { reader, service, .. } = &mut self.member;
         for frame in Frame::split(&String::from_utf8_lossy(&body.buffer), None) {
-            reader.read(&frame, &service.texts, inbox);
+            reader.show_and_read(&frame, &service.texts, inbox);
             reader.keep_cursor(&frame, inbox);
         }
         inbox.confirm();
@@ -137,7 +137,7 @@ impl Listener {
         loop {
             for frame in body.take().lines().flat_map(|line| Frame::split(line, None)) {
                 inbox.expect_events(false);
-                reader.read(&frame, &service.texts, inbox);
+                reader.show_and_read(&frame, &service.texts, inbox);
             }
             if !is_open {
                 return Ok(());
@@ -162,7 +162,7 @@ impl Listener {
             let text = event.data.unwrap_or_default();
             let kind = event.event.as_deref().unwrap_or("message");
             Frame::split(&text, Some(kind))
-                .for_each(|frame| reader.read(&frame, &service.texts, inbox));
+                .for_each(|frame| reader.show_and_read(&frame, &service.texts, inbox));
             reader.keep_event_id(event.id.as_deref(), inbox);
             if let Some(id) = event.id {
                 self.last_event_id = Some(id).filter(|id| !id.is_empty());

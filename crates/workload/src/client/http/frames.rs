@@ -7,10 +7,12 @@ use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
 use super::answer::{excerpt, query_json};
+use super::paths;
 use super::session::Session;
 use super::template::{Placeholders, Template, text_of};
 use crate::client::subscriber::{Inbox, Texts};
 use crate::error::{Error, MessagingError};
+use firedrill_core::transcript;
 
 /// SignalR ends each record of a frame with this character, and Engine.IO separates them with it.
 const SEPARATOR: char = '\x1e';
@@ -75,6 +77,14 @@ impl<'a> Frame<'a> {
         let found = self.documents.iter().flat_map(|document| query_json(path, document));
         found.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
     }
+
+    /// The end of the error for a path that matches nothing in it.
+    pub fn hint(&self, path: &JpQuery, wants_written: bool) -> String {
+        self.documents
+            .first()
+            .map(|json| paths::hint(json, path, wants_written))
+            .unwrap_or_default()
+    }
 }
 
 pub(super) fn compile(
@@ -108,6 +118,15 @@ impl Matcher {
         placeholders: Placeholders,
     ) -> Result<Option<Matcher>, Error> {
         condition.map(|condition| Matcher::new(condition, placeholders)).transpose()
+    }
+
+    /// The path that it should have, if its own matches nothing in a frame, and the frame has its value or its name.
+    #[cfg(feature = "websocket")]
+    pub fn better_path(&self, frame: &Frame) -> Option<String> {
+        let path = self.path.as_ref().filter(|path| frame.find(path).next().is_none())?;
+        let json = frame.documents.first()?;
+        let by_value = paths::of_text(json, |text| Some(text) == self.equals.as_deref());
+        by_value.or_else(|| paths::of_name(json, path))
     }
 
     pub fn matches(&self, frame: &Frame) -> bool {
@@ -172,6 +191,15 @@ impl Reader {
                 has_own |= inbox.receive(texts, &text_of(value));
             }),
         }
+        // A frame before the first message may only be an echo, so that message clears the mistake.
+        if let Some(path) = self.value.as_ref().filter(|_| self.expects_json.is_none())
+            && texts.find(frame.text).next().is_some()
+        {
+            inbox.set_mistake((!has_own).then(|| {
+                MessagingError::NoValue { hint: frame.hint(path, true), frame: self.excerpt(frame) }
+                    .into()
+            }));
+        }
         let is_json = frame.is_json;
         self.expects_json = self.expects_json.or(has_own.then_some(is_json));
         if !is_json
@@ -186,12 +214,27 @@ impl Reader {
             self.keep_cursor(frame, inbox);
         }
         if has_own && lacked_cursor {
-            let mistake = || MessagingError::NoCursor(excerpt(frame.text.as_bytes(), false)).into();
+            let hint = || self.cursor_path.iter().map(|path| frame.hint(path, false)).collect();
+            let mistake =
+                || MessagingError::NoCursor { frame: self.excerpt(frame), hint: hint() }.into();
             inbox.set_mistake(self.cursor.is_none().then(mistake));
         }
         if !has_own && !frame.text.is_empty() {
-            inbox.ignore(|| excerpt(self.session.redact(frame.text).as_bytes(), false));
+            inbox.ignore(|| self.excerpt(frame));
         }
+    }
+
+    fn excerpt(&self, frame: &Frame) -> String {
+        excerpt(self.session.redact(frame.text).as_bytes(), false)
+    }
+
+    /// Shows an event, a line or the answer to a poll in the transcript, and reads it.
+    pub fn show_and_read(&mut self, frame: &Frame, texts: &Texts, inbox: &mut Inbox) {
+        transcript::show("subscriber <", || {
+            let event = frame.event.map(|event| format!("event {event}: ")).unwrap_or_default();
+            event + &self.session.redact(frame.text)
+        });
+        self.read(frame, texts, inbox);
     }
 
     /// Keeps the cursor of a frame, if a path selects one.

@@ -168,7 +168,10 @@ impl User {
             match self.await_text(read, 0, text).await {
                 Ok(listing) if listing.count(text) > 0 => return Ok(()),
                 Ok(listing) => {
-                    return Err(attempts.error(MappingError::NotInHistory, Some(&listing.answer)));
+                    let error = read
+                        .wrong_path(&listing.answer, text)
+                        .unwrap_or(MappingError::NotInHistory);
+                    return Err(attempts.error(error, Some(&listing.answer)));
                 }
                 Err(failure) => attempts.pause(self, failure).await?,
             }

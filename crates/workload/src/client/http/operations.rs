@@ -204,6 +204,12 @@ impl Operation {
         }
     }
 
+    /// The error if an answer has a written text that the selector has not found.
+    pub(super) fn wrong_path(&self, answer: &Answer, text: &str) -> Option<MappingError> {
+        let (selector, path) = (self.result.as_ref()?.text(), answer.path_of(text)?);
+        (selector != path).then_some(MappingError::WrongPath { selector, path })
+    }
+
     pub(super) fn malformed(&self, answer: Answer, error: AnswerError) -> RequestError {
         RequestError::rejected(answer, error).in_request(&self.request)
     }

@@ -17,7 +17,7 @@ use super::template::{Variables, text_of};
 use super::{Http, User};
 use crate::client::failure::{Cause, Failure, SETUP_GRACE};
 use crate::error::{Error, HttpError, Unready};
-use firedrill_core::secret;
+use firedrill_core::{secret, wait};
 use firedrill_record::history::Key;
 
 /// How long a request is repeated while the service is not ready. Applications migrate their database at the start.
@@ -102,10 +102,11 @@ impl Attempts {
         {
             return Err(error);
         }
-        if self.started_at.elapsed() >= READY_TIMEOUT {
-            let (state, limit) = (Unready::Http, READY_TIMEOUT);
+        let (state, limit) = (Unready::Http, wait::ready_timeout(READY_TIMEOUT));
+        if self.started_at.elapsed() >= limit {
             return Err(Error::NotReady { state, limit, last: error.into() });
         }
+        wait::report(error);
         sleep(RETRY_PAUSE).await;
         Ok(())
     }

@@ -29,6 +29,10 @@ pub enum Purpose {
 pub struct Request {
     /// How errors name it: `GET /timeline`. `None`: errors need no name, because there is only one request.
     pub name: Option<String>,
+    /// Its field in the scenario, for the transcript: `operations.insert`. `None`: it is firedrill's own.
+    pub place: Option<String>,
+    /// Whether its answer has credentials.
+    pub returns_secret: bool,
     /// The method.
     pub method: Method,
     /// The path, which is appended to the address.
@@ -56,6 +60,8 @@ impl Request {
     pub fn get(path: &str) -> Request {
         Request {
             name: None,
+            place: None,
+            returns_secret: false,
             method: Method::GET,
             path: path.into(),
             headers: vec![],

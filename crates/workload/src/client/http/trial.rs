@@ -94,7 +94,14 @@ impl Trial<'_> {
             let is_last = Instant::now() >= deadline;
             let listing = self.read(from).await?;
             let is_found = listing.found.contains(&Found::Own(item));
-            if !is_found && self.data.operations.model == Model::Queue && listing.count > 0 {
+            // A queue returns the item only once.
+            let text = self.data.values.text(self.key, item);
+            let is_taken =
+                listing.answer.as_ref().is_some_and(|answer| answer.path_of(&text).is_some());
+            let is_queue = self.data.operations.model == Model::Queue;
+            if is_queue && is_taken {
+                return Ok((is_found, listing));
+            } else if !is_found && is_queue && listing.count > 0 {
                 skipped += 1;
                 if skipped == 1 && listing.found.is_empty() {
                     tracing::warn!("discarding elements of others from queue {}", self.key);
@@ -124,8 +131,13 @@ impl Trial<'_> {
             });
             let (is_found, listing) = self.await_item(item, 0).await?;
             tries += 1;
+            let (read, answer) = (&data.operations.read, listing.answer.as_ref());
             if is_found {
                 return Ok((item, offset));
+            } else if let Some(error) =
+                answer.and_then(|a| read.wrong_path(a, &data.values.text(key, item)))
+            {
+                return Err(self.read_error(error, answer));
             } else if tries == TRIES && earlier.iter().any(|one| listing.found.contains(one)) {
                 return Err(self.read_error(MappingError::AppearsLate(started_at.elapsed()), None));
             } else if tries == TRIES {

@@ -16,6 +16,7 @@ use tokio_tungstenite::tungstenite::{self, Bytes, Utf8Bytes};
 
 use super::answer::excerpt;
 use super::connection::RequestError;
+use super::exchange::without_values;
 use super::frames::{Frame, Matcher, compile};
 use super::messages::{FrameReply, Member, Messaging, Publish};
 use super::session::Session;
@@ -24,6 +25,7 @@ use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
 use crate::client::subscriber::{History, Inbox, Route, Server, Subscriber};
 use crate::error::{Error, MessagingError};
+use firedrill_core::transcript;
 use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 
 /// The library's default of 128 KiB is too much for thousands of connections.
@@ -44,6 +46,18 @@ fn describe(error: tungstenite::Error) -> Error {
             MessagingError::Closed.into()
         }
         other => Error::External(root_cause(&other)),
+    }
+}
+
+/// Shows in the transcript that the condition with this name matches a frame, or would with another path.
+fn show_match(name: &str, condition: &Matcher, frame: &Frame) {
+    if !transcript::is_on() {
+        return;
+    }
+    if condition.matches(frame) {
+        transcript::show("frame =", || format!("{name} matches"));
+    } else if let Some(path) = condition.better_path(frame) {
+        transcript::show("frame =", || format!("{name} does not match; did you mean `{path}`?"));
     }
 }
 
@@ -86,11 +100,32 @@ impl Socket {
     }
 
     async fn send(&mut self, text: String) -> Result<(), Error> {
+        transcript::show("frame >", || self.session.redact(&text));
         self.stream.send(tungstenite::Message::text(text)).await.map_err(describe)
     }
 
     /// Returns the text of the next frame, which is empty for pings and pongs. Cancel-safe.
     async fn next(&mut self) -> Result<Utf8Bytes, Error> {
+        let text = self.receive().await?;
+        if transcript::is_on() && !text.is_empty() {
+            Frame::split(&text, None).for_each(|frame| self.show(&frame));
+        }
+        Ok(text)
+    }
+
+    /// Shows a frame in the transcript. One from which a reply captures a secret is the answer to a login.
+    fn show(&self, frame: &Frame) {
+        let replies = self.replies.iter().filter(|(to, _)| to.matches(frame));
+        let mut captures = replies.flat_map(|(_, reply)| &reply.captures);
+        let is_login = captures.any(|(name, _)| transcript::is_secret_name(name));
+        transcript::show("frame <", || match is_login {
+            true => without_values(frame.text, ""),
+            false => self.session.redact(frame.text),
+        });
+        self.confirm.iter().for_each(|confirm| show_match("`confirm`", confirm, frame));
+    }
+
+    async fn receive(&mut self) -> Result<Utf8Bytes, Error> {
         match self.stream.next().await.ok_or(MessagingError::Closed)?.map_err(describe)? {
             tungstenite::Message::Text(text) => Ok(text),
             tungstenite::Message::Binary(bytes) => {
@@ -114,7 +149,12 @@ impl Socket {
                 member.with_placeholders(String::new(), |values| compile(Some(path), values))?;
             let found =
                 path.iter().flat_map(|path| frame.find(path)).filter(|value| !value.is_null());
-            found.last().into_iter().for_each(|value| self.session.capture(name, value.clone()));
+            let found = found.last();
+            transcript::show("frame =", || match (found, &path) {
+                (None, Some(path)) => format!("nothing for `{name}`{}", frame.hint(path, false)),
+                _ => format!("captured `{name}`"),
+            });
+            found.into_iter().for_each(|value| self.session.capture(name, value.clone()));
         }
         let Some(answer) = replies.iter().find_map(|reply| reply.send.as_ref()) else {
             return Ok(());
@@ -208,7 +248,7 @@ impl Sender {
         let socket = Socket::open(&mut member, server).await?;
         let mut link = Link { member, socket, ignored: Utf8Bytes::default() };
         if let Some(confirm) = link.socket.confirm.take() {
-            link.wait_for(&[&confirm]).await.map_err(RequestError::unsent)?;
+            link.wait_for(&[("`confirm`", &confirm)]).await.map_err(RequestError::unsent)?;
         }
         Ok(link)
     }
@@ -216,12 +256,16 @@ impl Sender {
 
 impl Link {
     /// Waits for a frame that one of the conditions matches. Returns the index of the first one, and the frame.
-    async fn wait_for(&mut self, conditions: &[&Matcher]) -> Result<(usize, Utf8Bytes), Error> {
+    async fn wait_for(
+        &mut self,
+        conditions: &[(&str, &Matcher)],
+    ) -> Result<(usize, Utf8Bytes), Error> {
         loop {
             let text = self.socket.next().await?;
             let mut found = None;
             for frame in Frame::split(&text, None) {
-                match conditions.iter().position(|condition| condition.matches(&frame)) {
+                conditions.iter().for_each(|(name, condition)| show_match(name, condition, &frame));
+                match conditions.iter().position(|(_, condition)| condition.matches(&frame)) {
                     Some(index) if found.is_none() => found = Some((index, frame.text.into())),
                     _ => self.socket.answer(&frame, &mut self.member).await?,
                 }
@@ -246,7 +290,8 @@ impl Link {
         });
         // A refusal may repeat the ID that `ack` looks for.
         let (ack, refused) = (ack?, refused?);
-        let conditions: Vec<&Matcher> = refused.iter().chain([&ack]).collect();
+        let refused = refused.iter().map(|refused| ("`refused`", refused));
+        let conditions = Vec::from_iter(refused.chain([("`ack`", &ack)]));
         self.socket.send(frame).await?;
         let (index, answer) = self.wait_for(&conditions).await?;
         if index + 1 == conditions.len() {

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::Texts;
 use crate::error::MessagingError;
 use crate::{Clock, Error};
+use firedrill_core::transcript;
 use firedrill_record::history::deliveries::{Cursor, DAMAGED, Row, SubscriberEvent};
 use firedrill_record::history::{Key, Message, Time};
 
@@ -163,6 +164,7 @@ impl Inbox {
             Some(server) => error.at_server(server),
             None => error,
         };
+        transcript::show("subscriber =", || format!("disconnected: {error}"));
         self.can_have_gap |= std::mem::take(&mut self.is_subscribed);
         let event = SubscriberEvent::Disconnected { reason: error.to_string(), is_local };
         self.record(event, |status, _| {
@@ -190,6 +192,9 @@ impl Inbox {
     /// Ends the messages that arrived together, with the cursor that came with them. It names a single message.
     pub fn end_batch(&mut self, cursor: Option<&str>) {
         let (batch, Some(text)) = (std::mem::take(&mut self.batch), cursor) else { return };
+        if transcript::claim("cursor", "") {
+            transcript::show("subscriber =", || format!("cursor {text}"));
+        }
         let mut all = self.observations.lock();
         all.statuses[self.number as usize].can_resume = true;
         let ((1, Some(message)), true) = (batch, self.has_comparable_cursors) else { return };
@@ -225,6 +230,7 @@ impl Inbox {
         if std::mem::replace(&mut self.is_subscribed, true) {
             return;
         }
+        transcript::show("subscriber =", || format!("subscribed to channel {}", self.key));
         let event = SubscriberEvent::Subscribed { node: self.server.clone() };
         self.record(event, |status, now| status.subscribed_at = Some(now));
         if let Some(signal) = self.open_gap.take() {
@@ -252,6 +258,9 @@ impl Inbox {
     /// Records the arrival of a message, which also confirms the subscription.
     pub fn deliver(&mut self, key: Key, message: Message) {
         self.confirm();
+        transcript::show("subscriber =", || {
+            format!("message {} of publisher {} in channel {key}", message.sequence, message.sender)
+        });
         (self.has_received, self.has_any_message, self.can_have_gap) = (true, true, true);
         let (now, mut all) = (self.clock.now(), self.observations.lock());
         all.deliveries.push((self.number, now, key, message.sender, message.sequence));

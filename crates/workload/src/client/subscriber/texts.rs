@@ -23,6 +23,14 @@ impl Texts {
         self.prefix.trim_end_matches('m')
     }
 
+    /// Whether a text has the name of any run, as all values and messages do.
+    #[cfg(feature = "http")]
+    pub fn has_run_name(text: &str) -> bool {
+        text.as_bytes().windows(13).any(|part| {
+            matches!(part, [b'f', b'd', digits @ .., b'v' | b'm' | b' '] if digits.iter().all(u8::is_ascii_hexdigit))
+        })
+    }
+
     /// Replaces `{run}` and `{key}` in the name of a channel.
     #[cfg(any(feature = "mqtt", feature = "nats"))]
     pub fn channel(&self, pattern: &str, key: Key) -> String {

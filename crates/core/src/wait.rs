@@ -1,0 +1,80 @@
+//! Shows the user what a drill is waiting for, and why that has not happened yet.
+//!
+//! The caller of a wait knows its subject and its limit, but the attempts are made many calls deeper. So both sides
+//! share a value of their task.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+/// The target of these lines in the log. The terminal shows it by default.
+pub const LOG_TARGET: &str = "firedrill::wait";
+/// A shorter wait is not shown.
+const QUIET: Duration = Duration::from_secs(5);
+/// How often a wait is shown again.
+const PERIOD: Duration = Duration::from_secs(15);
+
+tokio::task_local! {
+    static REASON: Reason;
+    static READY_TIMEOUT: Duration;
+}
+
+/// Why a wait has not ended yet. Other threads can set it.
+#[derive(Debug, Clone, Default)]
+pub struct Reason(Arc<Mutex<String>>);
+
+impl Reason {
+    /// That of the enclosing [`announce`]. Without one, it is never shown.
+    pub fn current() -> Reason {
+        REASON.try_with(Reason::clone).unwrap_or_default()
+    }
+
+    /// Replaces it.
+    pub fn set(&self, reason: impl Display) {
+        *self.0.lock() = format!(": {reason}").replace(char::is_control, " ");
+    }
+}
+
+/// Reports the error of an attempt to the enclosing [`announce`].
+pub fn report(error: impl Display) {
+    Reason::current().set(error);
+}
+
+/// Waits for a future. If that takes long, logs `subject` with the last error that the future has [reported](report).
+pub fn announce<F: Future>(subject: String, future: F) -> impl Future<Output = F::Output> {
+    let reason = Reason::default();
+    let mut future = Box::pin(REASON.scope(reason.clone(), future));
+    async move {
+        let started_at = Instant::now();
+        let mut due = started_at + QUIET;
+        loop {
+            if let Ok(output) = timeout_at(due, &mut future).await {
+                return output;
+            }
+            let (seconds, reason) = (started_at.elapsed().as_secs(), reason.0.lock().clone());
+            tracing::info!(target: LOG_TARGET, "waiting for {subject} ({seconds}s){reason}");
+            due = Instant::now() + PERIOD;
+        }
+    }
+}
+
+/// Lets the clients in a future wait for at least the target's `ready.timeout`.
+pub fn with_ready_timeout<F: Future>(
+    timeout: Duration,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    READY_TIMEOUT.scope(timeout, future)
+}
+
+/// How long a client waits for the system: its own minimum, or the time of the enclosing [`with_ready_timeout`].
+pub fn ready_timeout(minimum: Duration) -> Duration {
+    READY_TIMEOUT.try_with(|timeout| minimum.max(*timeout)).unwrap_or(minimum)
+}
+
+/// The end of the message about a wait that has run out after this time.
+pub fn advice(limit: &Duration) -> String {
+    format!("; if it only needs more time, set the target's `ready.timeout` above {limit:?}")
+}

@@ -1,0 +1,69 @@
+//! Which groups the load has reached. A load that asks only for `/health` passes whatever happens to the database.
+
+use super::load::{busy_routes, steady};
+use super::{text, whole_groups};
+use crate::Code;
+use crate::claim::Doubt;
+use crate::load::Load;
+use crate::window::Window;
+use firedrill_record::history::run::{GroupRecord, Run};
+use firedrill_record::history::traffic::{Party, Route};
+
+/// Whether the load reached a group before the first fault. `None`: its traffic was not measured.
+fn is_reached(run: &Run, group: &GroupRecord) -> Option<bool> {
+    let period = steady(run);
+    let is_member = |party: &Party| party.node().is_some_and(|node| group.nodes.contains(node));
+    let is_call = |route: &Route| {
+        // The group's own client asks for its leader and its members.
+        let is_query = route.caller == Party::Clients && group.client.is_some();
+        is_member(&route.server) && !is_member(&route.caller) && !is_query
+    };
+    let successes = run.record.operations.iter().filter(|operation| operation.outcome.is_ok());
+    let is_used = successes.filter_map(|o| o.node.as_ref()).any(|node| group.nodes.contains(node))
+        || busy_routes(run, period).into_iter().any(is_call);
+    (is_used || group.nodes.iter().all(|node| period.measures(node))).then_some(is_used)
+}
+
+/// For each group that is not a part of another one, whether the load has reached it. `None`: its traffic was not
+/// measured.
+pub fn reached_groups(run: &Run) -> Vec<(String, Option<bool>)> {
+    let all = if run.traffic.samples.is_empty() {
+        run.groups.iter().collect()
+    } else {
+        whole_groups(run)
+    };
+    all.into_iter().map(|group| (group.name.clone(), is_reached(run, group))).collect()
+}
+
+fn required(run: &Run) -> impl Iterator<Item = &GroupRecord> {
+    run.groups.iter().filter(|group| run.traffic.required.names.contains(&group.name))
+}
+
+/// A warning for each group that the load must reach, and is not known to have reached so far.
+pub fn unreached_warnings(run: &Run) -> Vec<String> {
+    let warning = |group| match is_reached(run, group) {
+        Some(true) => None,
+        Some(false) => Some(text::unreached(run, group)),
+        None => Some(text::maybe_unreached(run, group)),
+    };
+    required(run).filter_map(warning).collect()
+}
+
+/// The doubt if a fault has affected a required group that the load did not use. Without the group's traffic, an
+/// operation that did not succeed during that fault is the witness.
+pub(super) fn doubt(run: &Run) -> Option<Doubt> {
+    let reason = required(run).find_map(|group| {
+        let affects = |window: &Window| {
+            run.changes.iter().any(|c| c.fault == window.fault.id && group.nodes.contains(&c.node))
+        };
+        let faults = Vec::from_iter(Window::all(&run.record).filter(affects));
+        faults.first()?;
+        if let Some(is_reached) = is_reached(run, group) {
+            return (!is_reached).then(|| text::unreached(run, group));
+        }
+        let load = Load::from_record(&run.record)?;
+        let mut sent = faults.iter().flat_map(|w| load.between(w.injected.issued, w.end()));
+        sent.all(|point| point.is_ok()).then(|| text::maybe_unreached(run, group))
+    });
+    Some((Code::LoadMissedGroup, reason?))
+}

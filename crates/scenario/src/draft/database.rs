@@ -1,0 +1,155 @@
+//! Recognizes a database server and its login. Its program, health check, ports and callers count before its image.
+
+use super::Component;
+use super::evidence::{has_word, is_listed, words};
+
+/// A database for which firedrill has a client.
+#[derive(Debug)]
+pub(super) struct Database {
+    pub client: &'static str,
+    pub port: u16,
+    /// The options of the client, without the password.
+    pub fields: Vec<(&'static str, String)>,
+    pub password: Option<Password>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Password {
+    Text(String),
+    /// The name of the variable that has it in the container.
+    Elsewhere(&'static str),
+}
+
+/// The signs of one kind of database. Spaces separate the words of a list.
+struct Kind {
+    client: &'static str,
+    /// The port of clients, and then others that such a server may have.
+    ports: &'static [u16],
+    programs: &'static str,
+    /// The programs of health checks.
+    checks: &'static str,
+    /// Words in the names of images, and in the schemes of URLs.
+    names: &'static str,
+}
+
+const KINDS: [Kind; 4] = [
+    Kind {
+        client: "postgres",
+        ports: &[5432, 8008],
+        programs: "postgres patroni",
+        checks: "pg_isready psql",
+        names: "postgres postgresql patroni spilo postgis timescaledb pgvector",
+    },
+    Kind {
+        client: "mysql",
+        ports: &[3306, 33060, 4567],
+        programs: "mysqld mariadbd mysqld_safe",
+        checks: "mysqladmin mariadb-admin mysql mariadb",
+        names: "mysql mariadb percona",
+    },
+    Kind {
+        client: "redis",
+        ports: &[6379, 16379],
+        programs: "redis-server valkey-server",
+        checks: "redis-cli valkey-cli",
+        names: "redis valkey",
+    },
+    Kind {
+        client: "etcd",
+        ports: &[2379, 2380],
+        programs: "etcd",
+        checks: "etcdctl",
+        names: "etcd",
+    },
+];
+/// Tools and proxies for databases. They may have the image, the port and the health check of one.
+const TOOLS: &str = "exporter commander sentinel haproxy nginx pgbouncer pgpool pgcat proxysql \
+    proxy router backup";
+/// Words in the names of programs that are no database servers.
+const OTHER_PROGRAMS: &str = "python python3 py node js npm ruby bundle java php gunicorn uvicorn \
+    flask celery sleep tail psql cli dump";
+
+/// Whether clients of a database use this port.
+pub(super) fn is_database_port(port: u16) -> bool {
+    KINDS.iter().any(|kind| kind.ports[0] == port)
+}
+
+impl Component {
+    /// Whether it is a proxy or a tool for a database.
+    pub(super) fn is_database_tool(&self) -> bool {
+        self.is(TOOLS) || words(&self.command).any(|word| word == "--sentinel")
+    }
+
+    /// Whether it runs the image of a database as it is, whatever its port.
+    pub(super) fn has_database_image(&self) -> bool {
+        self.program().is_none() && KINDS.iter().any(|k| is_listed(self.image_name(), k.names))
+    }
+
+    fn database_kind(&self, all: &[Component]) -> Option<(&'static Kind, u16)> {
+        let program = self.program().unwrap_or_default();
+        if self.is_database_tool() || has_word(program, OTHER_PROGRAMS) {
+            return None;
+        }
+        let variable = self.variable(&["PGPORT", "MYSQL_TCP_PORT"]).and_then(|(_, value)| value);
+        let option = self.option("--port").or(self.option("-p")).map(String::from);
+        let stated: Option<u16> = option.or(variable).and_then(|port| port.parse().ok());
+        let called = Vec::from_iter(all.iter().flat_map(|other| other.addresses_of(self)));
+        let called_as = |kind: &Kind| called.iter().find(|at| has_word(at.scheme, kind.names));
+        let checks_other = all.iter().any(|other| {
+            self.calls(other) && words(&self.health_check).any(|word| word == other.name)
+        });
+        let is_checked = |kind: &Kind| {
+            !checks_other && words(&self.health_check).any(|word| is_listed(word, kind.checks))
+        };
+        let has_only_its_ports = |kind: &Kind| {
+            self.ports.iter().all(|port| kind.ports.contains(port) || Some(*port) == stated)
+        };
+        // The strongest sign first.
+        let signs: [&dyn Fn(&Kind) -> bool; 5] = [
+            &|kind| is_listed(program, kind.programs),
+            &|kind| called_as(kind).is_some(),
+            &|kind| is_checked(kind) && has_only_its_ports(kind),
+            &|kind| self.ports.contains(&kind.ports[0]),
+            &|kind| has_word(self.image_name(), kind.names) && has_only_its_ports(kind),
+        ];
+        let kind = signs.iter().find_map(|sign| KINDS.iter().find(|kind| sign(kind)))?;
+        // The port of a Kubernetes Service may differ from that of its pods.
+        let called_port = || called_as(kind)?.port.filter(|port| self.ports.contains(port));
+        Some((kind, stated.or_else(called_port).unwrap_or(kind.ports[0])))
+    }
+
+    /// Its client and its login, if it is a database server.
+    pub(super) fn database(&self, all: &[Component]) -> Option<Database> {
+        let (&Kind { client, .. }, port) = self.database_kind(all)?;
+        let field = |field, names| Some((field, self.variable(names)?.1?));
+        let (fields, passwords): (_, &[_]) = match client {
+            "postgres" => (
+                [
+                    field("user", &["POSTGRES_USER", "POSTGRESQL_USERNAME"]),
+                    field("database", &["POSTGRES_DB", "POSTGRESQL_DATABASE"]),
+                ],
+                &["POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD", "PATRONI_SUPERUSER_PASSWORD"],
+            ),
+            "mysql" if self.env.keys().any(|name| name.ends_with("_RANDOM_ROOT_PASSWORD")) => (
+                [
+                    field("user", &["MYSQL_USER", "MARIADB_USER"]),
+                    field("database", &["MYSQL_DATABASE", "MARIADB_DATABASE"]),
+                ],
+                &["MYSQL_PASSWORD", "MARIADB_PASSWORD"],
+            ),
+            "mysql" => ([None, None], &["MYSQL_ROOT_PASSWORD", "MARIADB_ROOT_PASSWORD"]),
+            "redis" => ([None, None], &["REDIS_PASSWORD", "VALKEY_PASSWORD"]),
+            _ => ([None, None], &[]),
+        };
+        let password = match (self.variable(passwords), self.option("--requirepass")) {
+            (_, Some(text)) if !text.starts_with('$') => Some(Password::Text(text.into())),
+            (Some((_, Some(text))), _) => (!text.is_empty()).then_some(Password::Text(text)),
+            (Some((name, None)), _) => Some(Password::Elsewhere(name)),
+            (None, _) => {
+                let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
+                passwords.iter().copied().find(is_in_file).map(Password::Elsewhere)
+            }
+        };
+        Some(Database { client, port, fields: fields.into_iter().flatten().collect(), password })
+    }
+}

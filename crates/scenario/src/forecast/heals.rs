@@ -1,0 +1,57 @@
+//! When the heals of a plan can end an outage, by the judge's rule.
+
+use std::time::Duration;
+
+use crate::fault::{Effect, Leaders};
+use crate::plan::{Plan, PlannedFault, all_leaders};
+use firedrill_core::condition::{Life, Peer};
+use firedrill_judge::{ends_by_itself, heal_takes_effect};
+use firedrill_record::inventory::{Groups, NodeId};
+
+/// Whether only firedrill's heal ends a fault.
+pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
+    !ends_by_itself(&fault.fault, &plan.target)
+        && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
+        // Whether a restart policy brings a container back shows only in the drill.
+        && !(fault.fault == "crash" && plan.target == "docker")
+}
+
+/// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.
+pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Duration {
+    let heal = fault.end();
+    let active = Vec::from_iter(plan.faults.iter().filter(|f| f.at < heal && heal < f.end()));
+    if active.is_empty() {
+        return heal;
+    }
+    // A cluster replaces a pod at once.
+    let stays_down = |life| match life {
+        Life::Killed | Life::Stopped => plan.target != "kubernetes",
+        Life::Crashed => plan.target == "local",
+        life => life == Life::Paused,
+    };
+    let time = |leaders: &Leaders| {
+        let bind = |fault: &PlannedFault| fault.bind(&plan.inventory, leaders).ok();
+        let others = Vec::from_iter(active.iter().filter_map(|f| Some((f.end(), bind(f)?))));
+        let runs_at = |node: &NodeId| {
+            let stops = others.iter().filter(|(_, effect)| {
+                effect.conditions.get(node).is_some_and(|condition| stays_down(condition.life))
+            });
+            stops.map(|(end, _)| *end).fold(heal, Duration::max)
+        };
+        let effect = bind(fault)?;
+        heal_takes_effect(&fault.fault, effect.conditions.keys(), links(&effect), runs_at)
+    };
+    let needed = active.iter().chain([&fault]).flat_map(|fault| fault.leaders()).collect();
+    let all = all_leaders(&needed, &plan.inventory, groups).unwrap_or_default();
+    all.iter().map(time).min().flatten().unwrap_or(heal)
+}
+
+fn links(effect: &Effect) -> impl Iterator<Item = (&NodeId, Option<&NodeId>)> {
+    effect.conditions.iter().flat_map(|(node, condition)| {
+        let links = &condition.links;
+        let whole = links.from.keys().chain(links.to.keys());
+        let peers = whole.chain(links.ports_from.keys()).chain(links.ports_to.keys());
+        let peers = peers.map(|peer| if let Peer::Node(peer) = peer { Some(peer) } else { None });
+        peers.chain(links.confined.then_some(None)).map(move |peer| (node, peer))
+    })
+}
