@@ -113,6 +113,7 @@ pub fn container() -> Option<TestTarget> {
     let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
+        needed_ports: vec![],
         data: std::env::temp_dir(),
         drives: Default::default(),
         has_backups: false,

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::discover::ContainerState;
 use super::member::{Context, Member, NodeState, POLL_INTERVAL};
+use super::ports::PortNumber;
 use super::running::RunningTarget;
 use crate::error::{NodeError, NotReady};
 use firedrill_agent::control::Agent;
@@ -84,7 +85,15 @@ impl Member {
     ) -> Result<(), TargetError> {
         context.route.detect_path(agent, &mut state.observed).await;
         let needed = context.options.needed_ports.iter().filter(|(node, _)| *node == self.id);
-        let needed = needed.filter_map(|(_, name)| self.ports.get(name).copied());
+        let needed = needed.filter_map(|(_, name)| {
+            // A number for all nodes also goes to workers, which clients need not reach.
+            let is_for_all = matches!(context.options.ports.get(name), Some(PortNumber::Same(_)))
+                && context.options.nodes.len() > 1;
+            self.ports
+                .get(name)
+                .copied()
+                .filter(|port| !is_for_all || state.observed.declared.contains(port))
+        });
         let mut ports = self.ready_port(context).into_iter().chain(needed);
         let error = ports.find_map(|port| context.route.unpublished(&state.observed, port));
         error.map_or(Ok(()), |error| Err(self.error(error)))

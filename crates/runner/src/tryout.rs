@@ -1,6 +1,6 @@
 //! Tries the clients and the probes of a scenario on its system, without a fault: `firedrill try`.
 //!
-//! It has a permit, a journal and a watchdog like a run. Its folder is in a hidden one, so it is no run in the history.
+//! It has a permit, a journal and a watchdog like a run. Its folder is in a hidden one, so the history omits it.
 
 mod operations;
 

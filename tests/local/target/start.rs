@@ -51,7 +51,7 @@ async fn node_that_never_gets_ready_is_reported_with_its_port() {
         o.groups[0].ready_timeout = Duration::from_millis(300);
     });
     let error = error.await;
-    for part in ["port `client`", "within 300ms", "waiting for ever", "`ready: {timeout: ...}`"] {
+    for part in ["port `client`", "within 300ms", "waiting for ever", "`ready.timeout`"] {
         assert!(error.contains(part), "`{part}` in: {error}");
     }
 }

@@ -191,7 +191,10 @@ impl Error {
 
     /// Whether only some subscribers have had no message, as at the start of a slow load.
     pub fn may_be_early(&self) -> bool {
-        matches!(self, Error::Messaging(MessagingError::Silent { count, total, .. }) if count < total)
+        match self {
+            Error::Messaging(MessagingError::Silent { count, total, .. }) => count < total,
+            _ => false,
+        }
     }
 
     /// Adds the name of the server.

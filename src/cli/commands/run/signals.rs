@@ -18,7 +18,7 @@ pub fn forward_to(controller: Controller, finishes: bool) -> Result<(), CliError
     forward_with(controller, finishes, "healing all faults, then reporting")
 }
 
-/// The same, with another description of what follows the first signal.
+/// The same, with another message for the first signal.
 pub fn forward_with(
     controller: Controller,
     mut finishes: bool,

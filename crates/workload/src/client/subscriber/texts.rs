@@ -27,7 +27,8 @@ impl Texts {
     #[cfg(feature = "http")]
     pub fn has_run_name(text: &str) -> bool {
         text.as_bytes().windows(13).any(|part| {
-            matches!(part, [b'f', b'd', digits @ .., b'v' | b'm' | b' '] if digits.iter().all(u8::is_ascii_hexdigit))
+            let [b'f', b'd', digits @ .., b'v' | b'm' | b' '] = part else { return false };
+            digits.iter().all(u8::is_ascii_hexdigit)
         })
     }
 

@@ -1,4 +1,4 @@
-//! Tests of what selectors find in answers, and of what errors show of them.
+//! Tests of selectors, and of the excerpts in errors.
 
 use std::io::Write;
 
