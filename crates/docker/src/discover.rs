@@ -20,6 +20,7 @@ use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_record::inventory::NodeId;
 pub(super) use firedrill_target::restore_docker::PROJECT;
+use firedrill_target::versions::without_secrets;
 pub(super) use resources::{names, resources};
 
 /// Labels that Compose sets on its containers.
@@ -403,7 +404,9 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let last_check = state.health.as_ref().and_then(|health| health.log.as_ref()?.last());
     let health_output = last_check.and_then(|check| {
         let line = check.output.as_deref().and_then(|output| output.trim().lines().last());
-        let line = line.map(|line| line.chars().take(200).collect());
+        let variables = config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
+        let line =
+            line.map(|line| without_secrets(line.into(), variables).chars().take(200).collect());
         line.or_else(|| Some(format!("exit code {}", check.exit_code?)))
     });
     let health = state.health.and_then(|h| h.status);

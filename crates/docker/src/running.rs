@@ -66,7 +66,20 @@ impl RunningTarget {
         let nodes = self.addresses.listed();
         let ready = self.members.values().map(|member| async {
             let mut state = member.state.lock().await;
-            member.await_ready(&self.context, &mut state, true, true).await?;
+            if let Err(error) = member.await_ready(&self.context, &mut state, true, true).await {
+                // The drill removes its own containers, so `docker logs` would come too late.
+                let is_own = self.context.options.compose.is_some();
+                if !is_own
+                    || state.observed.running
+                    || state.observed.restarting
+                    || state.observed.exit_code == 0
+                {
+                    return Err(error);
+                }
+                drop(state);
+                let failure = self.failure(member).await;
+                return Err(failure.map_or(error, |why| member.error(NodeError::StartFailed(why))));
+            }
             if state.has_completed {
                 tracing::warn!("{} has exited with code 0 and is not a node", member.id);
                 member.exit_reported.store(true, Ordering::Release);

@@ -18,6 +18,7 @@ use super::client::Driver;
 use super::session::{Session, Sessions};
 use super::{Clock, Sink};
 use firedrill_consistency::backlog;
+use firedrill_core::wait::Reason;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Reply, Stage, Time};
 use firedrill_record::inventory::NodeId;
@@ -105,6 +106,7 @@ pub async fn run_expecting(
     let reader = Arc::new(Reader {
         sessions: Arc::new(Sessions::new(driver, timeout, process)),
         sink,
+        reason: Reason::current(),
         clock,
         deadline,
         interval,
@@ -145,6 +147,8 @@ enum Job {
 }
 
 struct Reader {
+    /// Shows the user why the reads take long.
+    reason: Reason,
     sessions: Arc<Sessions>,
     sink: Arc<dyn Sink>,
     clock: Clock,
@@ -302,6 +306,9 @@ impl Reader {
         let node = session.node(call);
         let id = self.sink.invoked(invocation(session.process(), node, now, Stage::Final, call));
         let outcome = session.invoke(call).await;
+        if let Outcome::Fail(why) | Outcome::Unknown(why) = &outcome {
+            self.reason.set(why);
+        }
         self.sink.returned(id, now, self.clock.now(), outcome.clone());
         outcome
     }

@@ -112,7 +112,7 @@ fn failed_preparation_shows_the_answer_without_secrets_and_cleans_up() {
 fn try_shows_each_request_once_and_cleans_up() {
     let ((server, rooms), home) = (chat(1), Home::new());
     let rest = "steady_state: {success: 10%, rate: 10%}\n\
-                faults: [{at: 1s, for: 1s, inject: {command: {inject: [touch, injected], heal: ['true']}}}]\n";
+                faults: [{at: 1s, for: 1s, inject: {command: {inject: [touch, injected], prove: ['true'], heal: ['true']}}}]\n";
     let text =
         scenario(&server.url(), "set", OPTIONS, "[lost-writes]").replace("duration: 2s\n", rest);
     home.write("s.yaml", &text);

@@ -30,6 +30,9 @@ pub(crate) enum NodeError {
             {code})"))
     )]
     Down { exit_code: Option<i64>, log: String },
+    /// Holds the exit code and the end of the log.
+    #[error("{0}")]
+    StartFailed(String),
     #[error("its health check does not pass; the end of its log:{log}")]
     Unhealthy { log: String },
     #[error(

@@ -211,11 +211,16 @@ pub(crate) fn all() -> Vec<Finding> {
     missed.traffic.add(Idle(sample(0, &[])));
     let elsewhere =
         [(route("n1", "10.0.0.9"), 5), (route("clients", "n2"), 5), (route("n2", "n3"), 5)];
+    let mut unused = run(&[], &[]);
+    unused.record.operations.iter_mut().for_each(|operation| operation.node = None);
+    unused.traffic.required.names.push("a".into());
+    unused.traffic.required.place = "s.yaml:7".into();
     let runs = [
         run(&["n2"], &[(route("n1", "n2"), 50)]),
         run(&["n2"], &[(route("n1", "n2").bypassing(), 5)]),
         run(&["n2", "n3"], &elsewhere),
         missed,
+        unused,
     ];
     runs.iter().map(|run| judge(run, true).unwrap()).collect()
 }
@@ -228,5 +233,6 @@ fn findings_are_described() {
     fault-bypassed: fault 1: kill n1: n1 reached n2 directly at its port 80, and not through the proxy that has the fault; give n1 the address `{nodes.n2.PORT}`, or let n2 announce `{address.PORT}`
     no-traffic: fault 1: kill n1: the group a never used these links, and talked only with 10.0.0.9:80; cut a link that is in use, or, if its traffic passes another process or container, make that a node
     load-missed-nodes: the load caused no traffic at any node, so it went to another system; correct `url`, or remove it
+    load-missed-group: the load does not use a, so the drill cannot pass; change the request at s.yaml:7 to one that needs a, or remove a from `reaches`
     ");
 }

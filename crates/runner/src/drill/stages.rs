@@ -363,6 +363,7 @@ impl Drill {
             self.read_nodes(driver, book).await;
             flaw
         };
+        let read = wait::announce("the final reads".into(), read);
         self.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
     }
 

@@ -20,14 +20,14 @@ pub(super) enum Password {
     Elsewhere(&'static str),
 }
 
-/// The signs of one kind of database. Spaces separate the words of a list.
+/// The signs of one kind of database.
 struct Kind {
     client: &'static str,
     /// The port of clients, and then others that such a server may have.
     ports: &'static [u16],
-    programs: &'static str,
+    programs: &'static [&'static str],
     /// The programs of health checks.
-    checks: &'static str,
+    checks: &'static [&'static str],
     /// Words in the names of images, and in the schemes of URLs.
     names: &'static str,
 }
@@ -36,29 +36,29 @@ const KINDS: [Kind; 4] = [
     Kind {
         client: "postgres",
         ports: &[5432, 8008],
-        programs: "postgres patroni",
-        checks: "pg_isready psql",
+        programs: &["postgres", "patroni"],
+        checks: &["pg_isready", "psql"],
         names: "postgres postgresql patroni spilo postgis timescaledb pgvector",
     },
     Kind {
         client: "mysql",
         ports: &[3306, 33060, 4567],
-        programs: "mysqld mariadbd mysqld_safe",
-        checks: "mysqladmin mariadb-admin mysql mariadb",
+        programs: &["mysqld", "mariadbd", "mysqld_safe"],
+        checks: &["mysqladmin", "mariadb-admin", "mysql", "mariadb"],
         names: "mysql mariadb percona",
     },
     Kind {
         client: "redis",
         ports: &[6379, 16379],
-        programs: "redis-server valkey-server",
-        checks: "redis-cli valkey-cli",
+        programs: &["redis-server", "valkey-server"],
+        checks: &["redis-cli", "valkey-cli"],
         names: "redis valkey",
     },
     Kind {
         client: "etcd",
         ports: &[2379, 2380],
-        programs: "etcd",
-        checks: "etcdctl",
+        programs: &["etcd"],
+        checks: &["etcdctl"],
         names: "etcd",
     },
 ];
@@ -99,14 +99,14 @@ impl Component {
             self.calls(other) && words(&self.health_check).any(|word| word == other.name)
         });
         let is_checked = |kind: &Kind| {
-            !checks_other && words(&self.health_check).any(|word| is_listed(word, kind.checks))
+            !checks_other && words(&self.health_check).any(|word| kind.checks.contains(&word))
         };
         let has_only_its_ports = |kind: &Kind| {
             self.ports.iter().all(|port| kind.ports.contains(port) || Some(*port) == stated)
         };
         // The strongest sign first.
         let signs: [&dyn Fn(&Kind) -> bool; 5] = [
-            &|kind| is_listed(program, kind.programs),
+            &|kind| kind.programs.contains(&program),
             &|kind| called_as(kind).is_some(),
             &|kind| is_checked(kind) && has_only_its_ports(kind),
             &|kind| self.ports.contains(&kind.ports[0]),
