@@ -44,8 +44,7 @@ pub fn claim(subject: &str, kind: &str) -> bool {
     }
 }
 
-/// Prints lines together. By convention, `>` marks what was sent, `<` what arrived, and `=` what firedrill took from
-/// it.
+/// Prints lines together. By convention, `>` marks a request, `<` its answer, and `=` a value taken from that.
 pub fn print(lines: impl IntoIterator<Item = String>) {
     let lines = lines.into_iter().map(|line| {
         let line = scrub(&line).replace(char::is_control, " ");
@@ -61,7 +60,11 @@ pub fn print(lines: impl IntoIterator<Item = String>) {
 /// Prints a text after its subject, unless one that differs only in numbers and IDs was printed.
 pub fn show(subject: &str, text: impl FnOnce() -> String) {
     let Some(text) = is_on().then(text) else { return };
-    let words = text.split(|c| !is_word(c)).filter(|word| !word.contains(char::is_numeric));
+    let is_id = |word: &&str| {
+        word.contains(char::is_numeric)
+            || word.contains(char::is_lowercase) && word.matches(char::is_uppercase).count() > 2
+    };
+    let words = text.split(|c| !is_word(c)).filter(|word| !is_id(word));
     let kind = String::from_iter(BTreeSet::from_iter(words));
     // Engine.IO has frames that are only numbers.
     if claim(subject, if kind.is_empty() { &text } else { &kind }) {

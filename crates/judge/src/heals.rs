@@ -25,7 +25,7 @@ const NEVER: Time = Time(u64::MAX);
 
 /// The first time at which service could return through the heal of a fault. `None`: at once.
 ///
-/// `nodes` are those that the fault changes, and `links` the ends of its links; a peer is `None` if it is no node.
+/// `nodes` are those that the fault changes, and `links` the ends of its links; a peer is `None` if it is not a node.
 /// `runs_at` returns when a node runs, at the heal or after it.
 pub fn heal_takes_effect<'a, T: Ord>(
     fault: &str,

@@ -44,8 +44,7 @@ pub(crate) fn load(scenario: &mut Scenario, file: &Path) -> Result<(), InvalidSc
         let (next_to, here) = (file.with_file_name(&check.baseline), Path::new(&check.baseline));
         let path = if !next_to.exists() && here.exists() { here } else { &next_to };
         let baseline = read(path).map_err(|error| {
-            let help =
-                format!("write it with `firedrill baseline RUN... -o {}`", quote_path(&path));
+            let help = format!("write it with `firedrill baseline RUN... -o {}`", quote_path(path));
             let error = sources.diagnose(place, error.to_string(), Some(help));
             InvalidScenario::from_diagnostics(file, &[error])
         })?;

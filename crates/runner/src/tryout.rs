@@ -158,10 +158,11 @@ impl Tryout<'_> {
         subscriber: Subscriber,
         commands: &mut Commands,
     ) -> Result<Findings, Abort> {
-        // With a new name, the clients get new data.
         let paths = folder::create(prepared, &self.paths.folder, &self.paths.binary)
             .map_err(Abort::failed)?;
-        let paths = RunPaths { data: self.paths.data.clone(), ..paths };
+        // With a new name, the clients get new data.
+        let run = crate::journal::attempt_of(&self.paths.run);
+        let paths = RunPaths { run, data: self.paths.data.clone(), ..paths };
         let mut options =
             assemble::options_with(prepared, &paths, self.host.book()).map_err(Abort::failed)?;
         shorten(&mut options, prepared);

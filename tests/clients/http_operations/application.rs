@@ -158,3 +158,17 @@ fn try_keeps_the_system_until_the_target_changes() {
     assert_eq!((home.read("ends").lines().count(), rooms.lock().unwrap().len()), (2, 0));
     home.assert_nothing_left();
 }
+
+#[test]
+fn killed_try_is_healed() {
+    let ((server, _), home) = (chat(1), Home::new());
+    let text = scenario(&server.url(), "set", OPTIONS, "[lost-writes]")
+        + "teardown: [{run: [sh, -c, 'echo >>ends']}]\n";
+    home.write("s.yaml", &text);
+    let mut watch = home.start("try s.yaml --watch");
+    watch.wait_for("to try again");
+    home.kill_all(watch);
+    home.run("heal").expect(0, &[]);
+    assert_eq!(home.read("ends").lines().count(), 1);
+    home.assert_nothing_left();
+}

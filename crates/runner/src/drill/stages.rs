@@ -149,7 +149,13 @@ impl Drill {
         let recovered = try_join_all(waits).await;
         let read = async {
             // The subscribers have read all messages.
-            let summary = loaded?.filter(|_| self.options.messaging.is_none());
+            let mut summary = loaded?.filter(|_| self.options.messaging.is_none());
+            if let Some(engine::Summary { final_calls, .. }) =
+                summary.as_mut().filter(|_| self.is_tryout)
+            {
+                // One read is enough, but all queues are emptied.
+                final_calls.dedup_by(|later, _| later.is_read());
+            }
             recovered?;
             OptionFuture::from(summary.map(|s| self.final_reads(&systems.workload, s)))
                 .await

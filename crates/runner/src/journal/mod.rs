@@ -68,8 +68,15 @@ pub enum Undo {
     Platform(PlatformChange),
 }
 
+/// A new name for an attempt of `firedrill try`. It has no slash, because clients put it into paths.
+pub(crate) fn attempt_of(run: &str) -> String {
+    format!("{run}-try{}", rand::random::<u16>())
+}
+
 fn run_of_mark(mark: &str) -> &str {
-    mark.split_once('/').map_or(mark, |(run, _)| run)
+    let name = mark.split_once('/').map_or(mark, |(name, _)| name);
+    let attempt = name.rsplit_once("-try").filter(|(_, number)| number.parse::<u16>().is_ok());
+    attempt.map_or(name, |(run, _)| run)
 }
 
 impl From<Restore> for Undo {
