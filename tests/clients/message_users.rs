@@ -53,7 +53,7 @@ fn history_shows_losses_and_fills_gaps() {
     let home = Home::new();
     let wrong = POLL.replace("gap:", &HISTORY.replace(".text", ".room"));
     home.write("s.yaml", &scenario("correct", &wrong, DELIVERY));
-    home.run("run s.yaml").expect(3, &["`history`", "is not in the answer"]);
+    home.run("run s.yaml").expect(3, &["`history`", "which is at `$[*].text`"]);
 }
 
 #[test]
