@@ -206,7 +206,7 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
         groups.iter().any(|g| !g.is_database() && !g.databases(groups).is_empty());
     let candidates = groups.iter().filter(|group| !group.is_database()).filter_map(|group| {
         let one = group.components.first()?;
-        // A project without anything else may be the monitoring itself. One that is built is no standard tool.
+        // A project without anything else may be the monitoring itself. One that is built is not a standard tool.
         let is_tool = one.is_for_operators()
             && !one.image.is_empty()
             && groups.iter().any(|group| group.database.is_some());
