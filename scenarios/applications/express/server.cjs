@@ -1,0 +1,31 @@
+// Lists of notes, with Express and node-postgres.
+//
+//     server.cjs HOST:PORT DATABASE-HOST:PORT
+//
+// DEFECT=no-pool-handler: the process ends when the database closes an idle connection.
+// DEFECT=abrupt-stop: SIGTERM ends the process before it has answered its requests.
+const { setTimeout } = require("node:timers/promises");
+const express = require("express");
+const { Pool } = require("pg");
+
+const [host, port] = process.argv[2].split(":");
+const pool = new Pool({ connectionString: `postgresql://postgres@${process.argv[3]}` });
+if (process.env.DEFECT !== "no-pool-handler") {
+  pool.on("error", (error) => console.error(`idle connection: ${error.message}`));
+}
+
+const app = express().use(express.json());
+app.post("/lists/:list", async (request, response) => {
+  await setTimeout(200); // the application's work
+  await pool.query("insert into notes values ($1, $2)", [request.params.list, request.body.text]);
+  response.sendStatus(201);
+});
+app.get("/lists/:list", async (request, response) => {
+  const { rows } = await pool.query("select text from notes where list = $1", [request.params.list]);
+  response.json(rows);
+});
+
+const server = app.listen(Number(port), host);
+if (process.env.DEFECT !== "abrupt-stop") {
+  process.on("SIGTERM", () => server.close(() => pool.end()));
+}

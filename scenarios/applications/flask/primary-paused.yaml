@@ -1,0 +1,49 @@
+# yaml-language-server: $schema=../../scenario.schema.json
+#
+# The Redis primary of a Flask application hangs for longer than the client's timeout, but too briefly for a failover.
+# Afterwards it runs the commands that it has received meanwhile.
+#
+# Needs Redis with Sentinel, and Python. Run it from the root of the repository:
+#
+#   python3 -m venv target/venv && . target/venv/bin/activate && pip install flask redis
+#   firedrill run scenarios/applications/flask/primary-paused.yaml
+#
+# If redis-py repeats its writes, notes are stored twice, and the drill fails: --set target.local.env.RETRIES=30
+name: primary-paused
+description: No note is lost or stored twice when Redis hangs.
+labels: {system: flask}
+
+requires: [python3, redis-server, redis-sentinel]
+
+target:
+  local:
+    env: {RETRIES: "0"}
+    groups:
+      api: {command: [python3, scenarios/applications/flask/app.py, "{listen.client}", "{peers.sentinel}"]}
+      redis:
+        count: 2
+        ports: [redis]
+        command: [scenarios/applications/flask/redis, server, "{data}", "{listen.redis}", "{address.redis}",
+                  "{nodes.redis1.redis}"]
+      sentinel:
+        count: 3
+        ports: [sentinel]
+        command: [scenarios/applications/flask/redis, sentinel, "{data}", "{listen.sentinel}", "{address.sentinel}",
+                  "{nodes.redis1.redis}"]
+
+workload:
+  model: set
+  rate: 20/s
+  keys: 5
+  timeout: 5s
+  client:
+    http:
+      operations:
+        insert: {post: "/lists/{key}", json: {text: "{value}"}}
+        elements: {get: "/lists/{key}", values: "$[*]"}
+
+faults:
+  - {at: 5s, for: 1500ms, inject: {pause: {nodes: redis1}}}
+  - {at: 10s, for: 1500ms, inject: {pause: {nodes: redis1}}}
+
+checks: [set, lost-writes]

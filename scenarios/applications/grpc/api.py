@@ -1,0 +1,36 @@
+"""An HTTP API that calls its gRPC servers in turn, and keeps a few streams open.
+
+    api.py HOST:PORT SERVER,SERVER
+"""
+
+import contextlib
+import sys
+import threading
+import time
+
+import grpc
+from flask import Flask
+
+options = [("grpc.lb_policy_name", "round_robin"), ("grpc.default_authority", "users")]
+channel = grpc.insecure_channel(f"ipv4:{sys.argv[2]}", options)
+app = Flask(__name__)
+
+
+@app.get("/")
+def show_user() -> bytes:
+    user: bytes = channel.unary_unary("/Users/Get")(b"user", timeout=2)
+    return user
+
+
+def watch_users() -> None:
+    while True:
+        time.sleep(3)
+        with contextlib.suppress(grpc.RpcError):
+            list(channel.unary_stream("/Users/Watch")(b""))
+
+
+for _ in range(4):
+    threading.Thread(target=watch_users, daemon=True).start()
+grpc.channel_ready_future(channel).result()
+host, port = sys.argv[1].split(":")
+app.run(host, int(port))
