@@ -29,12 +29,13 @@ workload:
         elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 faults:
   - {at: 10s, for: 35s, inject: {kill: {nodes: db/leader}}}
-  # The primary also loses etcd. Patroni would keep one that only the API servers cannot reach.
-  - {at: 65s, for: 35s, inject: {partition: {isolate: db/leader}}}
+  # Without etcd, the primary steps down. Patroni would keep one that only the API servers cannot reach.
+  - {at: 65s, for: 35s, inject: {partition: {halves: [db/leader, etcd/all]}}}
 checks:
   - lost-writes
   - recovery: {within: 30s}
   - redundancy: {group: db, within: 60s}
+recover: 20s
 
 targets:
   - kubernetes:
