@@ -18,7 +18,9 @@ target:
   local:
     groups:
       api: {command: [node, scenarios/applications/bullmq/notes.cjs, api, "{peers.redis}", "{listen.client}"]}
-      worker: {ports: [], command: [node, scenarios/applications/bullmq/notes.cjs, worker, "{peers.redis}"]}
+      worker:
+        ports: [health]
+        command: [node, scenarios/applications/bullmq/notes.cjs, worker, "{peers.redis}", "{listen.health}"]
       redis:
         ports: [redis]
         command: [redis-server, --bind, "{listen.redis.host}", --port, "{listen.redis.port}", --dir, "{data}"]
