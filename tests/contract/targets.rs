@@ -104,12 +104,19 @@ pub fn process() -> TestTarget {
     }
 }
 
+/// The option of `docker run` with which clients reach a node of an engine on another host.
+pub fn published() -> &'static str {
+    let is_remote = std::env::var("DOCKER_HOST").is_ok_and(|host| !host.starts_with("unix:"));
+    if is_remote { "--publish 7000" } else { "" }
+}
+
 /// The embedded store as containers that Docker restarts.
 pub fn container() -> Option<TestTarget> {
     if !engine() {
         return None;
     }
-    let containers = Arc::new(Running(Nodes::running("--restart always")));
+    let containers =
+        Arc::new(Running(Nodes::running(&format!("--restart always {}", published()))));
     let (run, nodes) = (run(), ["n1", "n2", "n3"].map(NodeId::new));
     let project = containers.0.network().trim_end_matches("_members").to_string();
     let options = docker::Options {
