@@ -1,21 +1,28 @@
 # Common development tasks. `make` lists them.
 .DEFAULT_GOAL := help
-.PHONY: help drill test test-docker test-kubernetes test-long lint check bench dist schema
+.PHONY: help drill test test-local test-docker test-kubernetes test-long reference lint check bench dist schema
 
 CARGO ?= cargo
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# A single drill needs no optimised store.
 drill: ## run a drill: five nodes in three datacenters lose the leader's datacenter
-	$(CARGO) run --locked --package firedrill --profile drill --no-default-features -- run scenarios/leader-datacenter-loss.yaml
+	CARGO_INCREMENTAL=0 $(CARGO) run --locked --package firedrill --no-default-features \
+		--config profile.dev.package.firedrill-store.opt-level=0 -- run scenarios/leader-datacenter-loss.yaml
 
 # The tiers of the tests: see docs/development.md. ARGS passes options or a filter to nextest.
 TEST = CARGO="$(CARGO)" .ci/test
+PART_logic = not package(=firedrill) | test(/^(figures|simulator)::/)
+PART_accuracy = binary(=accuracy) - ($(PART_logic))
 
-test: ## run the tests that need neither Docker nor Kubernetes
+test: ## test the logic, and run a dozen short drills; needs neither root nor a server
 	$(if $(ARGS),,$(CARGO) test --locked --doc)
 	$(TEST) default $(ARGS)
+
+test-local: ## test clients, agents and local nodes with real servers and the kernel
+	$(TEST) local $(ARGS)
 
 test-docker: ## run the tests of the Docker target
 	$(TEST) docker $(ARGS)
@@ -23,8 +30,15 @@ test-docker: ## run the tests of the Docker target
 test-kubernetes: ## run the tests of the Kubernetes target
 	$(TEST) kubernetes $(ARGS)
 
-test-long: ## run the repetitions, matrices, heavy servers and guests, and the property tests with a new seed
-	$(TEST) long $(ARGS)
+test-long: ## run the other tests; PART is one of logic, accuracy, agent, cli, clients, contract, local, docker, kubernetes
+	$(TEST) long $(if $(PART),--filterset '$(or $(PART_$(PART)),binary(=$(PART)))') $(ARGS)
+
+reference: ## score the verdicts on real systems; BUSY=1 keeps the machine busy, ARGS=--help shows the options
+	$(CARGO) build --locked --release --package firedrill
+	.ci/python install
+	.ci/javascript install
+	FIREDRILL_TEST_BINARY="$(CURDIR)/target/$$(rustc --print host-tuple)/release/firedrill" \
+		$(CARGO) run --locked --bin firedrill-reference -- $(if $(filter 1,$(BUSY)),--busy) $(ARGS)
 
 lint: ## check formatting, lints, the types of Python and JavaScript, licences and advisories
 	$(CARGO) fmt --all --check

@@ -12,11 +12,16 @@ concurrency:
   group: nightly
 
 jobs:
-  # The long tier of the tests. It needs the same runner as the job `all` in ci.yml.
+  # The long tier of the tests, and the reference drills. They need the same runner as the job `all` in ci.yml.
   long:
+    strategy:
+      fail-fast: false
+      max-parallel: 1
+      matrix:
+        tier: [long, reference]
     if: vars.CI_RUNNER != ''
     runs-on: ${{ vars.CI_RUNNER }}
-    timeout-minutes: 240
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v4
         with:
@@ -30,4 +35,4 @@ jobs:
             ~/.cache/go-build
             ~/.cache/firedrill-ci
           key: all-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', '**/go.sum') }}
-      - run: .ci/run long
+      - run: .ci/run ${{ matrix.tier }}

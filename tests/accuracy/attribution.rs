@@ -28,40 +28,6 @@ http.server.ThreadingHTTPServer.request_queue_size = 1000
 http.server.ThreadingHTTPServer((host, int(port)), Service).serve_forever()
 "#;
 
-#[cfg(feature = "http")]
-#[test]
-fn recovery_does_not_pass_while_a_rare_request_is_down() {
-    let home = Home::new();
-    let (service, down) = (home.write("service.py", SERVICE), home.path("down"));
-    let (service, down) = (service.display(), down.display());
-    let scenario = format!(
-        "name: rare
-target:
-  local: {{nodes: {{a: dc1}}, ports: [client], command: [python3, {service}, '{{listen.client}}', {down}]}}
-workload:
-  client: {{http: {{requests: [{{get: /, weight: 999}}, {{post: /}}]}}}}
-  model: requests
-  rate: 20/s
-  timeout: 10s
-steady_state: {{window: 900ms, success: 50%, rate: 10%}}
-faults:
-  - at: 1s
-    for: 3s
-    inject: {{command: {{inject: [touch, {down}], prove: [test, -e, {down}], heal: [rm, -f, {down}]}}}}
-duration: 6s
-checks: [{{recovery: {{within: 2s}}}}]
-"
-    );
-    home.write("s.yaml", &scenario);
-    let output = home.run("run s.yaml --yes --json j.json");
-    assert!(matches!(output.code, Some(1 | 3)), "{output:?}");
-    let recovery = case(&home, "recovery");
-    assert_ne!(recovery["status"], "pass", "{recovery}");
-    // On a busy machine the other request may be late, too.
-    let is_named = recovery["summary"].as_str().unwrap().contains("request 2 of the mix");
-    assert!(is_named || recovery["code"] != "too-uncertain", "{recovery}");
-}
-
 /// Writes a drill of 3 s without faults. Its client runs `setup`, and then `answer` for each question `$line` with the
 /// ID `$i`.
 fn exec_drill(setup: &str, answer: &str, workload: &str, check: &str) -> Home {
@@ -90,37 +56,74 @@ checks: [{check}]
 const PAGE: &str = r#"say '"ok":{"value":200}'"#;
 
 #[test]
-fn log_without_an_acknowledged_append_is_inconclusive() {
-    let answer =
-        r#"case "$line" in *read-log*) say '"ok":{"messages":[]}' ;; *) say '"ok":"done"' ;; esac"#;
-    let home = exec_drill(":", answer, "model: log, rate: 20/s, workers: 3", "log");
-    home.run("run s.yaml --json j.json").expect(3, &[]);
-    assert_eq!(case(&home, "log")["code"], "no-success");
-}
-
-#[test]
-fn slow_start_of_clients_is_not_charged_to_the_system() {
-    // Each child is retired at its second call.
-    let answer = format!(r#"if [ $i = 2 ]; then say '"unknown":"reset"'; else {PAGE}; fi"#);
-    let check = "{availability: {at_least: 45%}}, {latency: {max: 1900ms}}";
-    let home = exec_drill("sleep 2", &answer, "model: requests, rate: 5/s, timeout: 1s", check);
-    home.run_until_conclusive(|| home.command("run s.yaml")).expect(0, &["PASS"]);
-    home.assert_nothing_left();
-}
-
-#[test]
-fn drops_of_a_slow_system_fail() {
-    let workload = "model: requests, rate: 20/s, workers: 2, timeout: 10s";
-    let check = "{availability: {at_least: 60%}}";
-    let home = exec_drill(":", &format!("sleep 1; {PAGE}"), workload, check);
-    home.run_until_conclusive(|| home.command("run s.yaml --json j.json")).expect(1, &[]);
-    assert_eq!(case(&home, "availability")["code"], "availability-too-low");
-}
-
-#[test]
 fn drops_of_a_saturated_runner_are_inconclusive() {
     let workload = "model: requests, rate: 200000/s, workers: 20, timeout: 10s";
     let home = exec_drill(":", PAGE, workload, "{availability: {at_least: 99%}}");
     home.run("run s.yaml --json j.json --set duration=1s").expect(3, &[]);
     assert_eq!(case(&home, "availability")["code"], "runner-busy");
+}
+
+mod long {
+    use super::*;
+
+    #[cfg(feature = "http")]
+    #[test]
+    fn recovery_does_not_pass_while_a_rare_request_is_down() {
+        let home = Home::new();
+        let (service, down) = (home.write("service.py", SERVICE), home.path("down"));
+        let (service, down) = (service.display(), down.display());
+        let scenario = format!(
+            "name: rare
+target:
+  local: {{nodes: {{a: dc1}}, ports: [client], command: [python3, {service}, '{{listen.client}}', {down}]}}
+workload:
+  client: {{http: {{requests: [{{get: /, weight: 999}}, {{post: /}}]}}}}
+  model: requests
+  rate: 20/s
+  timeout: 10s
+steady_state: {{window: 900ms, success: 50%, rate: 10%}}
+faults:
+  - at: 1s
+    for: 3s
+    inject: {{command: {{inject: [touch, {down}], prove: [test, -e, {down}], heal: [rm, -f, {down}]}}}}
+duration: 6s
+checks: [{{recovery: {{within: 2s}}}}]
+"
+        );
+        home.write("s.yaml", &scenario);
+        let output = home.run("run s.yaml --yes --json j.json");
+        assert!(matches!(output.code, Some(1 | 3)), "{output:?}");
+        let recovery = case(&home, "recovery");
+        assert_ne!(recovery["status"], "pass", "{recovery}");
+        // On a busy machine the other request may be late, too.
+        let is_named = recovery["summary"].as_str().unwrap().contains("request 2 of the mix");
+        assert!(is_named || recovery["code"] != "too-uncertain", "{recovery}");
+    }
+
+    #[test]
+    fn log_without_an_acknowledged_append_is_inconclusive() {
+        let answer = r#"case "$line" in *read-log*) say '"ok":{"messages":[]}' ;; *) say '"ok":"done"' ;; esac"#;
+        let home = exec_drill(":", answer, "model: log, rate: 20/s, workers: 3", "log");
+        home.run("run s.yaml --json j.json").expect(3, &[]);
+        assert_eq!(case(&home, "log")["code"], "no-success");
+    }
+
+    #[test]
+    fn slow_start_of_clients_is_not_charged_to_the_system() {
+        // Each child is retired at its second call.
+        let answer = format!(r#"if [ $i = 2 ]; then say '"unknown":"reset"'; else {PAGE}; fi"#);
+        let check = "{availability: {at_least: 45%}}, {latency: {max: 1900ms}}";
+        let home = exec_drill("sleep 2", &answer, "model: requests, rate: 5/s, timeout: 1s", check);
+        home.run_until_conclusive(|| home.command("run s.yaml")).expect(0, &["PASS"]);
+        home.assert_nothing_left();
+    }
+
+    #[test]
+    fn drops_of_a_slow_system_fail() {
+        let workload = "model: requests, rate: 20/s, workers: 2, timeout: 10s";
+        let check = "{availability: {at_least: 60%}}";
+        let home = exec_drill(":", &format!("sleep 1; {PAGE}"), workload, check);
+        home.run_until_conclusive(|| home.command("run s.yaml --json j.json")).expect(1, &[]);
+        assert_eq!(case(&home, "availability")["code"], "availability-too-low");
+    }
 }

@@ -70,39 +70,6 @@ fn redis_without_persistence_loses_writes() {
     output.expect(1, &["FAIL"]);
 }
 
-#[test]
-fn redis_that_syncs_each_write_loses_none() {
-    let command = format!("{REDIS} --appendonly yes --appendfsync always");
-    let (_, output) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
-    output.expect(0, &["PASS"]);
-}
-
-/// Requests to a dead server count as failed, so they must not explain a lost element.
-#[test]
-fn queue_without_persistence_loses_elements() {
-    let command = format!("{REDIS} --save \"\"");
-    let (_, output) = killed("redis", "redis", "queue", &command, ", queue");
-    let before = output.out.split_once(" unknown, ").unwrap().0;
-    let unknown: u64 = before.rsplit(' ').next().unwrap().parse().unwrap();
-    assert!(unknown < 10, "{}", output.out);
-    output.expect(1, &["FAIL"]);
-}
-
-#[test]
-fn postgresql_keeps_acknowledged_writes() {
-    let program = format!("exec {} \"$@\"", file("postgres.sh").display());
-    let (_, output) = killed("postgres", "postgres", "register", &program, ", linearizable");
-    output.expect(0, &["PASS"]);
-}
-
-#[test]
-fn etcd_keeps_acknowledged_writes() {
-    let command = "exec etcd --data-dir $2/db --listen-client-urls http://$1 --advertise-client-urls http://$1 \
-        --listen-peer-urls http://{listen.client.host}:0 --log-level error";
-    let (_, output) = killed("etcd", "etcd", "register", command, ", linearizable");
-    output.expect(0, &["PASS"]);
-}
-
 /// Runs the drill `s.yaml` and returns the outage in ms that the server has logged. The server answers or refuses each
 /// request at once. If requests time out nevertheless, the machine is too busy, and the drill is repeated.
 fn logged_outage(home: &Home) -> (RunOutput, f64) {
@@ -162,65 +129,6 @@ recover: 6s
     }
 }
 
-/// Three Redis servers with a Sentinel each. The drill finds the primary through the Sentinels and kills it.
-#[test]
-fn leader_is_found_through_sentinels() {
-    let home = Home::new();
-    let program = file("sentinel.sh").display().to_string();
-    let scenario = format!(
-        "name: truth
-target:
-  local:
-    nodes: {{r1: a, r2: b, r3: c}}
-    command: [{program}, '{{data}}', '{{listen.client.host}}', '{{listen.client.port}}', '{{listen.sentinel.port}}',
-      '{{address.client.host}}', '{{peers}}']
-    peers: '{{name}} {{address.client.host}} {{address.client.port}}'
-    ports: [client, sentinel]
-    ready: {{timeout: 80s}}
-workload: {{client: redis, model: register, rate: 50/s, workers: 20}}
-faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: leader}}}}}}]
-checks: [{{recovery: {{within: 60s, from: heal}}}}]
-recover: 6s
-"
-    );
-    home.write("s.yaml", &scenario);
-    home.run_with_retries("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
-}
-
-/// The user's commands stop the service, and start another process for it.
-#[test]
-fn command_may_stop_the_service_and_start_it_again() {
-    let home = Home::new();
-    home.write(
-        "service",
-        "read host port folder <address
-case $1 in
-down) ! redis-cli -h $host -p $port ping ;;
-stop) redis-cli -h $host -p $port shutdown; ;;
-start) redis-server --bind $host --port $port --dir $folder --appendonly yes --daemonize yes ;;
-esac
-",
-    );
-    let scenario = "name: truth
-target:
-  local:
-    nodes: {r: a}
-    command: [sh, -c, 'echo $* >address; exec redis-server --bind $1 --port $2 --dir $3 --appendonly yes', sh,
-      '{listen.client.host}', '{listen.client.port}', '{data}']
-    ports: [client]
-workload: {client: redis, model: set, rate: 50/s, workers: 20}
-faults:
-  - at: 4s
-    for: 1s
-    inject: {command: {inject: [sh, service, stop], prove: [sh, service, down], heal: [sh, service, start]}}
-teardown: [{run: [sh, -c, 'sh service stop || true']}]
-checks: [{recovery: {within: 60s, from: heal}}, set]
-recover: 4s
-";
-    home.write("s.yaml", scenario);
-    home.run_with_retries("run s.yaml").expect(0, &["r ended as intended: exit code 0", "PASS"]);
-}
-
 /// The clients' own timeout must not affect how fast they switch from a silent server to the other one.
 fn assert_fast_recovery(client_settings: &[&str]) {
     for settings in client_settings {
@@ -251,11 +159,6 @@ recover: 3s
     }
 }
 
-#[test]
-fn recovery_does_not_wait_for_the_client_timeout() {
-    assert_fast_recovery(&["timeout: 10s"]);
-}
-
 /// The service stays down after the heal. `recovers`: the test repairs it when the plan is complete.
 fn late_recovery(options: &str, recovers: bool) -> RunOutput {
     let home = Home::new();
@@ -280,16 +183,6 @@ faults: [{{at: 4s, for: 1s, inject: {{command: {{inject: [touch, down, fault], p
         std::fs::remove_file(home.path("down")).unwrap();
     }
     drill.end()
-}
-
-#[test]
-fn load_continues_until_service_recovers_or_the_limit_has_passed() {
-    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m, from: heal}}]", true);
-    output.expect(0, &["PASS", "recovery"]);
-    let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 6s}}]", false);
-    output.expect(1, &["FAIL", "allowed 6s"]);
-    let output = late_recovery("duration: 7s\nchecks: [{recovery: {within: 5m}}]", false);
-    output.expect(3, &["INCONCLUSIVE"]);
 }
 
 mod long {
@@ -334,5 +227,114 @@ recover: 12s
         home.write("s.yaml", &scenario);
         let output = witnessed(&home, "amqp");
         output.expect(0, &["PASS"]);
+    }
+
+    #[test]
+    fn redis_that_syncs_each_write_loses_none() {
+        let command = format!("{REDIS} --appendonly yes --appendfsync always");
+        let (_, output) = killed("redis", "redis", "register", &command, ", lost-writes: {max: 0}");
+        output.expect(0, &["PASS"]);
+    }
+
+    /// Requests to a dead server count as failed, so they must not explain a lost element.
+    #[test]
+    fn queue_without_persistence_loses_elements() {
+        let command = format!("{REDIS} --save \"\"");
+        let (_, output) = killed("redis", "redis", "queue", &command, ", queue");
+        let before = output.out.split_once(" unknown, ").unwrap().0;
+        let unknown: u64 = before.rsplit(' ').next().unwrap().parse().unwrap();
+        assert!(unknown < 10, "{}", output.out);
+        output.expect(1, &["FAIL"]);
+    }
+
+    #[test]
+    fn postgresql_keeps_acknowledged_writes() {
+        let program = format!("exec {} \"$@\"", file("postgres.sh").display());
+        let (_, output) = killed("postgres", "postgres", "register", &program, ", linearizable");
+        output.expect(0, &["PASS"]);
+    }
+
+    #[test]
+    fn etcd_keeps_acknowledged_writes() {
+        let command = "exec etcd --data-dir $2/db --listen-client-urls http://$1 --advertise-client-urls http://$1 \
+            --listen-peer-urls http://{listen.client.host}:0 --log-level error";
+        let (_, output) = killed("etcd", "etcd", "register", command, ", linearizable");
+        output.expect(0, &["PASS"]);
+    }
+
+    /// Three Redis servers with a Sentinel each. The drill finds the primary through the Sentinels and kills it.
+    #[test]
+    fn leader_is_found_through_sentinels() {
+        let home = Home::new();
+        let program = file("sentinel.sh").display().to_string();
+        let scenario = format!(
+            "name: truth
+target:
+  local:
+    nodes: {{r1: a, r2: b, r3: c}}
+    command: [{program}, '{{data}}', '{{listen.client.host}}', '{{listen.client.port}}', '{{listen.sentinel.port}}',
+      '{{address.client.host}}', '{{peers}}']
+    peers: '{{name}} {{address.client.host}} {{address.client.port}}'
+    ports: [client, sentinel]
+    ready: {{timeout: 80s}}
+workload: {{client: redis, model: register, rate: 50/s, workers: 20}}
+faults: [{{at: 4s, for: 1s, inject: {{kill: {{nodes: leader}}}}}}]
+checks: [{{recovery: {{within: 60s, from: heal}}}}]
+recover: 6s
+"
+        );
+        home.write("s.yaml", &scenario);
+        home.run_with_retries("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
+    }
+
+    /// The user's commands stop the service, and start another process for it.
+    #[test]
+    fn command_may_stop_the_service_and_start_it_again() {
+        let home = Home::new();
+        home.write(
+            "service",
+            "read host port folder <address
+case $1 in
+down) ! redis-cli -h $host -p $port ping ;;
+stop) redis-cli -h $host -p $port shutdown; ;;
+start) redis-server --bind $host --port $port --dir $folder --appendonly yes --daemonize yes ;;
+esac
+",
+        );
+        let scenario = "name: truth
+target:
+  local:
+    nodes: {r: a}
+    command: [sh, -c, 'echo $* >address; exec redis-server --bind $1 --port $2 --dir $3 --appendonly yes', sh,
+      '{listen.client.host}', '{listen.client.port}', '{data}']
+    ports: [client]
+workload: {client: redis, model: set, rate: 50/s, workers: 20}
+faults:
+  - at: 4s
+    for: 1s
+    inject: {command: {inject: [sh, service, stop], prove: [sh, service, down], heal: [sh, service, start]}}
+teardown: [{run: [sh, -c, 'sh service stop || true']}]
+checks: [{recovery: {within: 60s, from: heal}}, set]
+recover: 4s
+";
+        home.write("s.yaml", scenario);
+        home.run_with_retries("run s.yaml")
+            .expect(0, &["r ended as intended: exit code 0", "PASS"]);
+    }
+
+    #[test]
+    fn recovery_does_not_wait_for_the_client_timeout() {
+        assert_fast_recovery(&["timeout: 10s"]);
+    }
+
+    #[test]
+    fn load_continues_until_service_recovers_or_the_limit_has_passed() {
+        let output =
+            late_recovery("recover: 2s\nchecks: [{recovery: {within: 5m, from: heal}}]", true);
+        output.expect(0, &["PASS", "recovery"]);
+        let output = late_recovery("recover: 2s\nchecks: [{recovery: {within: 6s}}]", false);
+        output.expect(1, &["FAIL", "allowed 6s"]);
+        let output = late_recovery("duration: 7s\nchecks: [{recovery: {within: 5m}}]", false);
+        output.expect(3, &["INCONCLUSIVE"]);
     }
 }

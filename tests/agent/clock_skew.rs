@@ -183,28 +183,6 @@ fn forked_children_are_renewed_and_expire_and_exec_is_followed() {
 }
 
 #[test]
-fn short_lived_processes_are_not_reported_as_refused() {
-    if !is_supported() {
-        return;
-    }
-    let script = "while :; do /bin/true; (exec /bin/true) & wait; done";
-    let (shell, skewer) =
-        (Subject::start("come and go", "sh", &["-c", script]), skewer("come and go"));
-    let (started_at, mut most, mut rounds) = (Instant::now(), 0, 0);
-    while rounds < 400 || most < 2 && started_at.elapsed() < WAIT_TIMEOUT {
-        let held = skewer.hold(skew("+1h"), LONG).unwrap();
-        assert_eq!(held.refused, [], "the shell, or a child of its");
-        (most, rounds) = (most.max(held.skewed), rounds + 1);
-        skewer.measure().unwrap();
-    }
-    assert!(most > 1, "no child was ever met");
-    kill_process(Pid::from_raw(shell.pid() as i32).unwrap(), Signal::STOP).unwrap();
-    // Stopped processes are released as well, and exited ones are ignored.
-    let released = skewer.release(WAIT_TIMEOUT).unwrap();
-    assert!(released.exact >= 1 && released.inert.is_empty(), "{released:?}");
-}
-
-#[test]
 fn vdso_changed_by_another_program_is_refused_and_left_alone() {
     if !is_supported() {
         return;
@@ -236,57 +214,6 @@ fn counted(lines: &[String], name: &str) -> Vec<u64> {
 }
 
 #[test]
-fn threads_reading_clocks_see_only_true_or_skewed_time() {
-    if !is_supported() {
-        return;
-    }
-    for (mark, linked) in [("hammer", &[][..]), ("static hammer", &["-static"][..])] {
-        let Some(program) = program(linked) else { return };
-        let (text, arguments) = ("+1h 123456789ns", ["hammer", "3600", "123456789"]);
-        let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
-        assert_eq!(subject.receive(), "hammering");
-        let before = vdso(subject.pid());
-        for round in 0..300_u32 {
-            hold(&skewer, text, LONG);
-            if round % 3 == 0 {
-                hold(&skewer, text, LONG); // renews the skew under load
-            }
-            std::thread::sleep(Duration::from_micros(u64::from(round % 7) * 300));
-            // In one of 20 rounds, the release waits until no thread runs in the stub, and removes the stub as well.
-            let timeout = Duration::from_millis(if round % 20 == 0 { 30 } else { 0 });
-            let released = skewer.release(timeout).unwrap();
-            assert!(released.failed.is_empty(), "{released:?}");
-            std::thread::sleep(Duration::from_micros(u64::from(round % 5) * 300));
-        }
-        // In stopped threads, the release can see the position of each thread. A thread that is stopped in the vDSO
-        // gets to run for a moment and has left it by a later stop. Then the original bytes can be restored.
-        let (pid, over) = (Pid::from_raw(subject.pid() as i32).unwrap(), AtomicBool::new(false));
-        let released = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                while !over.load(Ordering::Relaxed) {
-                    for (signal, ms) in [(Signal::STOP, 10), (Signal::CONT, 5)] {
-                        kill_process(pid, signal).unwrap();
-                        std::thread::sleep(Duration::from_millis(ms));
-                    }
-                }
-            });
-            let released = skewer.release(firedrill_testkit::WAIT_TIMEOUT);
-            over.store(true, Ordering::Relaxed);
-            released.unwrap()
-        });
-        assert!(released.inert.is_empty() && released.failed.is_empty(), "{released:?}");
-        assert_eq!(vdso(subject.pid()), before);
-        let lines = subject.end();
-        println!("{mark}: {}", lines.join("\n"));
-        assert_eq!(counted(&lines, "wrong"), [0; 4], "{lines:?}");
-        assert_eq!(counted(&lines, "monotonic_wrong"), [0; 4], "{lines:?}");
-        assert!(counted(&lines, "skewed").iter().all(|n| *n > 100), "no skew was seen: {lines:?}");
-        let (readings, skewed) = (counted(&lines, "readings"), counted(&lines, "skewed"));
-        assert!(readings.iter().zip(skewed).all(|(all, skewed)| *all > skewed), "{lines:?}");
-    }
-}
-
-#[test]
 fn reader_detects_an_unexpected_offset() {
     if !is_supported() {
         return;
@@ -300,38 +227,6 @@ fn reader_detects_an_unexpected_offset() {
     skewer.release(Duration::ZERO).unwrap();
     let lines = subject.end();
     assert!(counted(&lines, "wrong").iter().all(|n| *n > 0), "{lines:?}");
-}
-
-/// Without mutual exclusion, jumps to removed code crashed 82 of 300 processes. Each thread has its own skewer here.
-#[test]
-fn concurrent_hold_and_release_crash_no_process() {
-    let Some(program) = is_supported().then(|| program(&[])).flatten() else { return };
-    let (skewer, other) = (skewer("both"), skewer("both"));
-    for _ in 0..100 {
-        let mut subject = Subject::start("both", &program, &["ask"]);
-        subject.clocks("\n").are_off_by(0).unwrap(); // waits for the process to start
-        std::thread::scope(|scope| {
-            scope.spawn(|| (0..8).for_each(|_| hold(&other, "+1h", LONG)));
-            (0..8).for_each(|_| drop(skewer.release(WAIT_TIMEOUT).unwrap()));
-        });
-        release(&skewer);
-        subject.clocks("\n").are_off_by(0).unwrap(); // fails if the process has died
-    }
-}
-
-/// `entry` relies on this: the kernel copies eight bytes within a cache line with a single store.
-#[test]
-fn machine_word_is_written_atomically() {
-    if !is_supported() {
-        return;
-    }
-    let Some(program) = program(&[]) else { return };
-    let torn =
-        |at, size| counted(&Subject::start("word", &program, &["word", at, size]).end(), "torn")[0];
-    for at in ["16", "5", "28", "56"] {
-        assert_eq!(torn(at, "8"), 0, "at {at} of a cache line");
-    }
-    assert!(torn("16", "4") > 0, "this test does not see what is written in two halves");
 }
 
 #[test]
@@ -497,4 +392,120 @@ fn witness_measures_the_skew_and_its_cost() {
         "one process: reached in {:?}, renewed in {:?} (medians of 100)",
         patched[50], renewed[50]
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn short_lived_processes_are_not_reported_as_refused() {
+        if !is_supported() {
+            return;
+        }
+        let script = "while :; do /bin/true; (exec /bin/true) & wait; done";
+        let (shell, skewer) =
+            (Subject::start("come and go", "sh", &["-c", script]), skewer("come and go"));
+        let (started_at, mut most, mut rounds) = (Instant::now(), 0, 0);
+        while rounds < 400 || most < 2 && started_at.elapsed() < WAIT_TIMEOUT {
+            let held = skewer.hold(skew("+1h"), LONG).unwrap();
+            assert_eq!(held.refused, [], "the shell, or a child of its");
+            (most, rounds) = (most.max(held.skewed), rounds + 1);
+            skewer.measure().unwrap();
+        }
+        assert!(most > 1, "no child was ever met");
+        kill_process(Pid::from_raw(shell.pid() as i32).unwrap(), Signal::STOP).unwrap();
+        // Stopped processes are released as well, and exited ones are ignored.
+        let released = skewer.release(WAIT_TIMEOUT).unwrap();
+        assert!(released.exact >= 1 && released.inert.is_empty(), "{released:?}");
+    }
+
+    #[test]
+    fn threads_reading_clocks_see_only_true_or_skewed_time() {
+        if !is_supported() {
+            return;
+        }
+        for (mark, linked) in [("hammer", &[][..]), ("static hammer", &["-static"][..])] {
+            let Some(program) = program(linked) else { return };
+            let (text, arguments) = ("+1h 123456789ns", ["hammer", "3600", "123456789"]);
+            let (mut subject, skewer) = (Subject::start(mark, program, &arguments), skewer(mark));
+            assert_eq!(subject.receive(), "hammering");
+            let before = vdso(subject.pid());
+            for round in 0..300_u32 {
+                hold(&skewer, text, LONG);
+                if round % 3 == 0 {
+                    hold(&skewer, text, LONG); // renews the skew under load
+                }
+                std::thread::sleep(Duration::from_micros(u64::from(round % 7) * 300));
+                // In one of 20 rounds, the release waits until no thread runs in the stub, and removes the stub as
+                // well.
+                let timeout = Duration::from_millis(if round % 20 == 0 { 30 } else { 0 });
+                let released = skewer.release(timeout).unwrap();
+                assert!(released.failed.is_empty(), "{released:?}");
+                std::thread::sleep(Duration::from_micros(u64::from(round % 5) * 300));
+            }
+            // In stopped threads, the release can see the position of each thread. A thread that is stopped in the vDSO
+            // gets to run for a moment and has left it by a later stop. Then the original bytes can be restored.
+            let (pid, over) =
+                (Pid::from_raw(subject.pid() as i32).unwrap(), AtomicBool::new(false));
+            let released = std::thread::scope(|scope| {
+                scope.spawn(|| {
+                    while !over.load(Ordering::Relaxed) {
+                        for (signal, ms) in [(Signal::STOP, 10), (Signal::CONT, 5)] {
+                            kill_process(pid, signal).unwrap();
+                            std::thread::sleep(Duration::from_millis(ms));
+                        }
+                    }
+                });
+                let released = skewer.release(firedrill_testkit::WAIT_TIMEOUT);
+                over.store(true, Ordering::Relaxed);
+                released.unwrap()
+            });
+            assert!(released.inert.is_empty() && released.failed.is_empty(), "{released:?}");
+            assert_eq!(vdso(subject.pid()), before);
+            let lines = subject.end();
+            println!("{mark}: {}", lines.join("\n"));
+            assert_eq!(counted(&lines, "wrong"), [0; 4], "{lines:?}");
+            assert_eq!(counted(&lines, "monotonic_wrong"), [0; 4], "{lines:?}");
+            assert!(
+                counted(&lines, "skewed").iter().all(|n| *n > 100),
+                "no skew was seen: {lines:?}"
+            );
+            let (readings, skewed) = (counted(&lines, "readings"), counted(&lines, "skewed"));
+            assert!(readings.iter().zip(skewed).all(|(all, skewed)| *all > skewed), "{lines:?}");
+        }
+    }
+
+    /// Without mutual exclusion, jumps to removed code crashed 82 of 300 processes. Each thread has its own skewer
+    /// here.
+    #[test]
+    fn concurrent_hold_and_release_crash_no_process() {
+        let Some(program) = is_supported().then(|| program(&[])).flatten() else { return };
+        let (skewer, other) = (skewer("both"), skewer("both"));
+        for _ in 0..100 {
+            let mut subject = Subject::start("both", &program, &["ask"]);
+            subject.clocks("\n").are_off_by(0).unwrap(); // waits for the process to start
+            std::thread::scope(|scope| {
+                scope.spawn(|| (0..8).for_each(|_| hold(&other, "+1h", LONG)));
+                (0..8).for_each(|_| drop(skewer.release(WAIT_TIMEOUT).unwrap()));
+            });
+            release(&skewer);
+            subject.clocks("\n").are_off_by(0).unwrap(); // fails if the process has died
+        }
+    }
+
+    /// `entry` relies on this: the kernel copies eight bytes within a cache line with a single store.
+    #[test]
+    fn machine_word_is_written_atomically() {
+        if !is_supported() {
+            return;
+        }
+        let Some(program) = program(&[]) else { return };
+        let torn = |at, size| {
+            counted(&Subject::start("word", &program, &["word", at, size]).end(), "torn")[0]
+        };
+        for at in ["16", "5", "28", "56"] {
+            assert_eq!(torn(at, "8"), 0, "at {at} of a cache line");
+        }
+        assert!(torn("16", "4") > 0, "this test does not see what is written in two halves");
+    }
 }

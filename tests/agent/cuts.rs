@@ -134,39 +134,6 @@ fn foreign_firewall_rules_are_unchanged() {
 }
 
 #[test]
-fn loss_drops_the_requested_share() {
-    let Some(lab) = Lab::new() else { return };
-    let mut agent = lab.agent();
-    let (near, far) = lab.udp_pair(0);
-    let bursts = Link { correlation: Ratio::new(0.25), ..Link::default() };
-    for (way, kind) in [
-        (Direction::Out, Link::default()),
-        (Direction::In, Link::default()),
-        (Direction::Out, bursts),
-    ] {
-        if kind == bursts && matches!(agent.hello.shaping, Shaping::Nothing(_)) {
-            continue; // bursts need a shaper
-        }
-        let (from, to) = if way == Direction::Out { (&near, &far) } else { (&far, &near) };
-        agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(0.3), ..kind })]);
-        let arrived = (0..2000).filter(|_| {
-            from.send(b"x").unwrap();
-            to.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
-            to.receive(&mut [0; 8]).is_ok()
-        });
-        let arrived = arrived.count();
-        // Within twelve standard deviations.
-        assert!((1150..1650).contains(&arrived), "{arrived} of 2000 arrived, {way:?}");
-        agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(1.0), ..kind })]);
-        to.set_read_timeout(Some(SILENCE)).unwrap();
-        while to.receive(&mut [0; 8]).is_ok() {} // skip packets that were only late
-        assert!(!passes(from, to));
-        agent.hold(&[]);
-        wait_until_passes(from, to);
-    }
-}
-
-#[test]
 fn cut_applies_to_interfaces_added_later() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();
@@ -259,6 +226,43 @@ fn confined_node_reaches_only_the_allowed_addresses() {
             confine(allowed);
             wait_until_passes(&near, &far);
             wait_until_passes(&far, &near);
+        }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn loss_drops_the_requested_share() {
+        let Some(lab) = Lab::new() else { return };
+        let mut agent = lab.agent();
+        let (near, far) = lab.udp_pair(0);
+        let bursts = Link { correlation: Ratio::new(0.25), ..Link::default() };
+        for (way, kind) in [
+            (Direction::Out, Link::default()),
+            (Direction::In, Link::default()),
+            (Direction::Out, bursts),
+        ] {
+            if kind == bursts && matches!(agent.hello.shaping, Shaping::Nothing(_)) {
+                continue; // bursts need a shaper
+            }
+            let (from, to) = if way == Direction::Out { (&near, &far) } else { (&far, &near) };
+            agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(0.3), ..kind })]);
+            let arrived = (0..2000).filter(|_| {
+                from.send(b"x").unwrap();
+                to.set_read_timeout(Some(Duration::from_millis(20))).unwrap();
+                to.receive(&mut [0; 8]).is_ok()
+            });
+            let arrived = arrived.count();
+            // Within twelve standard deviations.
+            assert!((1150..1650).contains(&arrived), "{arrived} of 2000 arrived, {way:?}");
+            agent.hold(&[link(&FAR, way, Link { loss: Ratio::new(1.0), ..kind })]);
+            to.set_read_timeout(Some(SILENCE)).unwrap();
+            while to.receive(&mut [0; 8]).is_ok() {} // skip packets that were only late
+            assert!(!passes(from, to));
+            agent.hold(&[]);
+            wait_until_passes(from, to);
         }
     }
 }

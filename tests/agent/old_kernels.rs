@@ -12,15 +12,6 @@ use crate::namespaces::*;
 pub const WITHOUT_EGRESS: &str = "FIREDRILL_TESTS_WITHOUT_EGRESS";
 
 #[test]
-fn faults_work_without_the_hook_for_outgoing_frames() {
-    let mut tests = Command::new(std::env::current_exe().unwrap());
-    tests.args(["cuts::", "refusals::", "lifecycle::", "resolver::", "dns::"]);
-    let out = tests.env(WITHOUT_EGRESS, "true").output().unwrap();
-    let output = String::from_utf8_lossy(&out.stdout);
-    assert!(out.status.success(), "{output}{}", String::from_utf8_lossy(&out.stderr));
-}
-
-#[test]
 fn lost_packets_are_no_error_for_the_sender() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent_with(&["--without-egress"]);
@@ -63,4 +54,17 @@ fn kernel_without_owned_tables_is_recognized() {
     run(&format!("ip netns exec {} {binary} agent-shaping /tmp/shaping", lab.far));
     let output = std::fs::read_to_string("/tmp/shaping").unwrap();
     assert_eq!(serde_json::from_str::<Shaping>(&output).unwrap(), shaping);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn faults_work_without_the_hook_for_outgoing_frames() {
+        let mut tests = Command::new(std::env::current_exe().unwrap());
+        tests.args(["cuts::", "refusals::", "lifecycle::", "resolver::", "dns::"]);
+        let out = tests.env(WITHOUT_EGRESS, "true").output().unwrap();
+        let output = String::from_utf8_lossy(&out.stdout);
+        assert!(out.status.success(), "{output}{}", String::from_utf8_lossy(&out.stderr));
+    }
 }

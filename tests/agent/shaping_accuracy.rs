@@ -156,45 +156,6 @@ fn count_overtaking(
     is_in_time.then(|| 1 + order.windows(2).take_while(|pair| pair[0] < pair[1]).count())
 }
 
-#[test]
-fn duplication_corruption_and_reordering_are_as_requested() {
-    let Some((lab, mut agent)) = shaping() else { return };
-    let (near, far) = lab.udp_pair(0);
-    let count = 3000;
-    for correlation in [0.0, 0.5] {
-        let (requested, bursts) = (0.3, Ratio::new(correlation));
-        let share = Ratio::new(requested);
-        let kind = Link { latency: Span::millis(1), correlation: bursts, ..Link::default() };
-        agent.hold(&shaped(Link { duplicate: share, ..kind }));
-        let received = arrivals(&near, &far, count);
-        assert_eq!(received.len(), count as usize, "some are lost");
-        let twice = received.values().filter(|times| **times == 2).count();
-        assert_share(twice, count, requested, correlation, "duplicates");
-        agent.hold(&shaped(Link { corrupt: share, ..kind }));
-        // A flipped bit makes the checksum invalid, except for the few bits that no checksum covers.
-        let received = arrivals(&near, &far, count).len();
-        assert_share(count as usize - received, count, requested, correlation, "corruption");
-        // Few enough datagrams to be queued at once.
-        let count = 250;
-        // A busy machine may take too long to send them, so the latency grows.
-        let overtaking = [2, 8, 32].into_iter().find_map(|seconds| {
-            let latency = Span::secs(seconds);
-            agent.hold(&shaped(Link { reorder: share, latency, ..kind }));
-            count_overtaking(&near, &far, count, latency.0)
-        });
-        let overtaking = overtaking.expect("the datagrams were never sent within the latency");
-        assert_share(overtaking, count, requested, correlation, "overtaking");
-    }
-    // Loss and duplication are independent: a duplicate does not compensate for a loss.
-    let (loss, duplicate) = (Ratio::new(0.5), Ratio::new(0.5));
-    let latency = Span::millis(1);
-    agent.hold(&shaped(Link { loss, duplicate, latency, ..Link::default() }));
-    let received = arrivals(&near, &far, count);
-    assert_share(count as usize - received.len(), count, 0.5, 0.0, "loss beside duplicates");
-    let twice = received.values().filter(|times| **times == 2).count();
-    assert_share(twice, received.len() as u32, 0.5, 0.0, "duplicates beside loss");
-}
-
 /// Sends a stream over a link with this bandwidth limit, and returns its rate. Both are in Mbit/s.
 fn stream(lab: &Lab, agent: &mut Agent, mbit: u64) -> f64 {
     let bytes = if mbit == 1 { 200_000 } else { 1_500_000 };
@@ -261,5 +222,48 @@ fn bandwidth_limit_queues_250_ms_and_drops_the_rest() {
         );
         assert!(rate < mbit as f64 * 1.4, "{rate}");
         assert!(received > 40 && received < sent * 9 / 10, "{received}");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn duplication_corruption_and_reordering_are_as_requested() {
+        let Some((lab, mut agent)) = shaping() else { return };
+        let (near, far) = lab.udp_pair(0);
+        let count = 3000;
+        for correlation in [0.0, 0.5] {
+            let (requested, bursts) = (0.3, Ratio::new(correlation));
+            let share = Ratio::new(requested);
+            let kind = Link { latency: Span::millis(1), correlation: bursts, ..Link::default() };
+            agent.hold(&shaped(Link { duplicate: share, ..kind }));
+            let received = arrivals(&near, &far, count);
+            assert_eq!(received.len(), count as usize, "some are lost");
+            let twice = received.values().filter(|times| **times == 2).count();
+            assert_share(twice, count, requested, correlation, "duplicates");
+            agent.hold(&shaped(Link { corrupt: share, ..kind }));
+            // A flipped bit makes the checksum invalid, except for the few bits that no checksum covers.
+            let received = arrivals(&near, &far, count).len();
+            assert_share(count as usize - received, count, requested, correlation, "corruption");
+            // Few enough datagrams to be queued at once.
+            let count = 250;
+            // A busy machine may take too long to send them, so the latency grows.
+            let overtaking = [2, 8, 32].into_iter().find_map(|seconds| {
+                let latency = Span::secs(seconds);
+                agent.hold(&shaped(Link { reorder: share, latency, ..kind }));
+                count_overtaking(&near, &far, count, latency.0)
+            });
+            let overtaking = overtaking.expect("the datagrams were never sent within the latency");
+            assert_share(overtaking, count, requested, correlation, "overtaking");
+        }
+        // Loss and duplication are independent: a duplicate does not compensate for a loss.
+        let (loss, duplicate) = (Ratio::new(0.5), Ratio::new(0.5));
+        let latency = Span::millis(1);
+        agent.hold(&shaped(Link { loss, duplicate, latency, ..Link::default() }));
+        let received = arrivals(&near, &far, count);
+        assert_share(count as usize - received.len(), count, 0.5, 0.0, "loss beside duplicates");
+        let twice = received.values().filter(|times| **times == 2).count();
+        assert_share(twice, received.len() as u32, 0.5, 0.0, "duplicates beside loss");
     }
 }

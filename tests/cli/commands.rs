@@ -141,39 +141,6 @@ fn missing_required_program_skips_the_drill() {
 }
 
 #[test]
-fn several_scenarios_and_repeats_make_one_report() {
-    let home = home(SHORT);
-    home.write("more/b.yaml", &format!("{SHORT}requires: [no-such-program]\n"));
-    home.write("more/c.yaml", &SHORT.replace("name: short", "name: other"));
-    let output =
-        home.run_with_retries("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
-    output.expect(0, &["short", "other"]);
-    let junit = home.read("j.xml");
-    assert_eq!(junit.matches("<testsuite ").count(), 6, "{junit}");
-    let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
-    let runs = json["runs"].as_array().unwrap();
-    let seeds: Vec<_> = runs.iter().map(|r| r["seed"].as_u64()).collect();
-    assert_eq!((seeds[0], seeds[1]), (Some(7), Some(8)), "{seeds:?}");
-    assert_eq!((seeds[4], seeds[5]), (Some(7), Some(8)), "{seeds:?}");
-    // The same seed results in the same plan, byte for byte, and `plan` prints it.
-    let plan_of = |seed: u64| {
-        let mut plans: Vec<String> = home
-            .runs()
-            .iter()
-            .filter(|run| run.file_name().unwrap().to_string_lossy().starts_with("short-"))
-            .map(|run| fs::read_to_string(run.join("plan.json")).unwrap())
-            .collect();
-        plans.retain(|plan| plan.contains(&format!("\"seed\": {seed},")));
-        plans.pop().unwrap()
-    };
-    for seed in [7, 8] {
-        let plan = home.run(&format!("plan s.yaml --json --seed {seed}")).expect(0, &[]);
-        assert_eq!(plan.out.trim_end(), plan_of(seed).trim_end());
-    }
-    home.assert_nothing_left();
-}
-
-#[test]
 fn invalid_scenario_does_not_stop_the_others() {
     let home = home(SHORT);
     home.write("more/a.yaml", &SHORT.replace("rate:", "rat:"));
@@ -204,9 +171,14 @@ fn figures(report: &str) -> serde_json::Value {
 fn check_reproduces_the_verdict_of_a_run() {
     let home = home(SHORT);
     let set = "--set workload.rate=40/s --seed 3";
-    home.run_with_retries(&format!("run s.yaml {set} --json run.json")).expect(0, &["PASS  short"]);
+    let output = home.run_with_retries(&format!("run s.yaml {set} --json run.json --junit j.xml"));
+    let output = output.expect(0, &["PASS  short"]);
     let run = home.run_folder();
     let folder = run.display();
+    // Reports always have the figures of checks. The terminal has them on demand.
+    let figure = "lost-writes.acknowledged_writes";
+    assert!(!output.out.contains(figure) && home.read("j.xml").contains(figure), "{}", output.out);
+    home.run(&format!("check {folder} -v")).expect(0, &[figure]);
     let repeat = "firedrill run s.yaml --seed 3 --set workload.rate=40/s";
     home.run(&format!("check {folder} --json again.json")).expect(0, &["PASS  short", repeat]);
     assert_eq!(figures(&home.read("run.json")), figures(&home.read("again.json")));
@@ -225,17 +197,6 @@ fn check_reproduces_the_verdict_of_a_run() {
     let unwritable = "check h.jsonl.zst --scenario strict.yaml --junit strict.yaml/j.xml";
     home.run(unwritable).expect(1, &["FAIL  short", "cannot write strict.yaml/j.xml"]);
     home.run("heal --machine").expect(0, &["nothing to heal"]);
-}
-
-#[test]
-fn check_figures_are_printed_on_demand_and_always_in_reports() {
-    let home = home(SHORT);
-    let output = home.run_with_retries("run s.yaml --junit j.xml").expect(0, &[]);
-    assert!(!output.out.contains("lost-writes.acknowledged_writes"), "{}", output.out);
-    assert!(home.read("j.xml").contains("lost-writes.acknowledged_writes"));
-    let run = home.run_folder();
-    let check = format!("check {} -v", run.display());
-    home.run(&check).expect(0, &["lost-writes.acknowledged_writes"]);
 }
 
 /// Replaces the folder of the JUnit report with a file during the drill. The second scenario must not start.
@@ -257,38 +218,6 @@ fn with_a_report_that_becomes_unwritable(scenario: &str, code: i32, expected_tex
     assert_eq!(json["runs"].as_array().unwrap().len(), 2, "the other report is whole: {json:#}");
     assert_eq!(json["exit_code"], code, "{json:#}");
     home.assert_nothing_left();
-}
-
-#[test]
-fn unwritable_report_is_an_error_but_does_not_hide_the_verdict() {
-    with_a_report_that_becomes_unwritable(SHORT, 3, &[]);
-    let verdict = r#"{"verdict":"fail","summary":"two masters"}"#;
-    let command = format!("[sh, -c, 'cat > /dev/null; echo \"$0\"', '{verdict}']");
-    let fails = SHORT.replace("linearizable, ", &format!("{{exec: {{command: {command}}}}}, "));
-    with_a_report_that_becomes_unwritable(&fails, 1, &["FAIL  short"]);
-    let left = "teardown: [{run: [sh, -c, 'exit 7']}]\n";
-    with_a_report_that_becomes_unwritable(&(fails + left), 4, &["NOT RESTORED"]);
-}
-
-#[test]
-fn unconfirmed_custom_fault_is_inconclusive() {
-    let custom_fault = |prove: &str, heal: &str| {
-        with_faults(&format!(
-            "  - {{at: 1s, for: 1s, inject: {{command: {{inject: [touch, own], prove: {prove}, heal: {heal}}}}}}}\n"
-        ))
-    };
-    let home = home(&custom_fault("[test, -e, other]", "[rm, own]"));
-    let expected = ["fault 1 command: injected", "NOT PROVEN", "INCONCLUSIVE  short"];
-    home.run_with_retries("run s.yaml").expect(3, &expected);
-    assert!(!home.path("own").exists());
-    // This `heal` command does nothing, so `prove` still finds the fault active.
-    home.write("s.yaml", &custom_fault("[test, -e, own]", "['true']"));
-    home.run_with_retries("run s.yaml")
-        .expect(3, &["`test -e own` reports that the fault is still active"]);
-    fs::remove_file(home.path("own")).unwrap();
-    home.write("s.yaml", &custom_fault("[test, -e, own]", "[rm, own]"));
-    home.run_with_retries("run s.yaml -v")
-        .expect(0, &["`test -e own` reports that the fault has ended"]);
 }
 
 #[test]
@@ -314,32 +243,6 @@ fn no_fault_is_injected_without_a_steady_state() {
     let output = home.run(&format!("run s.yaml {set}")).expect(3, &expected).expect(3, &waits);
     assert!(!output.err.contains("injecting"), "{}", output.err);
     home.assert_nothing_left();
-}
-
-#[test]
-fn client_and_check_in_python_drill_the_store() {
-    let home = Home::new();
-    let scenarios = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    std::os::unix::fs::symlink(&scenarios, home.path("scenarios")).unwrap();
-    // The recovery time depends on the load of the machine.
-    let set = ["steady_state.success=20%", "steady_state.rate=10%", "checks.2.recovery.within=1m"];
-    let set: String = set.iter().map(|set| format!(" --set {set}")).collect();
-    let output = home.run_with_retries(&format!("run scenarios/exec{set}"));
-    output.expect(0, &["PASS  client-in-python", "reads returned a value that no client wrote"]);
-    home.assert_nothing_left();
-    // The same check detects a value that no client wrote.
-    let history = home.run_folder().join("history.jsonl.zst");
-    let record = firedrill::history::file::read(&history).unwrap();
-    let mut lines = vec![];
-    firedrill::history::file::write_lines(&record, &mut lines).unwrap();
-    let text = String::from_utf8(lines).unwrap();
-    let at = text.rfind(r#"{"ok":{"value":"#).unwrap();
-    let end = at + text[at..].find('}').unwrap();
-    let forged = format!("{}{}{}", &text[..at], r#"{"ok":{"value":987654321"#, &text[end..]);
-    home.write("forged.jsonl", &forged);
-    let expected = ["FAIL", "1 of ", "a value that no client wrote", "read 987654321 of key"];
-    home.run("check forged.jsonl --scenario scenarios/exec/client-in-python.yaml --allow-commands")
-        .expect(1, &expected);
 }
 
 #[test]
@@ -419,4 +322,103 @@ fn two_reports_cannot_share_a_file() {
     assert!(home.read("old") == "kept" && !home.path("new").exists() && home.runs().is_empty());
     home.run("run s.yaml --json r --metrics r").expect(2, &["are the same file"]);
     home.run("check none --junit /dev/null --json /dev/null").expect(2, &["none"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn several_scenarios_and_repeats_make_one_report() {
+        let home = home(SHORT);
+        home.write("more/b.yaml", &format!("{SHORT}requires: [no-such-program]\n"));
+        home.write("more/c.yaml", &SHORT.replace("name: short", "name: other"));
+        let output = home
+            .run_with_retries("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
+        output.expect(0, &["short", "other"]);
+        let junit = home.read("j.xml");
+        assert_eq!(junit.matches("<testsuite ").count(), 6, "{junit}");
+        let json: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
+        let runs = json["runs"].as_array().unwrap();
+        let seeds: Vec<_> = runs.iter().map(|r| r["seed"].as_u64()).collect();
+        assert_eq!((seeds[0], seeds[1]), (Some(7), Some(8)), "{seeds:?}");
+        assert_eq!((seeds[4], seeds[5]), (Some(7), Some(8)), "{seeds:?}");
+        // The same seed results in the same plan, byte for byte, and `plan` prints it.
+        let plan_of = |seed: u64| {
+            let mut plans: Vec<String> = home
+                .runs()
+                .iter()
+                .filter(|run| run.file_name().unwrap().to_string_lossy().starts_with("short-"))
+                .map(|run| fs::read_to_string(run.join("plan.json")).unwrap())
+                .collect();
+            plans.retain(|plan| plan.contains(&format!("\"seed\": {seed},")));
+            plans.pop().unwrap()
+        };
+        for seed in [7, 8] {
+            let plan = home.run(&format!("plan s.yaml --json --seed {seed}")).expect(0, &[]);
+            assert_eq!(plan.out.trim_end(), plan_of(seed).trim_end());
+        }
+        home.assert_nothing_left();
+    }
+
+    #[test]
+    fn unwritable_report_is_an_error_but_does_not_hide_the_verdict() {
+        with_a_report_that_becomes_unwritable(SHORT, 3, &[]);
+        let verdict = r#"{"verdict":"fail","summary":"two masters"}"#;
+        let command = format!("[sh, -c, 'cat > /dev/null; echo \"$0\"', '{verdict}']");
+        let fails = SHORT.replace("linearizable, ", &format!("{{exec: {{command: {command}}}}}, "));
+        with_a_report_that_becomes_unwritable(&fails, 1, &["FAIL  short"]);
+        let left = "teardown: [{run: [sh, -c, 'exit 7']}]\n";
+        with_a_report_that_becomes_unwritable(&(fails + left), 4, &["NOT RESTORED"]);
+    }
+
+    #[test]
+    fn unconfirmed_custom_fault_is_inconclusive() {
+        let custom_fault = |prove: &str, heal: &str| {
+            with_faults(&format!(
+                "  - {{at: 1s, for: 1s, inject: {{command: {{inject: [touch, own], prove: {prove}, heal: {heal}}}}}}}\n"
+            ))
+        };
+        let home = home(&custom_fault("[test, -e, other]", "[rm, own]"));
+        let expected = ["fault 1 command: injected", "NOT PROVEN", "INCONCLUSIVE  short"];
+        home.run_with_retries("run s.yaml").expect(3, &expected);
+        assert!(!home.path("own").exists());
+        // This `heal` command does nothing, so `prove` still finds the fault active.
+        home.write("s.yaml", &custom_fault("[test, -e, own]", "['true']"));
+        home.run_with_retries("run s.yaml")
+            .expect(3, &["`test -e own` reports that the fault is still active"]);
+        fs::remove_file(home.path("own")).unwrap();
+        home.write("s.yaml", &custom_fault("[test, -e, own]", "[rm, own]"));
+        home.run_with_retries("run s.yaml -v")
+            .expect(0, &["`test -e own` reports that the fault has ended"]);
+    }
+
+    #[test]
+    fn client_and_check_in_python_drill_the_store() {
+        let home = Home::new();
+        let scenarios = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+        std::os::unix::fs::symlink(&scenarios, home.path("scenarios")).unwrap();
+        // The recovery time depends on the load of the machine.
+        let set =
+            ["steady_state.success=20%", "steady_state.rate=10%", "checks.2.recovery.within=1m"];
+        let set: String = set.iter().map(|set| format!(" --set {set}")).collect();
+        let output = home.run_with_retries(&format!("run scenarios/exec{set}"));
+        output
+            .expect(0, &["PASS  client-in-python", "reads returned a value that no client wrote"]);
+        home.assert_nothing_left();
+        // The same check detects a value that no client wrote.
+        let history = home.run_folder().join("history.jsonl.zst");
+        let record = firedrill::history::file::read(&history).unwrap();
+        let mut lines = vec![];
+        firedrill::history::file::write_lines(&record, &mut lines).unwrap();
+        let text = String::from_utf8(lines).unwrap();
+        let at = text.rfind(r#"{"ok":{"value":"#).unwrap();
+        let end = at + text[at..].find('}').unwrap();
+        let forged = format!("{}{}{}", &text[..at], r#"{"ok":{"value":987654321"#, &text[end..]);
+        home.write("forged.jsonl", &forged);
+        let expected = ["FAIL", "1 of ", "a value that no client wrote", "read 987654321 of key"];
+        home.run(
+            "check forged.jsonl --scenario scenarios/exec/client-in-python.yaml --allow-commands",
+        )
+        .expect(1, &expected);
+    }
 }

@@ -122,21 +122,6 @@ fn literal_secret_works_and_is_not_recorded() {
     );
 }
 
-#[test]
-fn secret_from_a_variable_or_file_replaces_a_literal() {
-    for secret in ["{env: OF_REDIS}", "{file: secrets/password}"] {
-        let Some(home) = home(secret) else { return };
-        let command = || {
-            let mut command = home.command(RUN);
-            command.env("OF_REDIS", SECRET);
-            command
-        };
-        let output = home.run_until_conclusive(command).expect(0, &["PASS"]);
-        assert!(!output.err.contains("clear text"), "{}", output.err);
-        assert_kept(&home, &output);
-    }
-}
-
 /// `RUN` with the secret in `--set` options, and a check that fails.
 fn overridden(home: &Home) -> Command {
     let mut command = home.command(RUN);
@@ -145,26 +130,6 @@ fn overridden(home: &Home) -> Command {
     }
     command.args(["--set", "checks=[{latency: {max: 1ms}}]"]);
     command
-}
-
-#[test]
-fn secret_override_is_shown_as_a_variable_in_the_repeat_command() {
-    let Some(home) = home("{env: NOT_SET}") else { return };
-    let output = home.run_until_conclusive(|| overridden(&home)).expect(1, &["FAIL"]);
-    assert_kept(&home, &output);
-    // Runs the suggested command in a shell, with `plan` instead of `run`.
-    let repeat =
-        output.out.lines().find_map(|line| line.strip_prefix("  repeat  firedrill run")).unwrap();
-    let line = format!("{} plan{repeat}", env!("CARGO_BIN_EXE_firedrill"));
-    let plan = |secret: Option<&str>| {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &line]).current_dir(home.path("."));
-        secret.map(|secret| shell.env("REDIS_PASSWORD", secret));
-        shell.output().unwrap()
-    };
-    assert!(plan(Some(SECRET)).status.success(), "{line}");
-    let error = String::from_utf8(plan(None).stderr).unwrap();
-    assert!(error.contains("the environment variable REDIS_PASSWORD is not set"), "{error}");
 }
 
 #[test]
@@ -195,4 +160,46 @@ fn exec_client_gets_secrets_from_its_environment() {
     home.write("token", SECRET);
     let output = home.run(RUN).expect(3, &["the client exited with code 3", "it is <redacted>"]);
     assert_kept(&home, &output);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn secret_from_a_variable_or_file_replaces_a_literal() {
+        for secret in ["{env: OF_REDIS}", "{file: secrets/password}"] {
+            let Some(home) = home(secret) else { return };
+            let command = || {
+                let mut command = home.command(RUN);
+                command.env("OF_REDIS", SECRET);
+                command
+            };
+            let output = home.run_until_conclusive(command).expect(0, &["PASS"]);
+            assert!(!output.err.contains("clear text"), "{}", output.err);
+            assert_kept(&home, &output);
+        }
+    }
+
+    #[test]
+    fn secret_override_is_shown_as_a_variable_in_the_repeat_command() {
+        let Some(home) = home("{env: NOT_SET}") else { return };
+        let output = home.run_until_conclusive(|| overridden(&home)).expect(1, &["FAIL"]);
+        assert_kept(&home, &output);
+        // Runs the suggested command in a shell, with `plan` instead of `run`.
+        let repeat = output
+            .out
+            .lines()
+            .find_map(|line| line.strip_prefix("  repeat  firedrill run"))
+            .unwrap();
+        let line = format!("{} plan{repeat}", env!("CARGO_BIN_EXE_firedrill"));
+        let plan = |secret: Option<&str>| {
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &line]).current_dir(home.path("."));
+            secret.map(|secret| shell.env("REDIS_PASSWORD", secret));
+            shell.output().unwrap()
+        };
+        assert!(plan(Some(SECRET)).status.success(), "{line}");
+        let error = String::from_utf8(plan(None).stderr).unwrap();
+        assert!(error.contains("the environment variable REDIS_PASSWORD is not set"), "{error}");
+    }
 }

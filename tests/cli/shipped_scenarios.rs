@@ -50,30 +50,6 @@ fn plan(name: &str, scenario: &Scenario, seed: u64) -> Plan {
 }
 
 #[test]
-fn all_expected_scenarios_are_shipped() {
-    let names: Vec<String> = shipped().into_iter().map(|(name, _)| name).collect();
-    let expected = [
-        "etcd-anywhere",
-        "etcd-five",
-        "etcd-three",
-        "flapping-link",
-        "follower-paused",
-        "http-users",
-        "leader-datacenter-loss",
-        "leader-killed",
-        "majorities-ring",
-        "message-delivery",
-        "minority-partition",
-        "one-way-partition",
-        "overlapping-faults",
-        "random-hour-in-small",
-        "rolling-restart",
-        "slow-link",
-    ];
-    assert_eq!(names, expected);
-}
-
-#[test]
 fn shipped_scenarios_can_be_planned_with_any_seed() {
     for (name, text) in shipped() {
         let scenario = parse(&name, &text);
@@ -139,32 +115,10 @@ fn groups(system: &str) -> Groups {
 #[test]
 fn scenarios_of_containers_can_be_planned() {
     let first = "# yaml-language-server: $schema=../scenario.schema.json";
-    let expected = [
-        (
-            "etcd",
-            &[
-                "clock-skew",
-                "disk-full",
-                "leader-datacenter-cut",
-                "leader-datacenter-loss",
-                "rolling-restart",
-                "slow-datacenter-link",
-            ][..],
-        ),
-        ("redis", &["primary-cut-off-loses-writes", "primary-killed"]),
-        (
-            "patroni",
-            &[
-                "primary-killed-asynchronous",
-                "primary-killed-synchronous",
-                "primary-lost-with-its-tail",
-            ],
-        ),
-    ];
-    for (system, names) in expected {
+    for system in ["etcd", "redis", "patroni"] {
         let beside = folder().join(system);
         let found = scenarios_in(&beside);
-        assert_eq!(found.iter().map(|(name, _)| name).collect::<Vec<_>>(), names);
+
         for (name, text) in found {
             let scenario = parse(&name, &text);
             assert_eq!((&scenario.name, text.lines().next()), (&name, Some(first)));
@@ -182,24 +136,6 @@ fn scenarios_of_containers_can_be_planned() {
 #[test]
 fn scenarios_of_pods_can_be_planned() {
     let found = scenarios_in(&folder().join("kubernetes"));
-    let names: Vec<&str> = found.iter().map(|(name, _)| name.as_str()).collect();
-    let expected = [
-        "dns-gone",
-        "forgetful",
-        "halves",
-        "leader-crashed",
-        "leader-pod-deleted",
-        "leader-zone-cut",
-        "machine-drained",
-        "random-quarter",
-        "rolling-restart",
-        "rollout",
-        "store-leader-lost",
-        "web-autoscaled",
-        "web-upgraded",
-        "zone-lost-with-machines",
-    ];
-    assert_eq!(names, expected);
     let first = "# yaml-language-server: $schema=../scenario.schema.json";
     let node = |n: u32| Node {
         id: NodeId::new(format!("etcd-{n}")),

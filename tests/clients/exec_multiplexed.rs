@@ -187,44 +187,6 @@ async fn child_survives_unknown_outcomes_and_late_answers() {
 }
 
 #[tokio::test]
-async fn failing_child_loses_its_calls_and_is_replaced() {
-    if !has_python() {
-        return;
-    }
-    let driver = scripted(LONG).await;
-    for (key, reason) in [
-        (5, "exited with code 3"),
-        (6, "invalid response"),
-        (7, "request 1000000000, which was not sent"),
-        (8, "already answered"),
-    ] {
-        let child = pid(&driver).await;
-        let (held, _) = futures::join!(read(&driver, HOLD), read(&driver, key));
-        assert_unknown(&held, reason);
-        assert_ne!(pid(&driver).await, child);
-        assert_eq!(driver.take_client_delay(), Some(LONG), "it is not the system's outage");
-        assert_ne!(driver.take_client_delay(), Some(LONG));
-    }
-}
-
-#[tokio::test]
-async fn child_that_stops_reading_gets_no_more_calls_and_is_replaced() {
-    if !has_python() {
-        return;
-    }
-    let driver = scripted(SHORT).await;
-    let child = pid(&driver).await;
-    signal(child, Signal::STOP);
-    // More than a pipe holds, also with pages of 64 KiB.
-    let outcomes = join_all((0..15_000).map(|_| write(&driver, HOLD))).await;
-    assert!(matches!(outcomes.first(), Some(Outcome::Unknown(_))), "{:?}", outcomes.first());
-    assert!(matches!(outcomes.last(), Some(Outcome::Fail(_))), "{:?}", outcomes.last());
-    assert!(driver.take_client_delay() >= Some(SHORT));
-    read_until(&driver, PID, |pid| pid != child).await;
-    assert_eq!(read_until(&driver, RELEASE, |_| true).await, 0, "it got no old call");
-}
-
-#[tokio::test]
 async fn unknown_version_is_reported_before_the_load() {
     if !has_python() {
         return;
@@ -310,18 +272,6 @@ checks: [{availability: {at_least: 99%}}]
 }
 
 #[test]
-fn slow_child_is_not_an_outage_of_the_system() {
-    if !has_python() {
-        return;
-    }
-    let home = Home::new();
-    drill(&home, "time.sleep(2)");
-    home.run("run s.yaml").expect(3, &["the client program was too slow"]);
-    home.run(&format!("check {}", home.run_folder().display())).expect(3, &["client program"]);
-    home.assert_nothing_left();
-}
-
-#[test]
 fn hung_child_does_not_survive_a_killed_runner() {
     if !has_python() {
         return;
@@ -334,4 +284,58 @@ fn hung_child_does_not_survive_a_killed_runner() {
     runner.signal(Signal::KILL);
     runner.end();
     home.assert_nothing_left();
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn failing_child_loses_its_calls_and_is_replaced() {
+        if !has_python() {
+            return;
+        }
+        let driver = scripted(LONG).await;
+        for (key, reason) in [
+            (5, "exited with code 3"),
+            (6, "invalid response"),
+            (7, "request 1000000000, which was not sent"),
+            (8, "already answered"),
+        ] {
+            let child = pid(&driver).await;
+            let (held, _) = futures::join!(read(&driver, HOLD), read(&driver, key));
+            assert_unknown(&held, reason);
+            assert_ne!(pid(&driver).await, child);
+            assert_eq!(driver.take_client_delay(), Some(LONG), "it is not the system's outage");
+            assert_ne!(driver.take_client_delay(), Some(LONG));
+        }
+    }
+
+    #[tokio::test]
+    async fn child_that_stops_reading_gets_no_more_calls_and_is_replaced() {
+        if !has_python() {
+            return;
+        }
+        let driver = scripted(SHORT).await;
+        let child = pid(&driver).await;
+        signal(child, Signal::STOP);
+        // More than a pipe holds, also with pages of 64 KiB.
+        let outcomes = join_all((0..15_000).map(|_| write(&driver, HOLD))).await;
+        assert!(matches!(outcomes.first(), Some(Outcome::Unknown(_))), "{:?}", outcomes.first());
+        assert!(matches!(outcomes.last(), Some(Outcome::Fail(_))), "{:?}", outcomes.last());
+        assert!(driver.take_client_delay() >= Some(SHORT));
+        read_until(&driver, PID, |pid| pid != child).await;
+        assert_eq!(read_until(&driver, RELEASE, |_| true).await, 0, "it got no old call");
+    }
+
+    #[test]
+    fn slow_child_is_not_an_outage_of_the_system() {
+        if !has_python() {
+            return;
+        }
+        let home = Home::new();
+        drill(&home, "time.sleep(2)");
+        home.run("run s.yaml").expect(3, &["the client program was too slow"]);
+        home.run(&format!("check {}", home.run_folder().display())).expect(3, &["client program"]);
+        home.assert_nothing_left();
+    }
 }

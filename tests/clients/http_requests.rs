@@ -148,46 +148,6 @@ fn weighted_requests_of_users_reach_the_service() {
 }
 
 #[test]
-fn path_is_appended_to_the_url() {
-    let (start, end) =
-        (SCENARIO.find("      requests:").unwrap(), SCENARIO.find("  model:").unwrap());
-    let home = home(&SCENARIO.replace(&SCENARIO[start..end], "      path: /cart/{key}\n"));
-    run(&home, "run s.yaml", &[]).expect(0, &["PASS"]);
-    assert!(answered(&home).contains_key("GET /cart/ 200"), "{:?}", answered(&home));
-}
-
-#[test]
-fn report_counts_unexpected_answers_by_request() {
-    let requests = "requests:
-        - {get: /timeline, weight: 20}
-        - {get: /timeline, contains: '\"massages\"'}
-        - {delete: /broken}
-        - {get: /timeline, status: 201-204}
-  model: requests";
-    let (begin, rest) = SCENARIO.split_once("requests:\n").unwrap();
-    let (_, end) = rest.split_once("  model: requests").unwrap();
-    let home = home(&format!("{begin}{requests}{end}"));
-    run(&home, "run s.yaml --set checks.0.availability.at_least=100%", &[]).expect(
-        1,
-        &[
-            "GET /timeline: no \"massages\" in the answer",
-            ": DELETE /broken: status 502",
-            ": GET /timeline: status 200",
-        ],
-    );
-}
-
-#[test]
-fn clients_do_not_use_the_proxies_of_the_environment() {
-    let proxy = MockServer::always(Response::status(502));
-    let home = home(SCENARIO);
-    let url = proxy.url();
-    let proxies = ["http_proxy", "HTTP_PROXY", "ALL_PROXY"].map(|name| (name, url.as_str()));
-    run(&home, "run s.yaml", &proxies).expect(0, &["PASS"]);
-    assert!(proxy.requests().is_empty(), "{proxy:?}");
-}
-
-#[test]
 fn requests_that_cannot_be_sent_are_refused_with_a_remedy() {
     let refused = |from: &str, to: &str, line: u32, expected: &[&str]| {
         assert!(SCENARIO.contains(from), "{from}");
@@ -219,4 +179,48 @@ fn requests_that_cannot_be_sent_are_refused_with_a_remedy() {
     let home = home(SCENARIO);
     run(&home, "plan s.yaml", &[("API_KEY", "a\nb")])
         .expect(2, &["s.yaml:12:", "{env: API_KEY} contains a line break"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn path_is_appended_to_the_url() {
+        let (start, end) =
+            (SCENARIO.find("      requests:").unwrap(), SCENARIO.find("  model:").unwrap());
+        let home = home(&SCENARIO.replace(&SCENARIO[start..end], "      path: /cart/{key}\n"));
+        run(&home, "run s.yaml", &[]).expect(0, &["PASS"]);
+        assert!(answered(&home).contains_key("GET /cart/ 200"), "{:?}", answered(&home));
+    }
+
+    #[test]
+    fn report_counts_unexpected_answers_by_request() {
+        let requests = "requests:
+        - {get: /timeline, weight: 20}
+        - {get: /timeline, contains: '\"massages\"'}
+        - {delete: /broken}
+        - {get: /timeline, status: 201-204}
+  model: requests";
+        let (begin, rest) = SCENARIO.split_once("requests:\n").unwrap();
+        let (_, end) = rest.split_once("  model: requests").unwrap();
+        let home = home(&format!("{begin}{requests}{end}"));
+        run(&home, "run s.yaml --set checks.0.availability.at_least=100%", &[]).expect(
+            1,
+            &[
+                "GET /timeline: no \"massages\" in the answer",
+                ": DELETE /broken: status 502",
+                ": GET /timeline: status 200",
+            ],
+        );
+    }
+
+    #[test]
+    fn clients_do_not_use_the_proxies_of_the_environment() {
+        let proxy = MockServer::always(Response::status(502));
+        let home = home(SCENARIO);
+        let url = proxy.url();
+        let proxies = ["http_proxy", "HTTP_PROXY", "ALL_PROXY"].map(|name| (name, url.as_str()));
+        run(&home, "run s.yaml", &proxies).expect(0, &["PASS"]);
+        assert!(proxy.requests().is_empty(), "{proxy:?}");
+    }
 }

@@ -59,96 +59,6 @@ fn subscribers_resume_after_a_restart() {
 }
 
 #[test]
-fn restarted_gateway_gets_subscribers_and_publishers() {
-    let rows = [
-        ("shared", POLL, "ok"),
-        ("deaf", EVENTS, "not-reconnected"),
-        ("drop", WEBSOCKET, "lost-message"),
-    ];
-    map_parallel(3, &rows, |(behaviour, client, code)| {
-        // All subscribers have moved to the other gateway when this one restarts.
-        let text = scenario(behaviour, client, "{delivery: {within: 2s}}")
-            .replace("{a: dc1}", "{a: dc1, b: dc1}")
-            .replace("for: 100ms", "for: 1s")
-            .replace("backoff: 2s,", "backoff: 100ms, max_backoff: 1s, heartbeat: 2s,");
-        let (output, delivery) = drill(&Home::new(), &text);
-        assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
-        assert!(!output.out.contains("untested by new subscribers"), "{}", output.out);
-    });
-}
-
-#[test]
-fn gap_is_silent_unless_the_client_names_its_signal() {
-    let unnamed = POLL.replace("gap: $.limited,", "");
-    let rows = [
-        (WEBSOCKET, "announced_gaps: 0", "too-many-gaps"),
-        (EVENTS, "announced_gaps: 0", "too-many-gaps"),
-        (POLL, "order: total", "ok"),
-        (&unnamed, "order: total", "lost-message"),
-    ];
-    map_parallel(3, &rows, |(client, option, code)| {
-        let checks = format!("{{delivery: {{within: 3s, {option}}}}}");
-        let (output, delivery) = drill(&Home::new(), &scenario("trim", client, &checks));
-        assert_eq!(delivery["code"], *code, "{client}: {}", output.out);
-        let is_announced = delivery["figures"]["missing_in_gaps"].as_f64() > Some(0.0);
-        assert_eq!(is_announced, *code != "lost-message", "{delivery}");
-    });
-}
-
-#[test]
-fn planted_faults_fail_with_their_code() {
-    let rows = [
-        ("leak", EVENTS, "wrong-channel"),
-        ("refuse", WEBSOCKET, "aborted-read"),
-        ("refuse", POLL, "aborted-read"),
-        ("damage", POLL, "phantom"),
-        ("garbage", EVENTS, "phantom"),
-        ("patient", EVENTS, "not-reconnected"),
-        ("swap", WEBSOCKET, "out-of-order"),
-        ("hold", POLL, "late-message"),
-        ("late", WEBSOCKET, "late-message"),
-    ];
-    map_parallel(3, &rows, |(behaviour, client, code)| {
-        // A message that `swap` holds back is lost in the restart.
-        let checks = "{delivery: {guarantee: at-most-once, within: 2s}}";
-        let (output, delivery) = drill(&Home::new(), &scenario(behaviour, client, checks));
-        assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
-        let what = match *code {
-            "phantom" => "a damaged text",
-            "not-reconnected" => "never got back",
-            _ => " sent it via a at ",
-        };
-        output.expect(1, &[what, "fault 1: kill a"]);
-    });
-}
-
-#[test]
-fn mistakes_in_the_mapping_end_the_drill_before_the_fault() {
-    let silent = "6 of 6 subscribers received no message before the first fault";
-    let rows: [(String, &[&str]); 7] = [
-        (POLL.replace("[*].text", "[*].body"), &[silent, "finds no message in what arrives"]),
-        (
-            EVENTS.replace("login: {post: /login},", ""),
-            &[silent, "(401) begins with", "log in first"],
-        ),
-        (
-            POLL.replace(", query: since", "").replace("/poll/{key}", "/poll/{key}?since={cursor}"),
-            &[silent, "use `receive.query`"],
-        ),
-        (WEBSOCKET.replace("$.id", "$.ID"), &["`receive.cursor` matches nothing"]),
-        (EVENTS.replace("gap:", "receive: {event: chat}, gap:"), &[silent, "`event: message`"]),
-        (EVENTS.replace("/say/", "/send/"), &["`publish`", "status 404"]),
-        (WEBSOCKET.replace("$.ack", "$.ok"), &["`ack` matched no frame"]),
-    ];
-    map_parallel(3, &rows, |(client, texts)| {
-        let home = Home::new();
-        home.write("s.yaml", &scenario("correct", client, "delivery"));
-        let output = home.run("run s.yaml").expect(3, texts);
-        assert!(!output.err.contains("injecting"), "{}", output.err);
-    });
-}
-
-#[test]
 fn websocket_uses_tls() {
     let home = Home::new();
     certificates::make(&home.path(""));
@@ -163,37 +73,6 @@ fn websocket_uses_tls() {
 }
 
 #[test]
-fn too_many_subscribers_for_the_limit_of_files_are_refused() {
-    let home = Home::new();
-    let text = scenario("correct", EVENTS, "{delivery: {within: 3s}}");
-    home.write("s.yaml", &text.replace("subscribers: 3", "subscribers: 100"));
-    let run = |limits: &str| {
-        let firedrill = home.command("run s.yaml");
-        let mut command = std::process::Command::new("prlimit");
-        command.arg(format!("--nofile={limits}"));
-        if rustix::process::geteuid().is_root() {
-            command.args(["setpriv", "--bounding-set=-sys_resource"]);
-        }
-        command.arg(firedrill.get_program());
-        command.args(firedrill.get_args()).current_dir(home.path(""));
-        command.envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))));
-        command
-    };
-    home.start_command(run("256:512")).end().expect(3, &["200 subscribers need about", "only 512"]);
-    home.run_until_conclusive(|| run("128:4096")).expect(0, &["delivered to 200 subscribers"]);
-}
-
-#[test]
-fn interrupted_drill_gives_no_verdict_on_delivery() {
-    let home = Home::new();
-    home.write("s.yaml", &scenario("correct", EVENTS, "{delivery: {within: 1h}}"));
-    let mut drill = home.start("run -v s.yaml");
-    drill.wait_for("waiting for the last messages");
-    drill.interrupt().expect(3, &["before the subscribers were drained"]);
-    home.assert_nothing_left();
-}
-
-#[test]
 fn try_shows_frames_and_the_path_of_their_messages() {
     let home = Home::new();
     home.write("s.yaml", &scenario("correct", WEBSOCKET, "{delivery: {within: 3s}}"));
@@ -202,4 +81,132 @@ fn try_shows_frames_and_the_path_of_their_messages() {
     home.run("try s.yaml").expect(0, &expected);
     home.write("s.yaml", &home.read("s.yaml").replace("$.text", "$.body"));
     home.run("try s.yaml").expect(3, &["the written value is at `$.text`"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn restarted_gateway_gets_subscribers_and_publishers() {
+        let rows = [
+            ("shared", POLL, "ok"),
+            ("deaf", EVENTS, "not-reconnected"),
+            ("drop", WEBSOCKET, "lost-message"),
+        ];
+        map_parallel(3, &rows, |(behaviour, client, code)| {
+            // All subscribers have moved to the other gateway when this one restarts.
+            let text = scenario(behaviour, client, "{delivery: {within: 2s}}")
+                .replace("{a: dc1}", "{a: dc1, b: dc1}")
+                .replace("for: 100ms", "for: 1s")
+                .replace("backoff: 2s,", "backoff: 100ms, max_backoff: 1s, heartbeat: 2s,");
+            let (output, delivery) = drill(&Home::new(), &text);
+            assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
+            assert!(!output.out.contains("untested by new subscribers"), "{}", output.out);
+        });
+    }
+
+    #[test]
+    fn gap_is_silent_unless_the_client_names_its_signal() {
+        let unnamed = POLL.replace("gap: $.limited,", "");
+        let rows = [
+            (WEBSOCKET, "announced_gaps: 0", "too-many-gaps"),
+            (EVENTS, "announced_gaps: 0", "too-many-gaps"),
+            (POLL, "order: total", "ok"),
+            (&unnamed, "order: total", "lost-message"),
+        ];
+        map_parallel(3, &rows, |(client, option, code)| {
+            let checks = format!("{{delivery: {{within: 3s, {option}}}}}");
+            let (output, delivery) = drill(&Home::new(), &scenario("trim", client, &checks));
+            assert_eq!(delivery["code"], *code, "{client}: {}", output.out);
+            let is_announced = delivery["figures"]["missing_in_gaps"].as_f64() > Some(0.0);
+            assert_eq!(is_announced, *code != "lost-message", "{delivery}");
+        });
+    }
+
+    #[test]
+    fn planted_faults_fail_with_their_code() {
+        let rows = [
+            ("leak", EVENTS, "wrong-channel"),
+            ("refuse", WEBSOCKET, "aborted-read"),
+            ("refuse", POLL, "aborted-read"),
+            ("damage", POLL, "phantom"),
+            ("garbage", EVENTS, "phantom"),
+            ("patient", EVENTS, "not-reconnected"),
+            ("swap", WEBSOCKET, "out-of-order"),
+            ("hold", POLL, "late-message"),
+            ("late", WEBSOCKET, "late-message"),
+        ];
+        map_parallel(3, &rows, |(behaviour, client, code)| {
+            // A message that `swap` holds back is lost in the restart.
+            let checks = "{delivery: {guarantee: at-most-once, within: 2s}}";
+            let (output, delivery) = drill(&Home::new(), &scenario(behaviour, client, checks));
+            assert_eq!(delivery["code"], *code, "{behaviour}: {}", output.out);
+            let what = match *code {
+                "phantom" => "a damaged text",
+                "not-reconnected" => "never got back",
+                _ => " sent it via a at ",
+            };
+            output.expect(1, &[what, "fault 1: kill a"]);
+        });
+    }
+
+    #[test]
+    fn mistakes_in_the_mapping_end_the_drill_before_the_fault() {
+        let silent = "6 of 6 subscribers received no message before the first fault";
+        let rows: [(String, &[&str]); 7] = [
+            (POLL.replace("[*].text", "[*].body"), &[silent, "finds no message in what arrives"]),
+            (
+                EVENTS.replace("login: {post: /login},", ""),
+                &[silent, "(401) begins with", "log in first"],
+            ),
+            (
+                POLL.replace(", query: since", "")
+                    .replace("/poll/{key}", "/poll/{key}?since={cursor}"),
+                &[silent, "use `receive.query`"],
+            ),
+            (WEBSOCKET.replace("$.id", "$.ID"), &["`receive.cursor` matches nothing"]),
+            (EVENTS.replace("gap:", "receive: {event: chat}, gap:"), &[silent, "`event: message`"]),
+            (EVENTS.replace("/say/", "/send/"), &["`publish`", "status 404"]),
+            (WEBSOCKET.replace("$.ack", "$.ok"), &["`ack` matched no frame"]),
+        ];
+        map_parallel(3, &rows, |(client, texts)| {
+            let home = Home::new();
+            home.write("s.yaml", &scenario("correct", client, "delivery"));
+            let output = home.run("run s.yaml").expect(3, texts);
+            assert!(!output.err.contains("injecting"), "{}", output.err);
+        });
+    }
+
+    #[test]
+    fn too_many_subscribers_for_the_limit_of_files_are_refused() {
+        let home = Home::new();
+        let text = scenario("correct", EVENTS, "{delivery: {within: 3s}}");
+        home.write("s.yaml", &text.replace("subscribers: 3", "subscribers: 100"));
+        let run = |limits: &str| {
+            let firedrill = home.command("run s.yaml");
+            let mut command = std::process::Command::new("prlimit");
+            command.arg(format!("--nofile={limits}"));
+            if rustix::process::geteuid().is_root() {
+                command.args(["setpriv", "--bounding-set=-sys_resource"]);
+            }
+            command.arg(firedrill.get_program());
+            command.args(firedrill.get_args()).current_dir(home.path(""));
+            command.envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))));
+            command
+        };
+        home.start_command(run("256:512"))
+            .end()
+            .expect(3, &["200 subscribers need about", "only 512"]);
+        home.run_until_conclusive(|| run("128:4096")).expect(0, &["delivered to 200 subscribers"]);
+    }
+
+    #[test]
+    fn interrupted_drill_gives_no_verdict_on_delivery() {
+        let home = Home::new();
+        home.write("s.yaml", &scenario("correct", EVENTS, "{delivery: {within: 1h}}"));
+        let mut drill = home.start("run -v s.yaml");
+        drill.wait_for("waiting for the last messages");
+        drill.interrupt().expect(3, &["before the subscribers were drained"]);
+        home.assert_nothing_left();
+    }
 }

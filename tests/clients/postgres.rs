@@ -87,49 +87,6 @@ async fn every_model_works_with_a_real_postgresql() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn conflicting_transactions_are_retried_and_lose_nothing() {
-    let Some(pair) = Pair::start() else { return };
-    let driver = pair.driver(Model::ListAppend, 30 * SECOND);
-    driver.prepare().await.unwrap();
-    let appending = (0..4).map(|process| {
-        let mut client = driver.client(process).unwrap();
-        tokio::spawn(async move {
-            for i in 0..10 {
-                let value = i64::from(process) * 100 + i;
-                let steps = vec![Step::Read { key: 0 }, Step::Append { key: 0, value }];
-                ok(&mut client, Call::Txn { steps: steps.into() }).await;
-            }
-        })
-    });
-    for appended in appending.collect::<Vec<_>>() {
-        appended.await.unwrap();
-    }
-    let mut client = driver.client(9).unwrap();
-    let Reply::Txn(read) =
-        ok(&mut client, Call::Txn { steps: [Step::Read { key: 0 }].into() }).await
-    else {
-        panic!("no answer to a transaction")
-    };
-    assert_eq!(read[0].as_ref().unwrap().len(), 40);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_operation_waits_its_whole_timeout_for_a_login() {
-    let Some(pair) = Pair::start() else { return };
-    let driver = pair.driver(Model::Register, 8 * SECOND);
-    driver.prepare().await.unwrap();
-    let mut client = driver.client(0).unwrap();
-    pair.signal(0, Signal::STOP);
-    let first = client.invoke(&READ).await;
-    let resume = async {
-        tokio::time::sleep(5 * SECOND).await;
-        pair.signal(0, Signal::CONT);
-    };
-    let (second, ()) = tokio::join!(client.invoke(&READ), resume);
-    assert!(!first.is_ok() && second.is_ok(), "{first:?}, {second:?}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn hanging_server_makes_writes_unknown_and_reads_fail() {
     let Some(pair) = Pair::start() else { return };
     pair.driver(Model::Register, SECOND).prepare().await.unwrap();
@@ -190,31 +147,6 @@ async fn clients_fail_until_the_standby_is_promoted() {
     assert_eq!(driver.leader().await, Some("n2".into()), "the old one's timeline is older");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn client_leaves_a_server_that_became_read_only() {
-    let Some(pair) = Pair::start() else { return };
-    let driver = pair.driver(Model::Register, 5 * SECOND);
-    driver.prepare().await.unwrap();
-    let mut client = driver.client(0).unwrap();
-    ok(&mut client, Call::Write { key: 0, value: 1 }).await;
-    pair.psql(0, "ALTER SYSTEM SET default_transaction_read_only = on");
-    pair.psql(0, "SELECT pg_reload_conf()");
-    let mut outcome = Outcome::Ok(Reply::Done);
-    for value in 0..300 {
-        outcome = client.invoke(&Call::Write { key: 0, value }).await;
-        if !outcome.is_ok() {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert!(matches!(&outcome, Outcome::Fail(reason) if reason.contains("25006")), "{outcome:?}");
-    let next = client.invoke(&Call::Write { key: 0, value: 2 }).await;
-    assert!(
-        matches!(&next, Outcome::Fail(reason) if reason.contains("no server accepts")),
-        "{next:?}"
-    );
-}
-
 /// Waits until the servers' states begin like this.
 async fn member_statuses(driver: &Postgres, expected: [&str; 2]) {
     let mut output = vec![];
@@ -242,20 +174,95 @@ async fn replicated(driver: &Postgres, value: i64) {
     panic!("n2 never has {value}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn server_is_found_at_its_new_address() {
-    let Some(pair) = Pair::start() else { return };
-    let [n1, closed] = [pair.ports[0], ports::one()].map(|port| format!("127.0.0.1:{port}"));
-    let book = AddressBook::from_iter([("n1".into(), closed)]);
-    let login = Login::default();
-    let driver = Postgres::new(&book, login, Model::Register, 5, 5 * SECOND, "test").unwrap();
-    let mut client = driver.client(0).unwrap();
-    let write = Call::Write { key: 0, value: 7 };
-    assert!(matches!(client.invoke(&write).await, Outcome::Fail(_)), "nobody listens there");
-    book.write(&"n1".into(), [("client".to_string(), n1)].into());
-    driver.prepare().await.unwrap();
-    assert_eq!(ok(&mut client, write).await, Reply::Done);
-    assert_eq!(driver.leader().await, Some("n1".into()));
-    let replica = driver.read_replica(&"n1".into(), &READ).await;
-    assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn conflicting_transactions_are_retried_and_lose_nothing() {
+        let Some(pair) = Pair::start() else { return };
+        let driver = pair.driver(Model::ListAppend, 30 * SECOND);
+        driver.prepare().await.unwrap();
+        let appending = (0..4).map(|process| {
+            let mut client = driver.client(process).unwrap();
+            tokio::spawn(async move {
+                for i in 0..10 {
+                    let value = i64::from(process) * 100 + i;
+                    let steps = vec![Step::Read { key: 0 }, Step::Append { key: 0, value }];
+                    ok(&mut client, Call::Txn { steps: steps.into() }).await;
+                }
+            })
+        });
+        for appended in appending.collect::<Vec<_>>() {
+            appended.await.unwrap();
+        }
+        let mut client = driver.client(9).unwrap();
+        let Reply::Txn(read) =
+            ok(&mut client, Call::Txn { steps: [Step::Read { key: 0 }].into() }).await
+        else {
+            panic!("no answer to a transaction")
+        };
+        assert_eq!(read[0].as_ref().unwrap().len(), 40);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn each_operation_waits_its_whole_timeout_for_a_login() {
+        let Some(pair) = Pair::start() else { return };
+        let driver = pair.driver(Model::Register, 8 * SECOND);
+        driver.prepare().await.unwrap();
+        let mut client = driver.client(0).unwrap();
+        pair.signal(0, Signal::STOP);
+        let first = client.invoke(&READ).await;
+        let resume = async {
+            tokio::time::sleep(5 * SECOND).await;
+            pair.signal(0, Signal::CONT);
+        };
+        let (second, ()) = tokio::join!(client.invoke(&READ), resume);
+        assert!(!first.is_ok() && second.is_ok(), "{first:?}, {second:?}");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn client_leaves_a_server_that_became_read_only() {
+        let Some(pair) = Pair::start() else { return };
+        let driver = pair.driver(Model::Register, 5 * SECOND);
+        driver.prepare().await.unwrap();
+        let mut client = driver.client(0).unwrap();
+        ok(&mut client, Call::Write { key: 0, value: 1 }).await;
+        pair.psql(0, "ALTER SYSTEM SET default_transaction_read_only = on");
+        pair.psql(0, "SELECT pg_reload_conf()");
+        let mut outcome = Outcome::Ok(Reply::Done);
+        for value in 0..300 {
+            outcome = client.invoke(&Call::Write { key: 0, value }).await;
+            if !outcome.is_ok() {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        assert!(
+            matches!(&outcome, Outcome::Fail(reason) if reason.contains("25006")),
+            "{outcome:?}"
+        );
+        let next = client.invoke(&Call::Write { key: 0, value: 2 }).await;
+        assert!(
+            matches!(&next, Outcome::Fail(reason) if reason.contains("no server accepts")),
+            "{next:?}"
+        );
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn server_is_found_at_its_new_address() {
+        let Some(pair) = Pair::start() else { return };
+        let [n1, closed] = [pair.ports[0], ports::one()].map(|port| format!("127.0.0.1:{port}"));
+        let book = AddressBook::from_iter([("n1".into(), closed)]);
+        let login = Login::default();
+        let driver = Postgres::new(&book, login, Model::Register, 5, 5 * SECOND, "test").unwrap();
+        let mut client = driver.client(0).unwrap();
+        let write = Call::Write { key: 0, value: 7 };
+        assert!(matches!(client.invoke(&write).await, Outcome::Fail(_)), "nobody listens there");
+        book.write(&"n1".into(), [("client".to_string(), n1)].into());
+        driver.prepare().await.unwrap();
+        assert_eq!(ok(&mut client, write).await, Reply::Done);
+        assert_eq!(driver.leader().await, Some("n1".into()));
+        let replica = driver.read_replica(&"n1".into(), &READ).await;
+        assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
+    }
 }

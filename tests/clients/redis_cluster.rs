@@ -137,19 +137,27 @@ exec redis-server --bind "$3" --port "$4" --cluster-port "$5" --save '' --cluste
 	--cluster-announce-bus-port "$8" --repl-diskless-sync-delay 0
 "#;
 
-/// A replica takes over from the killed primary, which then becomes a replica.
-#[test]
-fn cluster_passes_a_drill() {
-    if Command::new("redis-server").arg("--version").output().is_err() {
-        println!("skipped: redis-server is not installed");
-        return;
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn client_follows_valkey_cluster() {
+        use_cluster("valkey-server").await;
     }
-    let home = Home::new();
-    let program = home.write("node.sh", NODE).display().to_string();
-    home.write(
-        "s.yaml",
-        &format!(
-            "name: cluster
+
+    /// A replica takes over from the killed primary, which then becomes a replica.
+    #[test]
+    fn cluster_passes_a_drill() {
+        if Command::new("redis-server").arg("--version").output().is_err() {
+            println!("skipped: redis-server is not installed");
+            return;
+        }
+        let home = Home::new();
+        let program = home.write("node.sh", NODE).display().to_string();
+        home.write(
+            "s.yaml",
+            &format!(
+                "name: cluster
 target:
   local:
     nodes: {{r1: a, r2: b, r3: c, r4: a, r5: b, r6: c}}
@@ -163,16 +171,8 @@ faults: [{{at: 6s, for: 12s, inject: {{kill: {{nodes: leader}}}}}}]
 checks: [{{recovery: {{within: 60s}}}}, {{redundancy: {{within: 60s}}}}, convergence]
 recover: 6s
 "
-        ),
-    );
-    home.run_with_retries("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
-}
-
-mod long {
-    use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn client_follows_valkey_cluster() {
-        use_cluster("valkey-server").await;
+            ),
+        );
+        home.run_with_retries("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
     }
 }

@@ -131,67 +131,6 @@ fi >/dev/null
 serve "$1" "$2"
 "#;
 
-#[test]
-fn etcd_clients_log_in_over_tls() {
-    if Command::new("etcd").arg("--version").output().is_err() {
-        println!("skipped: etcd is not installed");
-        return;
-    }
-    let home = Home::new();
-    certificates::make(&home.path(""));
-    home.write("etcd.sh", ETCD);
-    let scenario = |login: &str, tls: &str| {
-        let program = home.path("etcd.sh").display().to_string();
-        home.write(
-            "s.yaml",
-            &format!(
-                "name: tls
-target:
-  local:
-    nodes: {{a: dc1}}
-    command: [sh, {program}, '{{listen.client}}', '{{data}}']
-    ports: [client]
-    ready: {{timeout: 80s}}
-workload:
-  client:
-    etcd: {{{login}tls: {{key: client.key, server_name: shop.example, {tls}}}}}
-  model: register
-  rate: 50/s
-  workers: 10
-steady_state: {{window: 900ms}}
-faults: [{{at: 2s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
-checks: [linearizable, {{recovery: {{within: 60s, from: heal}}}}]
-recover: 6s
-"
-            ),
-        );
-    };
-    let (root, tls) = ("username: root, password: secret, ", "ca: ca.pem, cert: client.pem");
-    scenario(root, tls);
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
-
-    // Each mistake is named before the time limit for the system's start, and gives no verdict.
-    let [wrong, weak] = [("root", "wrong"), ("weak", "secret")]
-        .map(|(name, password)| format!("username: {name}, password: {password}, "));
-    let (other, named) = ("ca: other.pem, cert: client.pem", "ca: ca.pem, cert: named.pem");
-    for (login, tls, reason) in [
-        (&*wrong, tls, ["authentication failed", "check `username` and `password`"]),
-        (&*weak, tls, ["permission denied", "keys that begin with `firedrill/`"]),
-        ("", tls, ["user name is empty", "set `username` and `password`"]),
-        (root, other, ["certificate rejected", "UnknownIssuer"]),
-        (root, named, ["CommonName", "a `cert` without a common name"]),
-    ] {
-        scenario(login, tls);
-        let output = home.run("run s.yaml").expect(3, &reason);
-        assert!(!output.out.contains("not ready within"), "{}", output.out);
-    }
-    let text = home.read("s.yaml");
-    let (before, rest) = text.split_once("  client:\n").unwrap();
-    let (_, after) = rest.split_once("  model:").unwrap();
-    home.write("s.yaml", &format!("{before}  client: etcd\n  model:{after}"));
-    home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
-}
-
 /// Writes a drill that kills a single database for a second.
 fn database(home: &Home, command: &str, client: &str) {
     home.write(
@@ -216,31 +155,6 @@ recover: 6s
 "
         ),
     );
-}
-
-#[test]
-fn redis_clients_use_tls() {
-    if Command::new("redis-server").arg("--version").output().is_err() {
-        println!("skipped: redis-server is not installed");
-        return;
-    }
-    let home = Home::new();
-    certificates::make(&home.path(""));
-    let file = |name: &str| home.path(name).display().to_string();
-    let command = format!(
-        "[redis-server, --bind, '{{listen.client.host}}', --port, '0', --tls-port, '{{listen.client.port}}',
-      --tls-cert-file, {}, --tls-key-file, {}, --tls-ca-cert-file, {}, --save, '', --dir, '{{data}}']",
-        file("server.pem"),
-        file("server.key"),
-        file("ca.pem")
-    );
-    let client = |tls: &str| database(&home, &command, &format!("{{redis: {{{tls}}}}}"));
-    client("tls: {ca: ca.pem, cert: client.pem, key: client.key, server_name: shop.example}");
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
-    client("");
-    home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
-    client("tls: {ca: missing.pem}");
-    home.run("plan s.yaml").expect(2, &["s.yaml:10:", "missing.pem"]);
 }
 
 /// PostgreSQL that accepts only the user `drill` with a password over TLS. It refuses to run as root.
@@ -285,4 +199,94 @@ fn postgres_clients_use_tls() {
     home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
     client("tls: {ca: other.pem, server_name: shop.example}");
     home.run("run s.yaml").expect(3, &["a: TLS: certificate rejected", "UnknownIssuer"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn etcd_clients_log_in_over_tls() {
+        if Command::new("etcd").arg("--version").output().is_err() {
+            println!("skipped: etcd is not installed");
+            return;
+        }
+        let home = Home::new();
+        certificates::make(&home.path(""));
+        home.write("etcd.sh", ETCD);
+        let scenario = |login: &str, tls: &str| {
+            let program = home.path("etcd.sh").display().to_string();
+            home.write(
+                "s.yaml",
+                &format!(
+                    "name: tls
+target:
+  local:
+    nodes: {{a: dc1}}
+    command: [sh, {program}, '{{listen.client}}', '{{data}}']
+    ports: [client]
+    ready: {{timeout: 80s}}
+workload:
+  client:
+    etcd: {{{login}tls: {{key: client.key, server_name: shop.example, {tls}}}}}
+  model: register
+  rate: 50/s
+  workers: 10
+steady_state: {{window: 900ms}}
+faults: [{{at: 2s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]
+checks: [linearizable, {{recovery: {{within: 60s, from: heal}}}}]
+recover: 6s
+"
+                ),
+            );
+        };
+        let (root, tls) = ("username: root, password: secret, ", "ca: ca.pem, cert: client.pem");
+        scenario(root, tls);
+        home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+
+        // Each mistake is named before the time limit for the system's start, and gives no verdict.
+        let [wrong, weak] = [("root", "wrong"), ("weak", "secret")]
+            .map(|(name, password)| format!("username: {name}, password: {password}, "));
+        let (other, named) = ("ca: other.pem, cert: client.pem", "ca: ca.pem, cert: named.pem");
+        for (login, tls, reason) in [
+            (&*wrong, tls, ["authentication failed", "check `username` and `password`"]),
+            (&*weak, tls, ["permission denied", "keys that begin with `firedrill/`"]),
+            ("", tls, ["user name is empty", "set `username` and `password`"]),
+            (root, other, ["certificate rejected", "UnknownIssuer"]),
+            (root, named, ["CommonName", "a `cert` without a common name"]),
+        ] {
+            scenario(login, tls);
+            let output = home.run("run s.yaml").expect(3, &reason);
+            assert!(!output.out.contains("not ready within"), "{}", output.out);
+        }
+        let text = home.read("s.yaml");
+        let (before, rest) = text.split_once("  client:\n").unwrap();
+        let (_, after) = rest.split_once("  model:").unwrap();
+        home.write("s.yaml", &format!("{before}  client: etcd\n  model:{after}"));
+        home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
+    }
+
+    #[test]
+    fn redis_clients_use_tls() {
+        if Command::new("redis-server").arg("--version").output().is_err() {
+            println!("skipped: redis-server is not installed");
+            return;
+        }
+        let home = Home::new();
+        certificates::make(&home.path(""));
+        let file = |name: &str| home.path(name).display().to_string();
+        let command = format!(
+            "[redis-server, --bind, '{{listen.client.host}}', --port, '0', --tls-port, '{{listen.client.port}}',
+      --tls-cert-file, {}, --tls-key-file, {}, --tls-ca-cert-file, {}, --save, '', --dir, '{{data}}']",
+            file("server.pem"),
+            file("server.key"),
+            file("ca.pem")
+        );
+        let client = |tls: &str| database(&home, &command, &format!("{{redis: {{{tls}}}}}"));
+        client("tls: {ca: ca.pem, cert: client.pem, key: client.key, server_name: shop.example}");
+        home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        client("");
+        home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
+        client("tls: {ca: missing.pem}");
+        home.run("plan s.yaml").expect(2, &["s.yaml:10:", "missing.pem"]);
+    }
 }

@@ -82,112 +82,6 @@ fn heal_needs_no_folder_and_keeps_what_a_person_has_changed() {
 }
 
 #[test]
-fn next_drill_heals_first_or_does_not_run() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let nodes = Nodes::running("");
-    let before = objects();
-    let next = || {
-        let arguments = format!("inject --project {} --for 100ms", nodes.project.as_ref().unwrap());
-        let (home, fault) = (Home::new(), "pause: {nodes: n3}");
-        let mut command = engine.firedrill(&home, &arguments);
-        command.arg(fault);
-        home.start_command(command).end()
-    };
-    // A container that has exited with 0 is not a node, so n3 must be back before planning.
-    cancel(&engine, &nodes, &["pause: {nodes: n1}", "stop: {nodes: n3}"]);
-    next()
-        .expect(0, &["healing the dead drill brief-", "unpaused", "started", "fault 1: injected"]);
-    assert_eq!(objects(), before);
-    let ran = nodes.home.path("ran").display().to_string();
-    let run = cancel(
-        &engine,
-        &nodes,
-        &[&format!("command: {{inject: ['true'], prove: ['true'], heal: [touch, {ran}]}}")],
-    );
-    let forget = format!("heal --forget {run}");
-    next().expect(3, &["not run: the dead drill", &format!("touch {ran}"), &forget]);
-    in_next_job(&engine, "heal").expect(4, &[&format!("touch {ran}"), &forget]);
-    in_next_job(&engine, &forget).expect(0, &["forgot"]);
-    next().expect(0, &["fault 1: injected"]);
-    assert!(!nodes.home.path("ran").exists());
-    // Pruning may have removed the entry of a dead drill.
-    docker(&format!("pause {}", nodes.container("n1")));
-    let refused = next().expect(3, &["is paused, but not by this drill"]);
-    assert!(refused.out.contains("never injected") && is_paused(&nodes, "n1"), "{}", refused.out);
-}
-
-/// In its own PID namespace, a drill counts as one of another machine.
-#[test]
-fn drill_elsewhere_is_dead_only_when_its_lock_has_expired() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let nodes = Nodes::running("");
-    let before = objects();
-    write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
-    let plain = engine.firedrill(&nodes.home, "run s.yaml");
-    let mut command = engine.inside("unshare");
-    command.args(["--pid", "--kill-child", "--mount-proc"]).arg(firedrill_testkit::binary());
-    command.args(["run", "s.yaml"]);
-    command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    command.current_dir(nodes.home.path(""));
-    let mut drill = nodes.home.start_command(command);
-    drill.wait_for("fault 1: injected");
-    in_next_job(&engine, "heal").expect(0, &["nothing to heal; still running: brief-"]);
-    let run = nodes.home.run_folder().file_name().unwrap().display().to_string();
-    in_next_job(&engine, &format!("heal --forget {run}")).expect(2, &["still running"]);
-    assert!(is_paused(&nodes, "n1"));
-    nodes.home.kill_all(drill);
-    // The step after a cancelled one may have its folder, but not its processes.
-    let heal = || nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end();
-    heal().expect(0, &["waiting to see whether this drill still runs", "unpaused"]);
-    assert_eq!(objects(), before);
-    heal().expect(0, &["nothing to heal"]);
-}
-
-#[test]
-fn drill_that_was_taken_for_dead_leaves_the_pause_of_the_next_one() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let (nodes, other) = (Nodes::running(""), Home::new());
-    write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
-    other.write("s.yaml", &nodes.home.read("s.yaml"));
-    let mut first = engine.drill(&nodes.home);
-    first.wait_for("fault 1: injected");
-    // As if its machine were suspended. The watchdog would heal first, and is not the subject.
-    rustix::process::kill_process(nodes.home.process(" watchdog "), Signal::KILL).unwrap();
-    first.signal(Signal::STOP);
-    let mut second = other.start_command(engine.firedrill(&other, "run s.yaml --wait 5m"));
-    second.wait_for("healing the dead drill").wait_for("fault 1: injected");
-    first.signal(Signal::CONT);
-    first.end().expect(3, &["it stays paused"]);
-    assert!(is_paused(&nodes, "n1"));
-    second.interrupt().expect(3, &["fault 1: healed in"]);
-}
-
-#[test]
-fn machine_of_the_job_heals_after_its_entry_was_pruned() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let nodes = Nodes::running("");
-    let before = objects();
-    let here =
-        |arguments: &str| nodes.home.start_command(engine.firedrill(&nodes.home, arguments)).end();
-    let command = "command: {inject: ['true'], prove: ['true'], heal: [touch, ran]}";
-    let run = cancel(&engine, &nodes, &["pause: {nodes: n1}", command]);
-    docker(&format!("volume rm {}", docker("volume ls --quiet --filter label=firedrill.state")));
-    here("status").expect(0, &["left: paused container", "touch ran"]);
-    here("run s.yaml").expect(3, &["unpaused", "not run: the dead drill", "touch ran"]);
-    here(&format!("heal --forget {run}")).expect(0, &[]);
-    assert_eq!(objects(), before);
-}
-
-#[test]
-fn container_that_was_pruned_while_it_was_down_is_named() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let nodes = Nodes::running("");
-    cancel(&engine, &nodes, &["kill: {nodes: n1}"]);
-    docker("container prune --force");
-    in_next_job(&engine, "heal").expect(0, &["it was removed, and has no replacement"]);
-}
-
-#[test]
 fn project_of_a_dead_drill_is_removed_unless_it_is_kept() {
     let Some(engine) = Engine::start(&[]) else { return };
     let (nodes, before) = (Nodes::planned(""), objects());
@@ -202,35 +96,6 @@ fn project_of_a_dead_drill_is_removed_unless_it_is_kept() {
     nodes.home.cancel_job(drill);
     in_next_job(&engine, "heal").expect(0, &["unpaused"]);
     assert_eq!(docker("ps --format {{.State}}"), ["running"; 3].join("\n"));
-}
-
-#[test]
-fn heal_removes_the_helper_of_a_killed_plan() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let before = objects();
-    docker(&format!("create --label firedrill.run=planning-0a1b2c3d {IMAGE} agent-idle"));
-    in_next_job(&engine, "heal").expect(0, &[]);
-    assert_eq!(objects(), before);
-}
-
-#[test]
-fn pruning_does_not_clear_the_switch() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let before = objects();
-    for reason in ["INC-6", "INC-7"] {
-        let halted = in_next_job(&engine, &format!("halt --engine --reason {reason}"))
-            .expect(0, &["halted"]);
-        assert!(!halted.out.contains("warning"), "{}", halted.out);
-    }
-    in_next_job(&engine, "heal").expect(0, &["nothing to heal"]);
-    in_next_job(&engine, "resume --engine").expect(0, &["INC-7"]);
-    assert_eq!(objects(), before);
-    in_next_job(&engine, "halt --engine --reason INC-8").expect(0, &[]);
-    docker("system prune --all --volumes --force");
-    for volume in docker("volume ls --quiet --filter dangling=true").lines() {
-        docker(&format!("volume rm {volume}")); // as the pruning of engines before Docker 23
-    }
-    in_next_job(&engine, "status --engine").expect(0, &["INC-8"]);
 }
 
 /// Cancels drills of these faults at random times. `heal` in a new job must restore the engine.
@@ -298,5 +163,151 @@ mod long {
     #[test]
     fn job_cancelled_with_its_own_project() {
         cancel_at_random_times(false, &["kill: {nodes: n3}", "pause: {nodes: n2}"]);
+    }
+
+    #[test]
+    fn next_drill_heals_first_or_does_not_run() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let nodes = Nodes::running("");
+        let before = objects();
+        let next = || {
+            let arguments =
+                format!("inject --project {} --for 100ms", nodes.project.as_ref().unwrap());
+            let (home, fault) = (Home::new(), "pause: {nodes: n3}");
+            let mut command = engine.firedrill(&home, &arguments);
+            command.arg(fault);
+            home.start_command(command).end()
+        };
+        // A container that has exited with 0 is not a node, so n3 must be back before planning.
+        cancel(&engine, &nodes, &["pause: {nodes: n1}", "stop: {nodes: n3}"]);
+        next().expect(
+            0,
+            &["healing the dead drill brief-", "unpaused", "started", "fault 1: injected"],
+        );
+        assert_eq!(objects(), before);
+        let ran = nodes.home.path("ran").display().to_string();
+        let run = cancel(
+            &engine,
+            &nodes,
+            &[&format!("command: {{inject: ['true'], prove: ['true'], heal: [touch, {ran}]}}")],
+        );
+        let forget = format!("heal --forget {run}");
+        next().expect(3, &["not run: the dead drill", &format!("touch {ran}"), &forget]);
+        in_next_job(&engine, "heal").expect(4, &[&format!("touch {ran}"), &forget]);
+        in_next_job(&engine, &forget).expect(0, &["forgot"]);
+        next().expect(0, &["fault 1: injected"]);
+        assert!(!nodes.home.path("ran").exists());
+        // Pruning may have removed the entry of a dead drill.
+        docker(&format!("pause {}", nodes.container("n1")));
+        let refused = next().expect(3, &["is paused, but not by this drill"]);
+        assert!(
+            refused.out.contains("never injected") && is_paused(&nodes, "n1"),
+            "{}",
+            refused.out
+        );
+    }
+
+    /// In its own PID namespace, a drill counts as one of another machine.
+    #[test]
+    fn drill_elsewhere_is_dead_only_when_its_lock_has_expired() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let nodes = Nodes::running("");
+        let before = objects();
+        write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
+        let plain = engine.firedrill(&nodes.home, "run s.yaml");
+        let mut command = engine.inside("unshare");
+        command.args(["--pid", "--kill-child", "--mount-proc"]).arg(firedrill_testkit::binary());
+        command.args(["run", "s.yaml"]);
+        command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.current_dir(nodes.home.path(""));
+        let mut drill = nodes.home.start_command(command);
+        drill.wait_for("fault 1: injected");
+        in_next_job(&engine, "heal").expect(0, &["nothing to heal; still running: brief-"]);
+        let run = nodes.home.run_folder().file_name().unwrap().display().to_string();
+        in_next_job(&engine, &format!("heal --forget {run}")).expect(2, &["still running"]);
+        assert!(is_paused(&nodes, "n1"));
+        nodes.home.kill_all(drill);
+        // The step after a cancelled one may have its folder, but not its processes.
+        let heal = || nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end();
+        heal().expect(0, &["waiting to see whether this drill still runs", "unpaused"]);
+        assert_eq!(objects(), before);
+        heal().expect(0, &["nothing to heal"]);
+    }
+
+    #[test]
+    fn drill_that_was_taken_for_dead_leaves_the_pause_of_the_next_one() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let (nodes, other) = (Nodes::running(""), Home::new());
+        write_scenario(&nodes, &["pause: {nodes: n1}"], "10m");
+        other.write("s.yaml", &nodes.home.read("s.yaml"));
+        let mut first = engine.drill(&nodes.home);
+        first.wait_for("fault 1: injected");
+        // As if its machine were suspended. The watchdog would heal first, and is not the subject.
+        rustix::process::kill_process(nodes.home.process(" watchdog "), Signal::KILL).unwrap();
+        first.signal(Signal::STOP);
+        let mut second = other.start_command(engine.firedrill(&other, "run s.yaml --wait 5m"));
+        second.wait_for("healing the dead drill").wait_for("fault 1: injected");
+        first.signal(Signal::CONT);
+        first.end().expect(3, &["it stays paused"]);
+        assert!(is_paused(&nodes, "n1"));
+        second.interrupt().expect(3, &["fault 1: healed in"]);
+    }
+
+    #[test]
+    fn machine_of_the_job_heals_after_its_entry_was_pruned() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let nodes = Nodes::running("");
+        let before = objects();
+        let here = |arguments: &str| {
+            nodes.home.start_command(engine.firedrill(&nodes.home, arguments)).end()
+        };
+        let command = "command: {inject: ['true'], prove: ['true'], heal: [touch, ran]}";
+        let run = cancel(&engine, &nodes, &["pause: {nodes: n1}", command]);
+        docker(&format!(
+            "volume rm {}",
+            docker("volume ls --quiet --filter label=firedrill.state")
+        ));
+        here("status").expect(0, &["left: paused container", "touch ran"]);
+        here("run s.yaml").expect(3, &["unpaused", "not run: the dead drill", "touch ran"]);
+        here(&format!("heal --forget {run}")).expect(0, &[]);
+        assert_eq!(objects(), before);
+    }
+
+    #[test]
+    fn container_that_was_pruned_while_it_was_down_is_named() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let nodes = Nodes::running("");
+        cancel(&engine, &nodes, &["kill: {nodes: n1}"]);
+        docker("container prune --force");
+        in_next_job(&engine, "heal").expect(0, &["it was removed, and has no replacement"]);
+    }
+
+    #[test]
+    fn heal_removes_the_helper_of_a_killed_plan() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let before = objects();
+        docker(&format!("create --label firedrill.run=planning-0a1b2c3d {IMAGE} agent-idle"));
+        in_next_job(&engine, "heal").expect(0, &[]);
+        assert_eq!(objects(), before);
+    }
+
+    #[test]
+    fn pruning_does_not_clear_the_switch() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let before = objects();
+        for reason in ["INC-6", "INC-7"] {
+            let halted = in_next_job(&engine, &format!("halt --engine --reason {reason}"))
+                .expect(0, &["halted"]);
+            assert!(!halted.out.contains("warning"), "{}", halted.out);
+        }
+        in_next_job(&engine, "heal").expect(0, &["nothing to heal"]);
+        in_next_job(&engine, "resume --engine").expect(0, &["INC-7"]);
+        assert_eq!(objects(), before);
+        in_next_job(&engine, "halt --engine --reason INC-8").expect(0, &[]);
+        docker("system prune --all --volumes --force");
+        for volume in docker("volume ls --quiet --filter dangling=true").lines() {
+            docker(&format!("volume rm {volume}")); // as the pruning of engines before Docker 23
+        }
+        in_next_job(&engine, "status --engine").expect(0, &["INC-8"]);
     }
 }

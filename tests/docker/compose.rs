@@ -51,72 +51,6 @@ fn free_port() -> u16 {
 }
 
 #[test]
-fn addresses_of_the_scenario_follow_a_moved_port() {
-    if !engine() {
-        return;
-    }
-    let port = free_port();
-    let web = format!("services:\n  web: {{{PYTHON}, {WEB}, ports: ['127.0.0.1:{port}:8000']}}\n");
-    let team = Team::new(
-        &web,
-        &format!(
-            "target: {{docker: {{compose: compose.yaml, ports: {{client: 8000}}}}}}\nworkload: {{client: {{http: \
-             {{url: 'http://127.0.0.1:{port}/?client'}}}}, model: requests, rate: 10/s, timeout: 5s}}\nprobes:\n  \
-             - {{name: page, http: {{url: 'http://localhost:{port}/?probe'}}}}\nduration: 2s\n\
-             checks: [{{availability: {{at_least: 50%}}}}]\n"
-        ),
-    );
-    team.compose("up --detach");
-    team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
-    let (project_filter, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
-    assert!(!project_filter.contains("GET"), "{project_filter}");
-    assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
-
-    // These would reach the running project, or its metrics.
-    let scenario = team.home.read("s.yaml");
-    for (check, cause) in [
-        (format!("exec: {{command: [curl, 'http://localhost:{port}/']}}"), team.name.as_str()),
-        ("exec: {command: [docker, compose, exec, web, ls]}".into(), "your own project"),
-        (
-            "alert: {name: Down, prometheus: 'http://127.0.0.1:1', fires: 1s}".into(),
-            "a Prometheus outside",
-        ),
-    ] {
-        team.home.write("other.yaml", &scenario.replace("availability: {at_least: 50%}", &check));
-        team.home.run("plan other.yaml").expect(2, &[cause]);
-    }
-
-    let url = format!("environment: {{URL: 'http://host.docker.internal:{port}'}}");
-    team.home.write("compose.yaml", &format!("{web}  app: {{{PYTHON}, {url}}}\n"));
-    team.home.run("run s.yaml").expect(2, &["`environment` of service `app`", &team.name]);
-}
-
-#[test]
-fn cut_is_inconclusive_if_nodes_talk_through_a_published_port() {
-    if !engine() {
-        return;
-    }
-    let (network, port) = (format!("{}.{}", free_prefix(), rand::random::<u8>()), free_port());
-    let caller = format!("while sleep 0.2; do (exec 3<>/dev/tcp/{network}.1/{port}); done");
-    let team = Team::new(
-        &format!(
-            "services:\n  a: {{{PYTHON}, {WEB}, ports: ['{port}:8000']}}\n  b: {{{PYTHON}, entrypoint: [bash, -c, \
-             '{caller}']}}\n  c: {{{PYTHON}, {WEB}}}\nnetworks: {{default: {{ipam: {{config: [{{subnet: \
-             {network}.0/24}}]}}}}}}\n"
-        ),
-        "target: {docker: {compose: compose.yaml, ports: {client: {a: 8000}}}}\n\
-         workload: {client: http, model: requests, rate: 10/s, timeout: 5s}\nfaults:\n  \
-         - {at: 1s, for: 1s, inject: {partition: {halves: [a, c]}}}\n  \
-         - {at: 3s, for: 1s, inject: {partition: {halves: [a, b]}}}\n\
-         checks: [{availability: {at_least: 0%}}]\n",
-    );
-    let found = format!("b: it reaches a through the published port {port}");
-    let output =
-        team.home.run_with_retries("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
-    assert!(!output.out.contains("c: it reaches"), "{}", output.out);
-}
-
-#[test]
 fn files_are_drilled_as_they_are() {
     if !engine() {
         return;
@@ -165,4 +99,76 @@ fn files_are_drilled_as_they_are() {
     let record = firedrill::history::file::read(&run.join("history.jsonl.zst")).unwrap();
     let since: jiff::Timestamp = record.header.began.parse().unwrap();
     assert!(started_at < planned_at && planned_at < since, "{planned_at} {since}");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn addresses_of_the_scenario_follow_a_moved_port() {
+        if !engine() {
+            return;
+        }
+        let port = free_port();
+        let web =
+            format!("services:\n  web: {{{PYTHON}, {WEB}, ports: ['127.0.0.1:{port}:8000']}}\n");
+        let team = Team::new(
+            &web,
+            &format!(
+                "target: {{docker: {{compose: compose.yaml, ports: {{client: 8000}}}}}}\nworkload: {{client: {{http: \
+                 {{url: 'http://127.0.0.1:{port}/?client'}}}}, model: requests, rate: 10/s, timeout: 5s}}\nprobes:\n  \
+                 - {{name: page, http: {{url: 'http://localhost:{port}/?probe'}}}}\nduration: 2s\n\
+                 checks: [{{availability: {{at_least: 50%}}}}]\n"
+            ),
+        );
+        team.compose("up --detach");
+        team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        let (project_filter, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
+        assert!(!project_filter.contains("GET"), "{project_filter}");
+        assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
+
+        // These would reach the running project, or its metrics.
+        let scenario = team.home.read("s.yaml");
+        for (check, cause) in [
+            (format!("exec: {{command: [curl, 'http://localhost:{port}/']}}"), team.name.as_str()),
+            ("exec: {command: [docker, compose, exec, web, ls]}".into(), "your own project"),
+            (
+                "alert: {name: Down, prometheus: 'http://127.0.0.1:1', fires: 1s}".into(),
+                "a Prometheus outside",
+            ),
+        ] {
+            team.home
+                .write("other.yaml", &scenario.replace("availability: {at_least: 50%}", &check));
+            team.home.run("plan other.yaml").expect(2, &[cause]);
+        }
+
+        let url = format!("environment: {{URL: 'http://host.docker.internal:{port}'}}");
+        team.home.write("compose.yaml", &format!("{web}  app: {{{PYTHON}, {url}}}\n"));
+        team.home.run("run s.yaml").expect(2, &["`environment` of service `app`", &team.name]);
+    }
+
+    #[test]
+    fn cut_is_inconclusive_if_nodes_talk_through_a_published_port() {
+        if !engine() {
+            return;
+        }
+        let (network, port) = (format!("{}.{}", free_prefix(), rand::random::<u8>()), free_port());
+        let caller = format!("while sleep 0.2; do (exec 3<>/dev/tcp/{network}.1/{port}); done");
+        let team = Team::new(
+            &format!(
+                "services:\n  a: {{{PYTHON}, {WEB}, ports: ['{port}:8000']}}\n  b: {{{PYTHON}, entrypoint: [bash, -c, \
+                 '{caller}']}}\n  c: {{{PYTHON}, {WEB}}}\nnetworks: {{default: {{ipam: {{config: [{{subnet: \
+                 {network}.0/24}}]}}}}}}\n"
+            ),
+            "target: {docker: {compose: compose.yaml, ports: {client: {a: 8000}}}}\n\
+             workload: {client: http, model: requests, rate: 10/s, timeout: 5s}\nfaults:\n  \
+             - {at: 1s, for: 1s, inject: {partition: {halves: [a, c]}}}\n  \
+             - {at: 3s, for: 1s, inject: {partition: {halves: [a, b]}}}\n\
+             checks: [{availability: {at_least: 0%}}]\n",
+        );
+        let found = format!("b: it reaches a through the published port {port}");
+        let output =
+            team.home.run_with_retries("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
+        assert!(!output.out.contains("c: it reaches"), "{}", output.out);
+    }
 }

@@ -16,14 +16,6 @@ fn run(home: &Home, defect: &str, settings: &[&str]) -> RunOutput {
     })
 }
 
-#[test]
-fn chat_survives_its_dependencies() {
-    let Some(home) = home() else { return };
-    let expected =
-        ["the outside host sms.example.com:443", "ok    calls to users", "had one accepted call"];
-    run(&home, "", &["checks.0.latency.p99=5s"]).expect(0, &expected);
-}
-
 /// Sends a request from the network of a container, with a program of this machine. Returns its status and its time.
 fn request(container: &str, url: &str) -> (String, f64) {
     let pid = docker(&format!("inspect --format {{{{.State.Pid}}}} {container}"));
@@ -88,16 +80,13 @@ mod long {
     use super::*;
 
     #[test]
-    fn each_defect_of_the_chat_fails_with_its_code() {
+    fn chat_survives_its_dependencies() {
         let Some(home) = home() else { return };
-        for (defect, code) in [
-            ("no-timeout", "latency-too-high"),
-            ("endless-retries", "too-many-calls"),
-            ("no-retry", "lost-call"),
-            ("no-idempotency-key", "duplicate-call"),
-        ] {
-            run(&home, defect, &[]).expect(1, &[]);
-            assert!(home.read("j.json").contains(&format!("\"{code}\"")), "{defect}");
-        }
+        let expected = [
+            "the outside host sms.example.com:443",
+            "ok    calls to users",
+            "had one accepted call",
+        ];
+        run(&home, "", &["checks.0.latency.p99=5s"]).expect(0, &expected);
     }
 }

@@ -74,39 +74,6 @@ fn one_replica_gets_another_image_and_keeps_its_data() {
 }
 
 #[test]
-fn crash_loop_fails_with_its_log_and_a_missing_image_injects_nothing() {
-    let Some(home) = redis("{at: 2s, for: 10m, inject: {deploy: {env: {FLAGS: --unknown}}}}")
-    else {
-        return;
-    };
-    run(&home, &["target.docker.ready.timeout=8s"]).expect(
-        1,
-        &["the new version does not start on db-1", "Bad directive", "db-1 was rolled back"],
-    );
-    let image = "faults.0.inject.deploy={image: 'localhost:1/missing'}";
-    let output = home.start_command(command(&home, "s.yaml", &[image])).end();
-    let output = output.expect(3, &["cannot find image localhost:1/missing"]);
-    assert!(!output.out.contains("load begins"), "{}", output.out);
-}
-
-#[test]
-fn node_without_a_port_in_the_scenario_is_ready_when_it_listens_again() {
-    let deploy = "{nodes: db, command: [sh, -c, 'sleep 4; exec redis-server --protected-mode no']}";
-    let Some(home) = redis(&format!("{{at: 4s, for: 1s, inject: {{deploy: {deploy}}}}}")) else {
-        return;
-    };
-    let service = "{image: firedrill/redis, entrypoint: [env], command: [redis-server, --protected-mode, 'no']}";
-    home.write("compose.yaml", &format!("services: {{db: {service}, used: {service}}}"));
-    let caller = "initialize=[{in: used, run: [sh, -c, 'redis-cli -h db -r -1 -i 0.05 ping >/dev/null 2>&1 &']}]";
-    let target = "target={docker: {compose: compose.yaml, ports: {client: {used: 6379}}}}";
-    home.start_command(command(&home, "s.yaml", &[caller, target, "recover=1s"])).end();
-    let steps = read(&home, "run.jsonl");
-    let step = steps.lines().find(|line| line.contains(r#""kind":"replaced""#)).unwrap();
-    let step = &serde_json::from_str::<serde_json::Value>(step).unwrap()["deploy"];
-    assert!(step["to"].as_f64().unwrap() - step["from"].as_f64().unwrap() >= 4e9, "{step}");
-}
-
-#[test]
 fn nothing_remains_after_sigkill_during_a_rollout() {
     let Some(home) =
         redis("{at: 2s, for: 10m, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")
@@ -164,5 +131,40 @@ mod long {
             let count = |phase| output.out.matches(phase).count();
             assert_eq!([count("phase mixed"), count("phase new")], [1, 0], "{}", output.out);
         }
+    }
+
+    #[test]
+    fn crash_loop_fails_with_its_log_and_a_missing_image_injects_nothing() {
+        let Some(home) = redis("{at: 2s, for: 10m, inject: {deploy: {env: {FLAGS: --unknown}}}}")
+        else {
+            return;
+        };
+        run(&home, &["target.docker.ready.timeout=8s"]).expect(
+            1,
+            &["the new version does not start on db-1", "Bad directive", "db-1 was rolled back"],
+        );
+        let image = "faults.0.inject.deploy={image: 'localhost:1/missing'}";
+        let output = home.start_command(command(&home, "s.yaml", &[image])).end();
+        let output = output.expect(3, &["cannot find image localhost:1/missing"]);
+        assert!(!output.out.contains("load begins"), "{}", output.out);
+    }
+
+    #[test]
+    fn node_without_a_port_in_the_scenario_is_ready_when_it_listens_again() {
+        let deploy =
+            "{nodes: db, command: [sh, -c, 'sleep 4; exec redis-server --protected-mode no']}";
+        let Some(home) = redis(&format!("{{at: 4s, for: 1s, inject: {{deploy: {deploy}}}}}"))
+        else {
+            return;
+        };
+        let service = "{image: firedrill/redis, entrypoint: [env], command: [redis-server, --protected-mode, 'no']}";
+        home.write("compose.yaml", &format!("services: {{db: {service}, used: {service}}}"));
+        let caller = "initialize=[{in: used, run: [sh, -c, 'redis-cli -h db -r -1 -i 0.05 ping >/dev/null 2>&1 &']}]";
+        let target = "target={docker: {compose: compose.yaml, ports: {client: {used: 6379}}}}";
+        home.start_command(command(&home, "s.yaml", &[caller, target, "recover=1s"])).end();
+        let steps = read(&home, "run.jsonl");
+        let step = steps.lines().find(|line| line.contains(r#""kind":"replaced""#)).unwrap();
+        let step = &serde_json::from_str::<serde_json::Value>(step).unwrap()["deploy"];
+        assert!(step["to"].as_f64().unwrap() - step["from"].as_f64().unwrap() >= 4e9, "{step}");
     }
 }

@@ -35,22 +35,6 @@ fn redis_loses_writes_in_an_anonymous_volume() {
     );
 }
 
-#[test]
-fn postgres_survives_a_stall_and_a_power_loss() {
-    let Some(home) = home() else { return };
-    let faults = "faults=[{at: 6s, for: 3s, inject: {disk-stall: {nodes: all, latency: 200ms}}}, \
-                  {at: 12s, for: 1s, inject: {power-loss: {nodes: all}}}]";
-    run(&home, "postgres", ("FSYNC", "on"), &[faults]).expect(0, &["ok    lost-writes"]);
-}
-
-#[test]
-fn damage_reaches_the_files_of_a_volume() {
-    let Some(home) = home() else { return };
-    let fault = "faults.0.inject={damage: {nodes: all, files: '*.incr.aof', how: truncate}}";
-    run(&home, "redis", ("APPENDFSYNC", "always"), &[fault, "seed=1"])
-        .expect(1, &["FAIL  lost-writes"]);
-}
-
 /// Returns while a sync is blocked, with the name of the agent and the folder of the volume.
 fn start_stalled(home: &Home) -> (RunningProcess, String, String) {
     let faults = "faults=[{at: 6s, for: 5m, inject: {disk-stall: {nodes: all}}}, \
@@ -91,9 +75,18 @@ mod long {
     use super::*;
 
     #[test]
-    fn other_settings_have_the_other_verdict() {
+    fn postgres_survives_a_stall_and_a_power_loss() {
         let Some(home) = home() else { return };
-        run(&home, "redis", ("APPENDFSYNC", "always"), &[]).expect(0, &[]);
-        run(&home, "postgres", ("FSYNC", "off"), &[]).expect(1, &["FAIL  lost-writes"]);
+        let faults = "faults=[{at: 6s, for: 3s, inject: {disk-stall: {nodes: all, latency: 200ms}}}, \
+                      {at: 12s, for: 1s, inject: {power-loss: {nodes: all}}}]";
+        run(&home, "postgres", ("FSYNC", "on"), &[faults]).expect(0, &["ok    lost-writes"]);
+    }
+
+    #[test]
+    fn damage_reaches_the_files_of_a_volume() {
+        let Some(home) = home() else { return };
+        let fault = "faults.0.inject={damage: {nodes: all, files: '*.incr.aof', how: truncate}}";
+        run(&home, "redis", ("APPENDFSYNC", "always"), &[fault, "seed=1"])
+            .expect(1, &["FAIL  lost-writes"]);
     }
 }

@@ -48,44 +48,6 @@ fn engine_restart_reports_stopped_nodes_and_restarts_killed_ones() {
     nodes.home.assert_nothing_left();
 }
 
-#[test]
-fn engine_restart_with_live_restore_leaves_nothing_behind() {
-    let Some(mut engine) = Engine::start(&["--live-restore"]) else { return };
-    let nodes = Nodes::running("");
-    let before = nodes.snapshots(["n2", "n3"]);
-    start_faulted_drill(&nodes, "15s");
-    let mut drill = engine.drill(&nodes.home);
-    drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
-    engine.restart();
-    let output = drill.end();
-    assert!(
-        matches!(output.code, Some(0 | 3)),
-        "{:?}\n{}\n{}",
-        output.code,
-        output.out,
-        output.err
-    );
-    assert!(!output.err.contains("DIED"), "{}", output.err);
-    assert_runs(&nodes, "n1");
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-    eventually("the nodes are as they were", || match nodes.snapshots(["n2", "n3"]) {
-        now if now == before => Ok(()),
-        now => Err(now.join("\n")),
-    });
-}
-
-/// Runs three drills on one engine.
-#[test]
-fn removed_containers_and_networks_are_reported_and_the_rest_is_healed() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let removed: [fn(&Engine); 3] = [a_target, a_killed_target, a_network];
-    map_parallel(removed.len(), &removed, |of_one| {
-        engine.select();
-        of_one(&engine);
-    });
-}
-
 fn a_target(engine: &Engine) {
     let nodes = Nodes::running("");
     let before = nodes.snapshot("n2");
@@ -163,38 +125,80 @@ fn certificates(folder: &Path) {
     }
 }
 
-#[test]
-fn tls_engine_is_drilled_and_an_unknown_authority_is_refused() {
-    if Command::new("openssl").arg("version").output().is_err() {
-        assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have openssl");
-        println!("skipped: `openssl` is not installed");
-        return;
+mod long {
+    use super::*;
+
+    #[test]
+    fn engine_restart_with_live_restore_leaves_nothing_behind() {
+        let Some(mut engine) = Engine::start(&["--live-restore"]) else { return };
+        let nodes = Nodes::running("");
+        let before = nodes.snapshots(["n2", "n3"]);
+        start_faulted_drill(&nodes, "15s");
+        let mut drill = engine.drill(&nodes.home);
+        drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
+        engine.restart();
+        let output = drill.end();
+        assert!(
+            matches!(output.code, Some(0 | 3)),
+            "{:?}\n{}\n{}",
+            output.code,
+            output.out,
+            output.err
+        );
+        assert!(!output.err.contains("DIED"), "{}", output.err);
+        assert_runs(&nodes, "n1");
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+        eventually("the nodes are as they were", || match nodes.snapshots(["n2", "n3"]) {
+            now if now == before => Ok(()),
+            now => Err(now.join("\n")),
+        });
     }
-    let made = tempfile::tempdir().unwrap();
-    let (right, wrong) = (made.path().join("right"), made.path().join("wrong"));
-    certificates(&right);
-    certificates(&wrong);
-    let options = Engine::tls_options(&right);
-    let options: Vec<&str> = options.iter().map(String::as_str).collect();
-    let Some(engine) = Engine::start(&options) else { return };
-    let nodes = Nodes::running("");
-    let before = nodes.snapshots(["n1", "n2", "n3"]);
-    nodes.brief_scenario(
-        "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1}}}\n  - {at: 3s, for: 1s, inject: {partition: \
-         {isolate: n3}}}\n",
-    );
-    let drill = |certificates: &Path| {
-        let command = engine.firedrill(&nodes.home, "run s.yaml -v");
-        nodes.home.start_command(engine.over_tls(command, certificates)).end()
-    };
-    drill(&right).expect(0, &["is down (exit code 137)", "none of 3 datagrams arrived"]);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-    assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
-    let refused = drill(&wrong);
-    let printed = format!("{}{}", refused.out, refused.err);
-    let place = "no Docker engine answers at tcp://127.0.0.1:2376";
-    assert!(printed.contains(place) && printed.contains("certificate"), "{printed}");
-    assert_eq!(printed.matches("no Docker engine").count(), 1, "said once: {printed}");
-    assert!(matches!(refused.code, Some(2 | 3)), "{:?}: {printed}", refused.code);
+
+    /// Runs three drills on one engine.
+    #[test]
+    fn removed_containers_and_networks_are_reported_and_the_rest_is_healed() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let removed: [fn(&Engine); 3] = [a_target, a_killed_target, a_network];
+        map_parallel(removed.len(), &removed, |of_one| {
+            engine.select();
+            of_one(&engine);
+        });
+    }
+
+    #[test]
+    fn tls_engine_is_drilled_and_an_unknown_authority_is_refused() {
+        if Command::new("openssl").arg("version").output().is_err() {
+            assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have openssl");
+            println!("skipped: `openssl` is not installed");
+            return;
+        }
+        let made = tempfile::tempdir().unwrap();
+        let (right, wrong) = (made.path().join("right"), made.path().join("wrong"));
+        certificates(&right);
+        certificates(&wrong);
+        let options = Engine::tls_options(&right);
+        let options: Vec<&str> = options.iter().map(String::as_str).collect();
+        let Some(engine) = Engine::start(&options) else { return };
+        let nodes = Nodes::running("");
+        let before = nodes.snapshots(["n1", "n2", "n3"]);
+        nodes.brief_scenario(
+            "  - {at: 600ms, for: 1s, inject: {kill: {nodes: n1}}}\n  - {at: 3s, for: 1s, inject: {partition: \
+             {isolate: n3}}}\n",
+        );
+        let drill = |certificates: &Path| {
+            let command = engine.firedrill(&nodes.home, "run s.yaml -v");
+            nodes.home.start_command(engine.over_tls(command, certificates)).end()
+        };
+        drill(&right).expect(0, &["is down (exit code 137)", "none of 3 datagrams arrived"]);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+        assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
+        let refused = drill(&wrong);
+        let printed = format!("{}{}", refused.out, refused.err);
+        let place = "no Docker engine answers at tcp://127.0.0.1:2376";
+        assert!(printed.contains(place) && printed.contains("certificate"), "{printed}");
+        assert_eq!(printed.matches("no Docker engine").count(), 1, "said once: {printed}");
+        assert!(matches!(refused.code, Some(2 | 3)), "{:?}: {printed}", refused.code);
+    }
 }

@@ -26,35 +26,39 @@ fn running_system_needs_consent_and_fails_only_once() {
     assert_eq!(["n1", "n2", "n3"].map(|node| nodes.snapshot(node)), before);
 }
 
-#[test]
-fn no_fault_joins_a_member_that_hangs() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    nodes.scenario("  []\n");
-    docker(&format!("kill --signal STOP {}", nodes.container("n3")));
-    let search = "explore s.yaml --yes --set explore.faults=[kill] --set steady_state.wait=10s";
-    nodes
-        .home
-        .run(search)
-        .expect(3, &["member n3 is absent", "may not be healthy", "after 1 trial"]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn no_fault_joins_a_replica_that_has_exited() {
-    if !engine() {
-        return;
+    #[test]
+    fn no_fault_joins_a_member_that_hangs() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        nodes.scenario("  []\n");
+        docker(&format!("kill --signal STOP {}", nodes.container("n3")));
+        let search = "explore s.yaml --yes --set explore.faults=[kill] --set steady_state.wait=10s";
+        nodes
+            .home
+            .run(search)
+            .expect(3, &["member n3 is absent", "may not be healthy", "after 1 trial"]);
     }
-    let nodes = Nodes::running("");
-    nodes.scenario("  []\n");
-    let labels = format!(
-        "--label com.docker.compose.project={} --label com.docker.compose.service=n4",
-        nodes.project.as_ref().unwrap()
-    );
-    docker(&format!("run --network none {labels} {IMAGE} --version"));
-    nodes
-        .home
-        .run("explore s.yaml --yes --trials 1 --set explore.faults=[kill]")
-        .expect(3, &["n4 has exited", "after 0 trials"]);
+
+    #[test]
+    fn no_fault_joins_a_replica_that_has_exited() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        nodes.scenario("  []\n");
+        let labels = format!(
+            "--label com.docker.compose.project={} --label com.docker.compose.service=n4",
+            nodes.project.as_ref().unwrap()
+        );
+        docker(&format!("run --network none {labels} {IMAGE} --version"));
+        nodes
+            .home
+            .run("explore s.yaml --yes --trials 1 --set explore.faults=[kill]")
+            .expect(3, &["n4 has exited", "after 0 trials"]);
+    }
 }

@@ -33,26 +33,6 @@ fn compose_project_is_started_drilled_and_removed() {
     assert!(logs.metadata().unwrap().len() > 0, "the node's log is in the run's folder");
 }
 
-/// Both partitions isolate n1. After the heal of the first one, the second one is still active.
-#[test]
-fn healing_one_of_two_partitions_keeps_the_other() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    let before = nodes.snapshots(["n1", "n2", "n3"]);
-    nodes.scenario(
-        "  - {at: 1s, for: 1s, inject: {partition: {isolate: n1}}}\n  - {at: 1500ms, for: 3s, inject: \
-         {partition: {halves: [n1, n2]}}}\n",
-    );
-    let mut drill = nodes.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: healed");
-    // The heal was measured: n1 and n3 reach each other again, n1 and n2 do not.
-    drill.end().expect(0, &["n1 -> n2: none of 3", "n1 -> n3: 3 of 3"]);
-    nodes.assert_no_run_containers();
-    assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
-}
-
 #[test]
 fn killed_runner_leaves_running_containers_unchanged() {
     if !engine() {
@@ -84,33 +64,6 @@ fn killed_runner_leaves_running_containers_unchanged() {
     nodes.home.assert_nothing_left();
 }
 
-/// Debian 12 has Compose 1. Its output differs from that of the current version.
-#[test]
-fn compose_1_works_too() {
-    if !engine() {
-        return;
-    }
-    let old = Path::new("/usr/bin/docker-compose");
-    let version = Command::new(old).args(["version", "--short"]).output();
-    if !version.is_ok_and(|version| version.stdout.starts_with(b"1.")) {
-        println!("skipped: {} is not Compose 1", old.display());
-        return;
-    }
-    let nodes = Nodes::planned("");
-    nodes.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
-    let programs = nodes.home.path("programs");
-    std::fs::create_dir(&programs).unwrap();
-    std::os::unix::fs::symlink(old, programs.join("docker-compose")).unwrap();
-    let drill = || {
-        let mut command = nodes.home.command("run s.yaml");
-        command.env("PATH", &programs);
-        command
-    };
-    nodes.home.run_until_conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-}
-
 #[test]
 fn killed_runner_removes_the_project_it_started() {
     if !engine() {
@@ -128,64 +81,6 @@ fn killed_runner_removes_the_project_it_started() {
     drill.end();
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
-}
-
-#[test]
-fn killed_agent_reverts_its_fault_and_the_gap_is_reported() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    nodes.scenario("  - {at: 1s, for: 10s, inject: {partition: {isolate: n3}}}\n");
-    let mut drill = nodes.home.start("run s.yaml");
-    drill.wait_for("fault 1: injected");
-    let agent = nodes.run_containers().into_iter().find(|name| name.contains("-n3-")).unwrap();
-    docker(&format!("kill --signal KILL {agent}"));
-    drill.end().expect(3, &["of its links were unaffected until a new agent"]);
-    nodes.assert_no_run_containers();
-}
-
-/// During a partition, a user connects two nodes to another network. They must not reach each other there either.
-#[test]
-fn partition_covers_networks_that_are_added_later() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    let before = nodes.snapshots(["n1", "n2"]);
-    nodes.scenario("  - {at: 1s, for: 20s, inject: {partition: {isolate: n3}}}\n");
-    let mut drill = nodes.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: injected");
-    let other = format!("other-{:08x}", rand::random::<u32>());
-    docker(&format!("network create {other}"));
-    for node in ["n1", "n2", "n3"] {
-        docker(&format!("network connect {other} {}", nodes.container(node)));
-    }
-    let at = |node| {
-        let all = "{{range.NetworkSettings.Networks}}{{.IPAddress}}/{{end}}";
-        let all = docker(&format!("inspect --format {all} {}", nodes.container(node)));
-        all.split('/').find(|at| !at.starts_with("10.")).unwrap().to_string()
-    };
-    let (second, third) = (at("n2"), at("n3"));
-    let refused = |to: &str| nodes.is_refused("n1", to, 9999);
-    eventually("n3 is cut off there", || match refused(&third) {
-        false => Ok(()),
-        true => Err(format!("{third} answers")),
-    });
-    assert!(refused(&second), "n2 is not");
-    drill.wait_for("fault 1: healed");
-    eventually("n3 answers there", || match refused(&third) {
-        true => Ok(()),
-        false => Err(format!("{third} does not answer")),
-    });
-    let output = drill.end();
-    for node in ["n1", "n2", "n3"] {
-        docker(&format!("network disconnect {other} {}", nodes.container(node)));
-    }
-    docker(&format!("network rm {other}"));
-    output.expect(3, &["its networks changed"]);
-    assert_eq!(before, nodes.snapshots(["n1", "n2"]));
-    nodes.assert_no_run_containers();
 }
 
 #[test]
@@ -225,43 +120,152 @@ fn partition_survives_a_restart_of_the_node() {
     nodes.assert_no_run_containers();
 }
 
-/// Another container takes the node's address while the node is down, so the node gets a new one.
-#[test]
-fn clients_follow_a_node_to_its_new_address() {
-    if !engine() {
-        return;
-    }
-    let single_node = SingleNode::start();
-    let before = single_node.address();
-    single_node.home.write(
-        "s.yaml",
-        &format!(
-            "name: moved\ntarget: {{docker: {{containers: [{}], ports: {{client: 7000}}}}}}\nworkload: \
-             {{client: store, model: register, workers: 20, rate: 25/s, keys: 5, timeout: 2s}}\n\
-             steady_state: {{window: 900ms, success: 20%, rate: 10%}}\nfaults:\n  - {{at: 1s, for: 10s, \
-             inject: {{stop: {{nodes: all}}}}}}\nrecover: 6s\nchecks: [linearizable, {{lost-writes: {{max: 0}}}}, \
-             {{recovery: {{within: 30s, from: heal}}}}]\n",
-            single_node.name
-        ),
-    );
-    let mut drill = single_node.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: injected");
-    single_node.occupy_address(&before);
-    drill.wait_for("fault 1: healed");
-    assert_ne!(single_node.address(), before, "else this test tests nothing");
-    drill.end().expect(0, &[]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn other_container_at_the_address_of_a_dead_node_does_not_hide_the_outage() {
-    if !engine() {
-        return;
+    /// Both partitions isolate n1. After the heal of the first one, the second one is still active.
+    #[test]
+    fn healing_one_of_two_partitions_keeps_the_other() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let before = nodes.snapshots(["n1", "n2", "n3"]);
+        nodes.scenario(
+            "  - {at: 1s, for: 1s, inject: {partition: {isolate: n1}}}\n  - {at: 1500ms, for: 3s, inject: \
+             {partition: {halves: [n1, n2]}}}\n",
+        );
+        let mut drill = nodes.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: healed");
+        // The heal was measured: n1 and n3 reach each other again, n1 and n2 do not.
+        drill.end().expect(0, &["n1 -> n2: none of 3", "n1 -> n3: 3 of 3"]);
+        nodes.assert_no_run_containers();
+        assert_eq!(before, nodes.snapshots(["n1", "n2", "n3"]));
     }
-    let single_node = SingleNode::start();
-    let address = single_node.address();
-    single_node.scenario("  - {at: 1s, for: 12s, inject: {kill: {nodes: one}}}\n");
-    let mut drill = single_node.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: injected");
-    single_node.run(&format!("{}-other", single_node.name), &format!("--ip {address}"));
-    drill.end().expect(3, &["-other, which is not a node, took its address"]);
+
+    /// Debian 12 has Compose 1. Its output differs from that of the current version.
+    #[test]
+    fn compose_1_works_too() {
+        if !engine() {
+            return;
+        }
+        let old = Path::new("/usr/bin/docker-compose");
+        let version = Command::new(old).args(["version", "--short"]).output();
+        if !version.is_ok_and(|version| version.stdout.starts_with(b"1.")) {
+            println!("skipped: {} is not Compose 1", old.display());
+            return;
+        }
+        let nodes = Nodes::planned("");
+        nodes.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
+        let programs = nodes.home.path("programs");
+        std::fs::create_dir(&programs).unwrap();
+        std::os::unix::fs::symlink(old, programs.join("docker-compose")).unwrap();
+        let drill = || {
+            let mut command = nodes.home.command("run s.yaml");
+            command.env("PATH", &programs);
+            command
+        };
+        nodes.home.run_until_conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+    }
+
+    #[test]
+    fn killed_agent_reverts_its_fault_and_the_gap_is_reported() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        nodes.scenario("  - {at: 1s, for: 10s, inject: {partition: {isolate: n3}}}\n");
+        let mut drill = nodes.home.start("run s.yaml");
+        drill.wait_for("fault 1: injected");
+        let agent = nodes.run_containers().into_iter().find(|name| name.contains("-n3-")).unwrap();
+        docker(&format!("kill --signal KILL {agent}"));
+        drill.end().expect(3, &["of its links were unaffected until a new agent"]);
+        nodes.assert_no_run_containers();
+    }
+
+    /// During a partition, a user connects two nodes to another network. They must not reach each other there either.
+    #[test]
+    fn partition_covers_networks_that_are_added_later() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let before = nodes.snapshots(["n1", "n2"]);
+        nodes.scenario("  - {at: 1s, for: 20s, inject: {partition: {isolate: n3}}}\n");
+        let mut drill = nodes.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: injected");
+        let other = format!("other-{:08x}", rand::random::<u32>());
+        docker(&format!("network create {other}"));
+        for node in ["n1", "n2", "n3"] {
+            docker(&format!("network connect {other} {}", nodes.container(node)));
+        }
+        let at = |node| {
+            let all = "{{range.NetworkSettings.Networks}}{{.IPAddress}}/{{end}}";
+            let all = docker(&format!("inspect --format {all} {}", nodes.container(node)));
+            all.split('/').find(|at| !at.starts_with("10.")).unwrap().to_string()
+        };
+        let (second, third) = (at("n2"), at("n3"));
+        let refused = |to: &str| nodes.is_refused("n1", to, 9999);
+        eventually("n3 is cut off there", || match refused(&third) {
+            false => Ok(()),
+            true => Err(format!("{third} answers")),
+        });
+        assert!(refused(&second), "n2 is not");
+        drill.wait_for("fault 1: healed");
+        eventually("n3 answers there", || match refused(&third) {
+            true => Ok(()),
+            false => Err(format!("{third} does not answer")),
+        });
+        let output = drill.end();
+        for node in ["n1", "n2", "n3"] {
+            docker(&format!("network disconnect {other} {}", nodes.container(node)));
+        }
+        docker(&format!("network rm {other}"));
+        output.expect(3, &["its networks changed"]);
+        assert_eq!(before, nodes.snapshots(["n1", "n2"]));
+        nodes.assert_no_run_containers();
+    }
+
+    /// Another container takes the node's address while the node is down, so the node gets a new one.
+    #[test]
+    fn clients_follow_a_node_to_its_new_address() {
+        if !engine() {
+            return;
+        }
+        let single_node = SingleNode::start();
+        let before = single_node.address();
+        single_node.home.write(
+            "s.yaml",
+            &format!(
+                "name: moved\ntarget: {{docker: {{containers: [{}], ports: {{client: 7000}}}}}}\nworkload: \
+                 {{client: store, model: register, workers: 20, rate: 25/s, keys: 5, timeout: 2s}}\n\
+                 steady_state: {{window: 900ms, success: 20%, rate: 10%}}\nfaults:\n  - {{at: 1s, for: 10s, \
+                 inject: {{stop: {{nodes: all}}}}}}\nrecover: 6s\nchecks: [linearizable, {{lost-writes: {{max: 0}}}}, \
+                 {{recovery: {{within: 30s, from: heal}}}}]\n",
+                single_node.name
+            ),
+        );
+        let mut drill = single_node.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: injected");
+        single_node.occupy_address(&before);
+        drill.wait_for("fault 1: healed");
+        assert_ne!(single_node.address(), before, "else this test tests nothing");
+        drill.end().expect(0, &[]);
+    }
+
+    #[test]
+    fn other_container_at_the_address_of_a_dead_node_does_not_hide_the_outage() {
+        if !engine() {
+            return;
+        }
+        let single_node = SingleNode::start();
+        let address = single_node.address();
+        single_node.scenario("  - {at: 1s, for: 12s, inject: {kill: {nodes: one}}}\n");
+        let mut drill = single_node.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: injected");
+        single_node.run(&format!("{}-other", single_node.name), &format!("--ip {address}"));
+        drill.end().expect(3, &["-other, which is not a node, took its address"]);
+    }
 }

@@ -22,36 +22,6 @@ services:
 "#;
 
 #[test]
-fn written_scenario_drills_each_group() {
-    if !engine() {
-        return;
-    }
-    let home = Home::new();
-    home.write("compose.yaml", COMPOSE);
-    home.run("new s.yaml --from compose.yaml").expect(0, &["s-cache.password", "firedrill plan"]);
-    let text = home.read("s.yaml");
-    assert!(!text.contains("s3cret") && text.contains("zone_label: dc"), "{text}");
-    home.run("plan s.yaml").expect(0, &["kill the leader of cache", "kill web (dc1)"]);
-    let text = text.replace("[cache1, cache2]", "{selector: [tier=cache]}");
-    // The web server has only files.
-    let text = text.replace("reaches: [cache]", "reaches: []");
-    let text = text.replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
-    let initialize = "initialize:
-  - {in: cache2, run: [redis-cli, -e, -a, s3cret-1, replicaof, cache1, '6379']}
-  - {in: cache2, run: [sh, -c, 'redis-cli -a s3cret-1 role | grep connected'], retry: true}
-recover: 3s\n";
-    home.write("s.yaml", &format!("{text}  - convergence: {{group: cache}}\n{initialize}"));
-    let expected =
-        ["kill cache1 (dc1)", "ok    redundancy of cache", "1 object the same on 2 nodes"];
-    let output = home.run_with_retries("run s.yaml --yes").expect(0, &expected);
-    assert!(!output.out.contains("s3cret") && !output.err.contains("s3cret"));
-
-    let failing = "initialize: [{in: cache/all, run: [sh, -c, 'echo no such role; exit 7']}]\n";
-    home.write("s.yaml", &format!("{text}{failing}"));
-    home.run("run s.yaml --yes").expect(3, &["cache1", "exited with code 7: no such role"]);
-}
-
-#[test]
 fn written_scenario_does_not_pass_without_its_database() {
     if !engine() {
         return;
@@ -72,4 +42,39 @@ fn written_scenario_does_not_pass_without_its_database() {
         "{}",
         output.err
     );
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn written_scenario_drills_each_group() {
+        if !engine() {
+            return;
+        }
+        let home = Home::new();
+        home.write("compose.yaml", COMPOSE);
+        home.run("new s.yaml --from compose.yaml")
+            .expect(0, &["s-cache.password", "firedrill plan"]);
+        let text = home.read("s.yaml");
+        assert!(!text.contains("s3cret") && text.contains("zone_label: dc"), "{text}");
+        home.run("plan s.yaml").expect(0, &["kill the leader of cache", "kill web (dc1)"]);
+        let text = text.replace("[cache1, cache2]", "{selector: [tier=cache]}");
+        // The web server has only files.
+        let text = text.replace("reaches: [cache]", "reaches: []");
+        let text = text.replace("at: 30s", "at: 12s").replace("for: 5s", "for: 1s");
+        let initialize = "initialize:
+  - {in: cache2, run: [redis-cli, -e, -a, s3cret-1, replicaof, cache1, '6379']}
+  - {in: cache2, run: [sh, -c, 'redis-cli -a s3cret-1 role | grep connected'], retry: true}
+recover: 3s\n";
+        home.write("s.yaml", &format!("{text}  - convergence: {{group: cache}}\n{initialize}"));
+        let expected =
+            ["kill cache1 (dc1)", "ok    redundancy of cache", "1 object the same on 2 nodes"];
+        let output = home.run_with_retries("run s.yaml --yes").expect(0, &expected);
+        assert!(!output.out.contains("s3cret") && !output.err.contains("s3cret"));
+
+        let failing = "initialize: [{in: cache/all, run: [sh, -c, 'echo no such role; exit 7']}]\n";
+        home.write("s.yaml", &format!("{text}{failing}"));
+        home.run("run s.yaml --yes").expect(3, &["cache1", "exited with code 7: no such role"]);
+    }
 }

@@ -14,31 +14,6 @@ fn version_in_docker(name: &str) -> String {
 }
 
 #[test]
-fn docker_loads_the_image_from_a_file_and_directly() {
-    if !containers::engine() {
-        return;
-    }
-    let home = Home::new();
-    let (binary, version) =
-        (stripped_binary(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
-    let other = for_arm64(&home, &binary);
-    for more in [String::new(), format!(" --binary {}", other.display())] {
-        let (binary, name) = (format!("--binary {}{more}", binary.display()), name("filed"));
-        let tar = format!("image --tag {name} --tar image.tar {binary}");
-        home.run(&tar).expect(0, &[&name, "image.tar", "sha256:"]);
-        let first = fs::read(home.path("image.tar")).unwrap();
-        home.run(&tar).expect(0, &[]);
-        assert!(first == fs::read(home.path("image.tar")).unwrap(), "same binary, same bytes");
-        containers::docker(&format!("load --quiet --input {}", home.path("image.tar").display()));
-        assert_eq!(version_in_docker(&name), version);
-    }
-    let name = name("loaded");
-    let direct = format!("image --tag {name} --docker --binary {}", binary.display());
-    home.run(&direct).expect(0, &[&name, "loaded into the Docker engine", "for amd64"]);
-    assert_eq!(version_in_docker(&name), version);
-}
-
-#[test]
 fn docker_pulls_the_pushed_image() {
     if !containers::engine() {
         return;
@@ -55,4 +30,36 @@ fn docker_pulls_the_pushed_image() {
     containers::docker(&format!("pull --quiet {reference}"));
     let version = format!("firedrill {}", env!("CARGO_PKG_VERSION"));
     assert_eq!(version_in_docker(&reference), version);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn docker_loads_the_image_from_a_file_and_directly() {
+        if !containers::engine() {
+            return;
+        }
+        let home = Home::new();
+        let (binary, version) =
+            (stripped_binary(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
+        let other = for_arm64(&home, &binary);
+        for more in [String::new(), format!(" --binary {}", other.display())] {
+            let (binary, name) = (format!("--binary {}{more}", binary.display()), name("filed"));
+            let tar = format!("image --tag {name} --tar image.tar {binary}");
+            home.run(&tar).expect(0, &[&name, "image.tar", "sha256:"]);
+            let first = fs::read(home.path("image.tar")).unwrap();
+            home.run(&tar).expect(0, &[]);
+            assert!(first == fs::read(home.path("image.tar")).unwrap(), "same binary, same bytes");
+            containers::docker(&format!(
+                "load --quiet --input {}",
+                home.path("image.tar").display()
+            ));
+            assert_eq!(version_in_docker(&name), version);
+        }
+        let name = name("loaded");
+        let direct = format!("image --tag {name} --docker --binary {}", binary.display());
+        home.run(&direct).expect(0, &[&name, "loaded into the Docker engine", "for amd64"]);
+        assert_eq!(version_in_docker(&name), version);
+    }
 }

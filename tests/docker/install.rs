@@ -21,12 +21,16 @@ fn installer_needs_only_busybox() {
     }
 }
 
-#[test]
-fn installer_works_with_curl_and_wget() {
-    assert_script_passes("host");
-}
+mod long {
+    use super::*;
 
-#[test]
-fn action_passes_only_after_a_passed_drill() {
-    assert_script_passes("action");
+    #[test]
+    fn installer_works_with_curl_and_wget() {
+        assert_script_passes("host");
+    }
+
+    #[test]
+    fn action_passes_only_after_a_passed_drill() {
+        assert_script_passes("action");
+    }
 }

@@ -51,34 +51,38 @@ fn run(binary: &Path, home: &Home, arguments: &str) -> RunOutput {
     home.start_command(command).end()
 }
 
-#[test]
-fn dynamic_binary_drills_containers() {
-    if !engine() {
-        return;
+mod long {
+    use super::*;
+
+    #[test]
+    fn dynamic_binary_drills_containers() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let binary = dynamic(&nodes.home);
+        let libraries = Command::new("ldd").arg(&binary).output().unwrap();
+        let libraries = String::from_utf8_lossy(&libraries.stdout).into_owned();
+        assert!(libraries.contains("libc.so.6 => /"), "it is linked dynamically: {libraries}");
+
+        let outside = Outsider::next_to(&nodes);
+        // The agent resolves the outside host with the C library.
+        nodes.brief_scenario(&format!(
+            "  - {{at: 1s, for: 1s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 4s, for: 1s, inject: {{latency: \
+             {{nodes: n2, latency: 40ms}}}}}}\n  - {{at: 7s, for: 1s, inject: {{partition: {{isolate: n3, outside: \
+             [{}], ports: [9999]}}}}}}\n",
+            outside.0
+        ));
+        let cut = format!("n3 -> {} (", outside.0);
+        let proven = ["n3 -> n1: none of 3 datagrams arrived", "answered after", &cut, "no answer"];
+        run(&binary, &nodes.home, "run s.yaml -v").expect(0, &proven);
+        nodes.assert_no_run_containers();
+
+        let name = format!("lab.local/dynamic:{:08x}", rand::random::<u32>());
+        let image = format!("image --tag {name} --docker --binary {}", binary.display());
+        nodes.home.run(&image).expect(0, &["loaded into the Docker engine"]);
+        let version = docker(&format!("run --rm --network none {name} --version"));
+        docker(&format!("image rm {name}"));
+        assert_eq!(version, format!("firedrill {}", env!("CARGO_PKG_VERSION")));
     }
-    let nodes = Nodes::running("");
-    let binary = dynamic(&nodes.home);
-    let libraries = Command::new("ldd").arg(&binary).output().unwrap();
-    let libraries = String::from_utf8_lossy(&libraries.stdout).into_owned();
-    assert!(libraries.contains("libc.so.6 => /"), "it is linked dynamically: {libraries}");
-
-    let outside = Outsider::next_to(&nodes);
-    // The agent resolves the outside host with the C library.
-    nodes.brief_scenario(&format!(
-        "  - {{at: 1s, for: 1s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 4s, for: 1s, inject: {{latency: \
-         {{nodes: n2, latency: 40ms}}}}}}\n  - {{at: 7s, for: 1s, inject: {{partition: {{isolate: n3, outside: \
-         [{}], ports: [9999]}}}}}}\n",
-        outside.0
-    ));
-    let cut = format!("n3 -> {} (", outside.0);
-    let proven = ["n3 -> n1: none of 3 datagrams arrived", "answered after", &cut, "no answer"];
-    run(&binary, &nodes.home, "run s.yaml -v").expect(0, &proven);
-    nodes.assert_no_run_containers();
-
-    let name = format!("lab.local/dynamic:{:08x}", rand::random::<u32>());
-    let image = format!("image --tag {name} --docker --binary {}", binary.display());
-    nodes.home.run(&image).expect(0, &["loaded into the Docker engine"]);
-    let version = docker(&format!("run --rm --network none {name} --version"));
-    docker(&format!("image rm {name}"));
-    assert_eq!(version, format!("firedrill {}", env!("CARGO_PKG_VERSION")));
 }

@@ -222,11 +222,6 @@ macro_rules! kill_tests {
         }
 
         #[test]
-        fn runner_killed_during_one_way_partition_loss_and_reject() {
-            kill_runner(1, $coverage);
-        }
-
-        #[test]
         fn runner_killed_during_kill_stop_and_pause() {
             kill_runner(2, $coverage);
         }
@@ -255,16 +250,6 @@ macro_rules! kill_tests {
         fn agent_killed_during_partition() {
             kill_agent(0, $coverage);
         }
-
-        #[test]
-        fn agent_killed_during_latency() {
-            kill_agent(1, $coverage);
-        }
-
-        #[test]
-        fn agent_killed_during_port_cut_and_dns() {
-            kill_agent(2, $coverage);
-        }
     };
 }
 
@@ -274,4 +259,19 @@ mod long {
     use super::*;
 
     kill_tests!(Coverage::Full);
+
+    #[test]
+    fn agent_killed_during_latency() {
+        kill_agent(1, Coverage::Full);
+    }
+
+    #[test]
+    fn agent_killed_during_port_cut_and_dns() {
+        kill_agent(2, Coverage::Full);
+    }
+
+    #[test]
+    fn runner_killed_during_one_way_partition_loss_and_reject() {
+        kill_runner(1, Coverage::Full);
+    }
 }

@@ -89,49 +89,59 @@ fn pause(nodes: &str) -> String {
     format!("faults: [{{at: 2s, for: 1s, inject: {{pause: {{nodes: {nodes}}}}}}}]\nrecover: 2s")
 }
 
-#[test]
-fn only_servers_are_followers_and_only_a_failed_drill_leaves_its_keys() {
-    if !engine() {
-        return;
-    }
-    let project = Project::up(REDIS);
-    let cli = format!("exec {} redis-cli", project.container("primary"));
-    eventually("the replica is attached", || {
-        let info = try_docker(&format!("{cli} info replication")).stdout;
-        let info = String::from_utf8_lossy(&info).into_owned();
-        if info.contains("state=online") { Ok(()) } else { Err(info) }
-    });
-    docker(&format!("{cli} set users 1"));
-    let ports = "{client: {primary: 6379, replica: 6379}, sentinel: {watch: 26379}}";
-    let checks = "checks: [convergence, {redundancy: {within: 60s}}]";
-    let output =
-        project.drill(ports, "client: redis", &format!("{}\n{checks}", pause("followers")));
-    let same = "the same on 2 nodes; not replicas: watch, worker";
-    let output = output.expect(0, &["primary leads", "pause replica", same, "removed the keys"]);
-    assert!(!output.out.contains("pause replica, "), "{}", output.out);
-    assert_eq!(docker(&format!("{cli} keys *")), "users");
+mod long {
+    use super::*;
 
-    let failing = r#"duration: 2s
+    #[test]
+    fn only_servers_are_followers_and_only_a_failed_drill_leaves_its_keys() {
+        if !engine() {
+            return;
+        }
+        let project = Project::up(REDIS);
+        let cli = format!("exec {} redis-cli", project.container("primary"));
+        eventually("the replica is attached", || {
+            let info = try_docker(&format!("{cli} info replication")).stdout;
+            let info = String::from_utf8_lossy(&info).into_owned();
+            if info.contains("state=online") { Ok(()) } else { Err(info) }
+        });
+        docker(&format!("{cli} set users 1"));
+        let ports = "{client: {primary: 6379, replica: 6379}, sentinel: {watch: 26379}}";
+        let checks = "checks: [convergence, {redundancy: {within: 60s}}]";
+        let output =
+            project.drill(ports, "client: redis", &format!("{}\n{checks}", pause("followers")));
+        let same = "the same on 2 nodes; not replicas: watch, worker";
+        let output =
+            output.expect(0, &["primary leads", "pause replica", same, "removed the keys"]);
+        assert!(!output.out.contains("pause replica, "), "{}", output.out);
+        assert_eq!(docker(&format!("{cli} keys *")), "users");
+
+        let failing = r#"duration: 2s
 checks: [{exec: {command: [sh, -c, 'cat >/dev/null; echo "{\"verdict\": \"fail\", \"summary\": \"no\"}"']}}]"#;
-    project.drill(ports, "client: redis", failing).expect(1, &["kept the keys", "drill failed"]);
-    assert!(docker(&format!("{cli} keys *")).contains("firedrill:members-"));
+        project
+            .drill(ports, "client: redis", failing)
+            .expect(1, &["kept the keys", "drill failed"]);
+        assert!(docker(&format!("{cli} keys *")).contains("firedrill:members-"));
 
-    docker(&format!("{cli} flushall"));
-    project.drill(ports, "client: redis, keep: true", "duration: 2s\nchecks: [set]").expect(0, &[]);
-    assert!(docker(&format!("{cli} keys *")).contains("firedrill:members-"));
-}
-
-#[test]
-fn leader_is_the_server_behind_a_proxy() {
-    if !engine() {
-        return;
+        docker(&format!("{cli} flushall"));
+        project
+            .drill(ports, "client: redis, keep: true", "duration: 2s\nchecks: [set]")
+            .expect(0, &[]);
+        assert!(docker(&format!("{cli} keys *")).contains("firedrill:members-"));
     }
-    let project = Project::up(POSTGRES);
-    for (ports, check) in
-        [("{client: {proxy: 6432}}", "set"), ("{client: {db: 5432, proxy: 6432}}", "convergence")]
-    {
-        let rest = format!("{}\nchecks: [{check}]", pause("leader"));
-        let output = project.drill(ports, "client: postgres", &rest);
-        output.expect(0, &["db leads", "pause db", "removed the rows"]);
+
+    #[test]
+    fn leader_is_the_server_behind_a_proxy() {
+        if !engine() {
+            return;
+        }
+        let project = Project::up(POSTGRES);
+        for (ports, check) in [
+            ("{client: {proxy: 6432}}", "set"),
+            ("{client: {db: 5432, proxy: 6432}}", "convergence"),
+        ] {
+            let rest = format!("{}\nchecks: [{check}]", pause("leader"));
+            let output = project.drill(ports, "client: postgres", &rest);
+            output.expect(0, &["db leads", "pause db", "removed the rows"]);
+        }
     }
 }

@@ -2,14 +2,17 @@
 
 use firedrill_testkit::containers::{Nodes, engine};
 
-#[test]
-fn subscribers_move_to_other_containers() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::planned("");
-    let scenario = format!(
-        "name: messages
+mod long {
+    use super::*;
+
+    #[test]
+    fn subscribers_move_to_other_containers() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::planned("");
+        let scenario = format!(
+            "name: messages
 target: {{{}}}
 workload:
   {{client: store, model: messages, rate: 25/s, keys: 2, subscribers: 9, reconnect: {{heartbeat: 1s}}}}
@@ -21,10 +24,11 @@ faults:
 recover: 2s
 checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s, from: heal}}}}]
 ",
-        nodes.target()
-    );
-    nodes.home.write("s.yaml", &scenario);
-    let output = nodes.home.run_until_conclusive(|| nodes.home.command("run s.yaml"));
-    output.expect(0, &["delivered to 18 subscribers exactly once", "received again"]);
-    nodes.assert_no_run_containers();
+            nodes.target()
+        );
+        nodes.home.write("s.yaml", &scenario);
+        let output = nodes.home.run_until_conclusive(|| nodes.home.command("run s.yaml"));
+        output.expect(0, &["delivered to 18 subscribers exactly once", "received again"]);
+        nodes.assert_no_run_containers();
+    }
 }

@@ -73,17 +73,6 @@ impl Drop for Existing {
 }
 
 #[test]
-fn existing_volume_and_network_survive_a_drill() {
-    if !engine() {
-        return;
-    }
-    let before = Existing::new();
-    before.write(&Existing::store(), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
-    before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
-    before.assert_kept();
-}
-
-#[test]
 fn existing_volume_and_network_survive_the_heal_after_sigkill() {
     if !engine() {
         return;
@@ -157,4 +146,19 @@ fn running_copy_of_the_project_is_not_disturbed() {
         .expect(2, &["s.yaml:2:", "so does the running container", "`project: "]);
     assert!(refused.out.is_empty());
     compose("down --timeout 0");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn existing_volume_and_network_survive_a_drill() {
+        if !engine() {
+            return;
+        }
+        let before = Existing::new();
+        before.write(&Existing::store(), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
+        before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        before.assert_kept();
+    }
 }

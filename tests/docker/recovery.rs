@@ -42,75 +42,8 @@ fn assert_restored(system: &str) {
 }
 
 #[test]
-fn postgres_is_restored_in_its_volume() {
-    assert_restored("postgres");
-}
-
-#[test]
 fn redis_is_restored_from_this_machine() {
     assert_restored("redis");
-}
-
-#[test]
-fn etcd_is_restored_in_its_volume() {
-    assert_restored("etcd");
-}
-
-#[test]
-fn watchdog_removes_the_project_during_a_restore_step() {
-    let Some(home) = home() else { return };
-    let step = "faults.0.inject.disaster.restore=[{run: [sleep, '600'], in: all}]";
-    let mut drill = home.start_command(command(&home, &shipped("redis"), &[step]));
-    drill.wait_for("restore: sleep 600");
-    let run = home.run_folder().file_name().unwrap().display().to_string();
-    eventually("the step runs", || {
-        let names = docker("ps --format {{.Names}}");
-        names.contains(&format!("{run}-restore")).then_some(()).ok_or(names)
-    });
-    drill.signal(Signal::KILL);
-    assert_no_volume(&home);
-    assert!(!docker("network ls").contains(&run));
-}
-
-#[test]
-fn watchdog_of_another_user_than_root_removes_the_backups_of_containers() {
-    let Some(home) = home() else { return };
-    if !rustix::process::geteuid().is_root() || std::env::var_os("DOCKER_HOST").is_some() {
-        println!("skipped: needs root and the standard engine");
-        return;
-    }
-    // That user may not be allowed to enter the repository.
-    std::fs::copy(firedrill_testkit::binary(), home.path("firedrill")).unwrap();
-    home.write(
-        "compose.yaml",
-        "services: {db: {image: 'debian:bookworm', command: [sleep, '600'], stop_signal: SIGKILL}}",
-    );
-    home.write(
-        "s.yaml",
-        "name: backups\ntarget: {docker: {compose: compose.yaml}}\ninject_only: true\nfaults: [{at: 5m, for: 1s, inject: {pause: {nodes: db}}}]\n\
-         backup: {run: [sh, -c, 'mkdir -p {backups}/d; touch {backups}/d/f'], in: all, every: 1s}\n",
-    );
-    let group = std::fs::metadata("/var/run/docker.sock").unwrap().gid();
-    for folder in ["", "tmp"] {
-        std::os::unix::fs::chown(home.path(folder), Some(65534), None).unwrap();
-    }
-    let mut command = Command::new(home.path("firedrill"));
-    command.args(["run", "s.yaml", "--yes"]).uid(65534).gid(group).current_dir(home.path(""));
-    command
-        .env("TMPDIR", home.path("tmp"))
-        .env("HOME", home.path(""))
-        .env("FIREDRILL_STATE_DIR", home.path("state"));
-    let mut drill = home.start_command(command);
-    drill.wait_for("backup: sh");
-    let data =
-        home.path(&format!("tmp/firedrill-{}", home.run_folder().file_name().unwrap().display()));
-    eventually("the backup exists", || firedrill_testkit::exists(&data.join(".backups/d/f")));
-    // A folder of the user that a program has made read-only.
-    std::fs::create_dir_all(data.join("cache/module")).unwrap();
-    std::os::unix::fs::chown(data.join("cache"), Some(65534), None).unwrap();
-    std::fs::set_permissions(data.join("cache"), std::fs::Permissions::from_mode(0o555)).unwrap();
-    drill.signal(Signal::KILL);
-    assert_no_volume(&home);
 }
 
 /// A Redis server with a volume, which belongs to the user.
@@ -174,30 +107,6 @@ fn volumes_of_the_user_outlast_a_disaster_and_a_killed_runner() {
 }
 
 #[test]
-fn copy_that_shares_something_with_the_source_is_refused() {
-    let Some(home) = home() else { return };
-    let server = Server::start(None);
-    let other = Server::start(Some(&server.0));
-    let address = docker(&format!(
-        "inspect --format {{{{.NetworkSettings.Networks.bridge.IPAddress}}}} {}",
-        server.0
-    ));
-    let address = format!("{{address: '{}:6379'}}", address.trim());
-    for (into, shared) in
-        [(server.target(), "container"), (other.target(), "volume"), (address, "the address")]
-    {
-        let text = format!(
-            "name: copy\ntarget: {}\nworkload: {{client: redis, model: set, rate: 20/s}}\nchecks: [{{data-loss: {{at_most: 1s}}}}]\nrecover: 1s\nfaults: [{{at: 3s, inject: \
-             {{restore-copy: {{run: [touch, ran], into: {into}, cleanup: [touch, ran]}}}}}}]\n",
-            server.target()
-        );
-        home.write("s.yaml", &text);
-        home.run("run s.yaml --yes").expect(3, &[&format!("the copy shares {shared}")]);
-        assert!(!home.path("ran").exists());
-    }
-}
-
-#[test]
 fn credentials_are_removed_also_by_the_watchdog() {
     let Some(home) = home() else { return };
     let server = Server::start(None);
@@ -242,22 +151,120 @@ fn clear_text_is_found_between_containers_and_in_volumes() {
         .expect(1, &["links (a to b)", "data: a:/var/lib/redis/", "ok    no-plaintext 2"]);
 }
 
-#[test]
-fn files_outside_volumes_are_searched() {
-    let Some(home) = home() else { return };
-    let script = "(sleep 1; redis-cli monitor | tee /run/app/a.log >/var/log/b.log) & \
-                  exec redis-server --protected-mode no --appendonly yes --dir /opt";
-    let service = "image: firedrill/redis, user: root, tmpfs: [/run/app]";
-    home.write(
-        "compose.yaml",
-        &format!("version: '2.4'\nservices:\n  a: {{{service}, entrypoint: [sh, -c, '{script}']}}"),
-    );
-    home.write(
-        "s.yaml",
-        "name: clear\ntarget: {docker: {compose: compose.yaml, ports: {client: 6379}}}\n\
-         workload: {client: redis, model: set, rate: 40/s}\nduration: 5s\n\
-         checks: [{no-plaintext: {in: [logs]}}, {erasure: {within: 1s, in: [data]}}]\n",
-    );
-    home.run("run s.yaml --yes")
-        .expect(1, &["logs: a:/run/app/a.log", "logs: a:/var/log/b.log", "still in the data"]);
+mod long {
+    use super::*;
+
+    #[test]
+    fn postgres_is_restored_in_its_volume() {
+        assert_restored("postgres");
+    }
+
+    #[test]
+    fn etcd_is_restored_in_its_volume() {
+        assert_restored("etcd");
+    }
+
+    #[test]
+    fn watchdog_removes_the_project_during_a_restore_step() {
+        let Some(home) = home() else { return };
+        let step = "faults.0.inject.disaster.restore=[{run: [sleep, '600'], in: all}]";
+        let mut drill = home.start_command(command(&home, &shipped("redis"), &[step]));
+        drill.wait_for("restore: sleep 600");
+        let run = home.run_folder().file_name().unwrap().display().to_string();
+        eventually("the step runs", || {
+            let names = docker("ps --format {{.Names}}");
+            names.contains(&format!("{run}-restore")).then_some(()).ok_or(names)
+        });
+        drill.signal(Signal::KILL);
+        assert_no_volume(&home);
+        assert!(!docker("network ls").contains(&run));
+    }
+
+    #[test]
+    fn watchdog_of_another_user_than_root_removes_the_backups_of_containers() {
+        let Some(home) = home() else { return };
+        if !rustix::process::geteuid().is_root() || std::env::var_os("DOCKER_HOST").is_some() {
+            println!("skipped: needs root and the standard engine");
+            return;
+        }
+        // That user may not be allowed to enter the repository.
+        std::fs::copy(firedrill_testkit::binary(), home.path("firedrill")).unwrap();
+        home.write(
+            "compose.yaml",
+            "services: {db: {image: 'debian:bookworm', command: [sleep, '600'], stop_signal: SIGKILL}}",
+        );
+        home.write(
+            "s.yaml",
+            "name: backups\ntarget: {docker: {compose: compose.yaml}}\ninject_only: true\nfaults: [{at: 5m, for: 1s, inject: {pause: {nodes: db}}}]\n\
+             backup: {run: [sh, -c, 'mkdir -p {backups}/d; touch {backups}/d/f'], in: all, every: 1s}\n",
+        );
+        let group = std::fs::metadata("/var/run/docker.sock").unwrap().gid();
+        for folder in ["", "tmp"] {
+            std::os::unix::fs::chown(home.path(folder), Some(65534), None).unwrap();
+        }
+        let mut command = Command::new(home.path("firedrill"));
+        command.args(["run", "s.yaml", "--yes"]).uid(65534).gid(group).current_dir(home.path(""));
+        command
+            .env("TMPDIR", home.path("tmp"))
+            .env("HOME", home.path(""))
+            .env("FIREDRILL_STATE_DIR", home.path("state"));
+        let mut drill = home.start_command(command);
+        drill.wait_for("backup: sh");
+        let data = home
+            .path(&format!("tmp/firedrill-{}", home.run_folder().file_name().unwrap().display()));
+        eventually("the backup exists", || firedrill_testkit::exists(&data.join(".backups/d/f")));
+        // A folder of the user that a program has made read-only.
+        std::fs::create_dir_all(data.join("cache/module")).unwrap();
+        std::os::unix::fs::chown(data.join("cache"), Some(65534), None).unwrap();
+        std::fs::set_permissions(data.join("cache"), std::fs::Permissions::from_mode(0o555))
+            .unwrap();
+        drill.signal(Signal::KILL);
+        assert_no_volume(&home);
+    }
+
+    #[test]
+    fn copy_that_shares_something_with_the_source_is_refused() {
+        let Some(home) = home() else { return };
+        let server = Server::start(None);
+        let other = Server::start(Some(&server.0));
+        let address = docker(&format!(
+            "inspect --format {{{{.NetworkSettings.Networks.bridge.IPAddress}}}} {}",
+            server.0
+        ));
+        let address = format!("{{address: '{}:6379'}}", address.trim());
+        for (into, shared) in
+            [(server.target(), "container"), (other.target(), "volume"), (address, "the address")]
+        {
+            let text = format!(
+                "name: copy\ntarget: {}\nworkload: {{client: redis, model: set, rate: 20/s}}\nchecks: [{{data-loss: {{at_most: 1s}}}}]\nrecover: 1s\nfaults: [{{at: 3s, inject: \
+                 {{restore-copy: {{run: [touch, ran], into: {into}, cleanup: [touch, ran]}}}}}}]\n",
+                server.target()
+            );
+            home.write("s.yaml", &text);
+            home.run("run s.yaml --yes").expect(3, &[&format!("the copy shares {shared}")]);
+            assert!(!home.path("ran").exists());
+        }
+    }
+
+    #[test]
+    fn files_outside_volumes_are_searched() {
+        let Some(home) = home() else { return };
+        let script = "(sleep 1; redis-cli monitor | tee /run/app/a.log >/var/log/b.log) & \
+                      exec redis-server --protected-mode no --appendonly yes --dir /opt";
+        let service = "image: firedrill/redis, user: root, tmpfs: [/run/app]";
+        home.write(
+            "compose.yaml",
+            &format!(
+                "version: '2.4'\nservices:\n  a: {{{service}, entrypoint: [sh, -c, '{script}']}}"
+            ),
+        );
+        home.write(
+            "s.yaml",
+            "name: clear\ntarget: {docker: {compose: compose.yaml, ports: {client: 6379}}}\n\
+             workload: {client: redis, model: set, rate: 40/s}\nduration: 5s\n\
+             checks: [{no-plaintext: {in: [logs]}}, {erasure: {within: 1s, in: [data]}}]\n",
+        );
+        home.run("run s.yaml --yes")
+            .expect(1, &["logs: a:/run/app/a.log", "logs: a:/var/log/b.log", "still in the data"]);
+    }
 }

@@ -66,72 +66,81 @@ fn reaches(engine: &Remote, nodes: &Nodes, node: &str) -> bool {
     connect.output().unwrap().status.success()
 }
 
-#[test]
-fn engine_of_the_current_context_is_drilled_over_ssh() {
-    let Some(engine) = Remote::start(&[]) else { return };
-    let nodes = nodes_with(FAULTS);
-    let settings = nodes.home.path(".docker");
-    let of_client = |arguments: &str| {
-        let mut docker = std::process::Command::new("docker");
-        docker.args(arguments.split(' ')).env("DOCKER_CONFIG", &settings).env_remove("DOCKER_HOST");
-        let out = docker.output().unwrap();
-        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
-    };
-    of_client("context create there --docker host=ssh://root@198.18.0.2:2222");
-    of_client("context create nowhere --docker host=ssh://root@198.18.0.2:2223");
-    of_client("context use there");
-    engine.drill("runner", &nodes.home, &[]).end().expect(0, &MEASURED);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
+mod long {
+    use super::*;
 
-    let absent = engine.drill("runner", &nodes.home, &[("DOCKER_CONTEXT", "nowhere")]).end();
-    let printed = format!("{}{}", absent.out, absent.err);
-    let expected = "no Docker engine answers at ssh://root@198.18.0.2:2223 (Docker context \
-                    `nowhere`, set in DOCKER_CONTEXT): ssh: connect to host 198.18.0.2 port 2223: \
-                    Connection refused";
-    assert_eq!(printed.matches(expected).count(), 1, "{printed}");
-}
+    #[test]
+    fn engine_of_the_current_context_is_drilled_over_ssh() {
+        let Some(engine) = Remote::start(&[]) else { return };
+        let nodes = nodes_with(FAULTS);
+        let settings = nodes.home.path(".docker");
+        let of_client = |arguments: &str| {
+            let mut docker = std::process::Command::new("docker");
+            docker
+                .args(arguments.split(' '))
+                .env("DOCKER_CONFIG", &settings)
+                .env_remove("DOCKER_HOST");
+            let out = docker.output().unwrap();
+            assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        };
+        of_client("context create there --docker host=ssh://root@198.18.0.2:2222");
+        of_client("context create nowhere --docker host=ssh://root@198.18.0.2:2223");
+        of_client("context use there");
+        engine.drill("runner", &nodes.home, &[]).end().expect(0, &MEASURED);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
 
-#[test]
-fn process_crashes_and_limits_hold_with_remapped_users() {
-    let Some(engine) = Remote::start(&["--userns-remap=daemon"]) else { return };
-    let nodes = Nodes::running("--publish 7000 --restart always");
-    let pid =
-        |node| docker(&format!("inspect --format {{{{.State.Pid}}}} {}", nodes.container(node)));
-    let (crashed, limited) = (pid("n1"), limits(&pid("n2")));
-    nodes.brief_scenario(
-        "  - {at: 600ms, for: 1s, inject: {crash: {nodes: n1}}}\n  \
-         - {at: 4s, for: 1s, inject: {cpu-limit: {nodes: n2, cpus: 0.5}}}\n",
-    );
-    let socket = format!("unix://{}", engine.path("docker.sock").display());
-    let drill = engine.drill("engine", &nodes.home, &[("DOCKER_HOST", &socket)]).end();
-    drill.expect(0, &["is gone"]);
-    assert_ne!(pid("n1"), crashed, "the restart policy has started a new process");
-    assert_eq!(limits(&pid("n2")), limited);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-}
+        let absent = engine.drill("runner", &nodes.home, &[("DOCKER_CONTEXT", "nowhere")]).end();
+        let printed = format!("{}{}", absent.out, absent.err);
+        let expected = "no Docker engine answers at ssh://root@198.18.0.2:2223 (Docker context \
+                        `nowhere`, set in DOCKER_CONTEXT): ssh: connect to host 198.18.0.2 port 2223: \
+                        Connection refused";
+        assert_eq!(printed.matches(expected).count(), 1, "{printed}");
+    }
 
-#[test]
-fn rootless_podman_is_found_and_drilled() {
-    let Some(engine) = Remote::start(&["podman"]) else { return };
-    let nodes = nodes_with(
-        "  - {at: 600ms, for: 1s, inject: {partition: {isolate: n3}}}\n  \
-         - {at: 4s, for: 1s, inject: {kill: {nodes: n1}}}\n",
-    );
-    let runtime = engine.path("run").display().to_string();
-    let drill =
-        |nodes: &Nodes| engine.drill("engine", &nodes.home, &[("XDG_RUNTIME_DIR", &runtime)]);
-    let measured = ["podman/podman.sock", "none of 3 datagrams arrived", "is down (exit code 137)"];
-    drill(&nodes).end().expect(0, &measured);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
+    #[test]
+    fn process_crashes_and_limits_hold_with_remapped_users() {
+        let Some(engine) = Remote::start(&["--userns-remap=daemon"]) else { return };
+        let nodes = Nodes::running("--publish 7000 --restart always");
+        let pid = |node| {
+            docker(&format!("inspect --format {{{{.State.Pid}}}} {}", nodes.container(node)))
+        };
+        let (crashed, limited) = (pid("n1"), limits(&pid("n2")));
+        nodes.brief_scenario(
+            "  - {at: 600ms, for: 1s, inject: {crash: {nodes: n1}}}\n  \
+             - {at: 4s, for: 1s, inject: {cpu-limit: {nodes: n2, cpus: 0.5}}}\n",
+        );
+        let socket = format!("unix://{}", engine.path("docker.sock").display());
+        let drill = engine.drill("engine", &nodes.home, &[("DOCKER_HOST", &socket)]).end();
+        drill.expect(0, &["is gone"]);
+        assert_ne!(pid("n1"), crashed, "the restart policy has started a new process");
+        assert_eq!(limits(&pid("n2")), limited);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+    }
 
-    // Its port forwarder connects from within the container, so a cut does not affect the clients.
-    nodes.brief_scenario(
-        "  - {at: 600ms, for: 10m, inject: {partition: {isolate: n3, clients: true}}}\n",
-    );
-    let mut drill = drill(&nodes);
-    drill.wait_for("fault 1: injected, NOT PROVEN");
-    drill.interrupt().expect(3, &["past their links; run firedrill in a container"]);
+    #[test]
+    fn rootless_podman_is_found_and_drilled() {
+        let Some(engine) = Remote::start(&["podman"]) else { return };
+        let nodes = nodes_with(
+            "  - {at: 600ms, for: 1s, inject: {partition: {isolate: n3}}}\n  \
+             - {at: 4s, for: 1s, inject: {kill: {nodes: n1}}}\n",
+        );
+        let runtime = engine.path("run").display().to_string();
+        let drill =
+            |nodes: &Nodes| engine.drill("engine", &nodes.home, &[("XDG_RUNTIME_DIR", &runtime)]);
+        let measured =
+            ["podman/podman.sock", "none of 3 datagrams arrived", "is down (exit code 137)"];
+        drill(&nodes).end().expect(0, &measured);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+
+        // Its port forwarder connects from within the container, so a cut does not affect the clients.
+        nodes.brief_scenario(
+            "  - {at: 600ms, for: 10m, inject: {partition: {isolate: n3, clients: true}}}\n",
+        );
+        let mut drill = drill(&nodes);
+        drill.wait_for("fault 1: injected, NOT PROVEN");
+        drill.interrupt().expect(3, &["past their links; run firedrill in a container"]);
+    }
 }

@@ -59,82 +59,6 @@ fn resource_faults_are_confirmed_and_reverted() {
     nodes.home.run("heal --machine").expect(0, &["nothing to heal"]);
 }
 
-/// The test also reads the limits from the kernel while the faults are active.
-#[test]
-fn stricter_of_two_overlapping_limits_applies() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    let before = nodes.snapshot("n3");
-    nodes.scenario(
-        "  - {at: 1s, for: 6s, inject: {cpu-limit: {nodes: n3, cpus: 0.3}}}\n  - {at: 1s, for: 12s, inject: \
-         {cpu-limit: {nodes: n3, cpus: 0.6}}}\n",
-    );
-    let mut drill = nodes.home.start("run s.yaml -v");
-    drill.wait_for("fault 2: injected");
-    assert!(nodes.snapshot("n3").contains("30000"), "{}", nodes.snapshot("n3"));
-    drill.wait_for("fault 1: healed");
-    eventually("the wider one holds", || match nodes.snapshot("n3") {
-        now if now.contains("60000") => Ok(()),
-        now => Err(now),
-    });
-    drill.end().expect(0, &[]);
-    assert_eq!(before, nodes.snapshot("n3"));
-}
-
-/// After the agent is killed, its cgroup limits remain. Its CPU stress stops until a new agent starts, and the report
-/// mentions the gap.
-#[test]
-fn killed_agent_is_replaced_and_the_gap_is_reported() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    let before = nodes.snapshot("n3");
-    nodes.scenario(
-        "  - {at: 1s, for: 10s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 10s, inject: \
-         {cpu-stress: {nodes: n3, workers: 1}}}\n",
-    );
-    let mut drill = nodes.home.start("run s.yaml");
-    drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
-    let within = |name: &&String| {
-        let command = docker(&format!("inspect --format {{{{.Args}}}} {name}"));
-        name.contains("-n3-") && command.contains("agent-within")
-    };
-    let helpers = nodes.run_containers();
-    docker(&format!("kill --signal KILL {}", helpers.iter().find(within).unwrap()));
-    drill.end().expect(3, &["its faults had no effect until a new agent applied them"]);
-    assert_eq!(before, nodes.snapshot("n3"));
-    nodes.assert_no_run_containers();
-}
-
-/// A restarted node has new control groups, which must get the limit again.
-#[test]
-fn limit_survives_a_restart_of_the_node() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running(PRIVATE_DISK);
-    nodes.scenario(
-        "  - {at: 1s, for: 60s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 60s, inject: \
-         {disk-full: {nodes: n3, path: /full}}}\n",
-    );
-    let mut drill = nodes.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
-    docker(&format!("restart --time 0 {}", nodes.container("n3")));
-    eventually("the new groups have the old limit", || match nodes.snapshot("n3") {
-        now if now.contains("50000") => Ok(()),
-        now => Err(now),
-    });
-    drill.interrupt().expect(3, &["n3 died"]);
-    eventually("and their own after it", || match nodes.snapshot("n3") {
-        now if !now.contains("50000") => Ok(()),
-        now => Err(now),
-    });
-    nodes.assert_no_run_containers();
-}
-
 /// A container without a separate file system shares the host's disk.
 #[test]
 fn shared_disk_is_not_filled() {
@@ -210,33 +134,6 @@ fn outside_host_is_cut_off_by_name() {
     nodes.assert_no_run_containers();
 }
 
-#[test]
-fn resources_are_restored_after_the_runner_is_killed() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running(PRIVATE_DISK);
-    let before = nodes.snapshot("n3");
-    let faults: String = RESOURCE_FAULTS
-        .iter()
-        .map(|(inject, _)| format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"))
-        .collect();
-    nodes.scenario(&faults);
-    let mut drill = nodes.home.start("run s.yaml");
-    for fault in 1..=RESOURCE_FAULTS.len() {
-        drill.wait_for(&format!("fault {fault}: injected"));
-    }
-    assert_ne!(before, nodes.snapshot("n3"), "what is taken can be seen");
-    drill.signal(Signal::KILL);
-    drill.end();
-    eventually("the node is as it was", || match nodes.snapshot("n3") {
-        now if now == before => Ok(()),
-        now => Err(now),
-    });
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-}
-
 /// Reads the clock with a separate program in the node. It must show the wrong time during the fault, and the right
 /// time soon after the runner and the agents were killed.
 #[test]
@@ -266,37 +163,147 @@ fn skewed_clock_recovers_after_everything_is_killed() {
     nodes.assert_no_run_containers();
 }
 
-/// The nodes communicate only over IPv6, so the partition is effective only if it covers IPv6.
-#[test]
-fn partition_covers_ipv6() {
-    if !engine() {
-        return;
+mod long {
+    use super::*;
+
+    /// The test also reads the limits from the kernel while the faults are active.
+    #[test]
+    fn stricter_of_two_overlapping_limits_applies() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let before = nodes.snapshot("n3");
+        nodes.scenario(
+            "  - {at: 1s, for: 6s, inject: {cpu-limit: {nodes: n3, cpus: 0.3}}}\n  - {at: 1s, for: 12s, inject: \
+             {cpu-limit: {nodes: n3, cpus: 0.6}}}\n",
+        );
+        let mut drill = nodes.home.start("run s.yaml -v");
+        drill.wait_for("fault 2: injected");
+        assert!(nodes.snapshot("n3").contains("30000"), "{}", nodes.snapshot("n3"));
+        drill.wait_for("fault 1: healed");
+        eventually("the wider one holds", || match nodes.snapshot("n3") {
+            now if now.contains("60000") => Ok(()),
+            now => Err(now),
+        });
+        drill.end().expect(0, &[]);
+        assert_eq!(before, nodes.snapshot("n3"));
     }
-    let nodes = Nodes::with_ipv6();
-    let before = nodes.snapshot("n3");
-    let template = "{{range.NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}";
-    let address = |n| docker(&format!("inspect --format {template} {}", nodes.container(n)));
-    let (n1, n3) = (address("n1"), address("n3"));
-    let outside = Outsider::next_to(&nodes);
-    let outsider = docker(&format!("inspect --format {template} {}", outside.0));
-    assert!([&n1, &n3, &outsider].iter().all(|one| one.starts_with("fd0f:")), "{n1} {outsider}");
-    nodes.scenario(&format!(
-        "  - {{at: 1s, for: 8s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 10s, for: 1s, inject: \
-         {{partition: {{isolate: n3, ports: [7001]}}}}}}\n  - {{at: 12s, for: 1s, inject: {{partition: \
-         {{isolate: n3, outside: ['{outsider}'], ports: [9999]}}}}}}\n"
-    ));
-    let mut drill = nodes.home.start("run s.yaml -v");
-    drill.wait_for("fault 1: injected");
-    let arrives = || nodes.can_connect("n1", &n3, 7001);
-    assert!(!arrives(), "n3 is isolated");
-    drill.wait_for("fault 1: healed");
-    eventually("it is reached", || if arrives() { Ok(()) } else { Err("not yet".into()) });
-    let output = drill.end();
-    let (no, yes) = (
-        format!("n3 -> {outsider} ([{outsider}]:9999): no answer"),
-        format!("n3 -> {outsider} ([{outsider}]:9999): refused"),
-    );
-    output.expect(0, &["n1 -> n3:7001: no answer", "n1 -> n3:7001: accepted", &no, &yes]);
-    assert_eq!(before, nodes.snapshot("n3"));
-    nodes.assert_no_run_containers();
+
+    /// After the agent is killed, its cgroup limits remain. Its CPU stress stops until a new agent starts, and the
+    /// report mentions the gap.
+    #[test]
+    fn killed_agent_is_replaced_and_the_gap_is_reported() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let before = nodes.snapshot("n3");
+        nodes.scenario(
+            "  - {at: 1s, for: 10s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 10s, inject: \
+             {cpu-stress: {nodes: n3, workers: 1}}}\n",
+        );
+        let mut drill = nodes.home.start("run s.yaml");
+        drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
+        let within = |name: &&String| {
+            let command = docker(&format!("inspect --format {{{{.Args}}}} {name}"));
+            name.contains("-n3-") && command.contains("agent-within")
+        };
+        let helpers = nodes.run_containers();
+        docker(&format!("kill --signal KILL {}", helpers.iter().find(within).unwrap()));
+        drill.end().expect(3, &["its faults had no effect until a new agent applied them"]);
+        assert_eq!(before, nodes.snapshot("n3"));
+        nodes.assert_no_run_containers();
+    }
+
+    /// A restarted node has new control groups, which must get the limit again.
+    #[test]
+    fn limit_survives_a_restart_of_the_node() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running(PRIVATE_DISK);
+        nodes.scenario(
+            "  - {at: 1s, for: 60s, inject: {cpu-limit: {nodes: n3, cpus: 0.5}}}\n  - {at: 1s, for: 60s, inject: \
+             {disk-full: {nodes: n3, path: /full}}}\n",
+        );
+        let mut drill = nodes.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
+        docker(&format!("restart --time 0 {}", nodes.container("n3")));
+        eventually("the new groups have the old limit", || match nodes.snapshot("n3") {
+            now if now.contains("50000") => Ok(()),
+            now => Err(now),
+        });
+        drill.interrupt().expect(3, &["n3 died"]);
+        eventually("and their own after it", || match nodes.snapshot("n3") {
+            now if !now.contains("50000") => Ok(()),
+            now => Err(now),
+        });
+        nodes.assert_no_run_containers();
+    }
+
+    #[test]
+    fn resources_are_restored_after_the_runner_is_killed() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running(PRIVATE_DISK);
+        let before = nodes.snapshot("n3");
+        let faults: String = RESOURCE_FAULTS
+            .iter()
+            .map(|(inject, _)| format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"))
+            .collect();
+        nodes.scenario(&faults);
+        let mut drill = nodes.home.start("run s.yaml");
+        for fault in 1..=RESOURCE_FAULTS.len() {
+            drill.wait_for(&format!("fault {fault}: injected"));
+        }
+        assert_ne!(before, nodes.snapshot("n3"), "what is taken can be seen");
+        drill.signal(Signal::KILL);
+        drill.end();
+        eventually("the node is as it was", || match nodes.snapshot("n3") {
+            now if now == before => Ok(()),
+            now => Err(now),
+        });
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+    }
+
+    /// The nodes communicate only over IPv6, so the partition is effective only if it covers IPv6.
+    #[test]
+    fn partition_covers_ipv6() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::with_ipv6();
+        let before = nodes.snapshot("n3");
+        let template = "{{range.NetworkSettings.Networks}}{{.GlobalIPv6Address}}{{end}}";
+        let address = |n| docker(&format!("inspect --format {template} {}", nodes.container(n)));
+        let (n1, n3) = (address("n1"), address("n3"));
+        let outside = Outsider::next_to(&nodes);
+        let outsider = docker(&format!("inspect --format {template} {}", outside.0));
+        assert!(
+            [&n1, &n3, &outsider].iter().all(|one| one.starts_with("fd0f:")),
+            "{n1} {outsider}"
+        );
+        nodes.scenario(&format!(
+            "  - {{at: 1s, for: 8s, inject: {{partition: {{isolate: n3}}}}}}\n  - {{at: 10s, for: 1s, inject: \
+             {{partition: {{isolate: n3, ports: [7001]}}}}}}\n  - {{at: 12s, for: 1s, inject: {{partition: \
+             {{isolate: n3, outside: ['{outsider}'], ports: [9999]}}}}}}\n"
+        ));
+        let mut drill = nodes.home.start("run s.yaml -v");
+        drill.wait_for("fault 1: injected");
+        let arrives = || nodes.can_connect("n1", &n3, 7001);
+        assert!(!arrives(), "n3 is isolated");
+        drill.wait_for("fault 1: healed");
+        eventually("it is reached", || if arrives() { Ok(()) } else { Err("not yet".into()) });
+        let output = drill.end();
+        let (no, yes) = (
+            format!("n3 -> {outsider} ([{outsider}]:9999): no answer"),
+            format!("n3 -> {outsider} ([{outsider}]:9999): refused"),
+        );
+        output.expect(0, &["n1 -> n3:7001: no answer", "n1 -> n3:7001: accepted", &no, &yes]);
+        assert_eq!(before, nodes.snapshot("n3"));
+        nodes.assert_no_run_containers();
+    }
 }

@@ -80,29 +80,6 @@ fn symlink_to_a_shared_disk_is_detected_before_writing() {
 }
 
 #[test]
-fn size_limited_volume_is_filled_and_its_other_users_are_listed() {
-    if !engine() {
-        return;
-    }
-    let name = format!("small-{:08x}", rand::random::<u32>());
-    docker(&format!("volume create --opt type=tmpfs --opt device=tmpfs --opt o=size=8m {name}"));
-    let options = format!("--volume {name}:/small");
-    let single_node = SingleNode::with(&options);
-    let other = format!("{}-other", single_node.name);
-    single_node.run(&other, &options);
-    single_node
-        .scenario("  - {at: 1s, for: 1s, inject: {disk-full: {nodes: all, path: /small}}}\n");
-    let shared = format!("writes also fail in {other}");
-    single_node.home.run("plan s.yaml").expect(0, &[&shared]);
-    single_node
-        .home
-        .run_with_retries("run s.yaml -v")
-        .expect(0, &[&shared, "/small is full", "/small has room"]);
-    drop(single_node);
-    try_docker(&format!("volume rm {name}"));
-}
-
-#[test]
 fn heal_contacts_only_the_engine_of_the_run() {
     if !engine() {
         return;
@@ -125,31 +102,6 @@ fn heal_contacts_only_the_engine_of_the_run() {
     heal.env("DOCKER_HOST", "unix:///nowhere.sock");
     single_node.home.start_command(heal).end().expect(0, &["started", "healed"]);
     assert!(runs(&single_node.name));
-}
-
-#[test]
-fn killed_container_is_not_restarted_next_to_its_replacement() {
-    if !engine() {
-        return;
-    }
-    for renamed in [true, false] {
-        let single_node = SingleNode::with("--volume NAME:/data");
-        single_node.scenario(&faults(&["kill: {nodes: all}"]));
-        single_node.abandon_drill(1);
-        let (name, other) = (&single_node.name, format!("{}-other", single_node.name));
-        if renamed {
-            docker(&format!("rename {name} {other}"));
-            single_node.run(name, "");
-        } else {
-            single_node.run(&other, "--volume NAME:/data");
-        }
-        let old = if renamed { &other } else { name };
-        let reason =
-            if renamed { "now has the same name" } else { "now writes to the same volume" };
-        single_node.home.run("heal --machine").expect(0, &["left", reason, "healed"]);
-        assert!(!runs(old));
-        single_node.home.run("heal --machine").expect(0, &["nothing to heal"]);
-    }
 }
 
 #[test]
@@ -198,47 +150,105 @@ fn limit_changed_by_a_user_is_kept() {
     assert!(now.contains("80000") && now.contains("524288000"), "{now}");
 }
 
-/// The nodes run from an image of this binary, so this image exists before the drill, which uses and keeps it. The
-/// image of another binary is loaded for the drill and removed afterwards.
-#[test]
-fn plan_and_run_leave_no_image_or_container() {
-    let Some(engine) = Engine::start(&[]) else { return };
-    let single_node = SingleNode::start();
-    single_node.scenario("  - {at: 1s, for: 1s, inject: {latency: {nodes: all, latency: 20ms}}}\n");
-    let another = single_node.home.path("another");
-    let mut binary = fs::read(env!("CARGO_BIN_EXE_firedrill")).unwrap();
-    binary.push(0);
-    fs::write(&another, binary).unwrap();
-    fs::set_permissions(&another, fs::Permissions::from_mode(0o755)).unwrap();
-    let exists =
-        || ["images --all", "ps --all", "volume ls"].map(|what| docker(&format!("{what} --quiet")));
-    let before = exists();
-    let private_path = env!("CARGO_BIN_EXE_firedrill");
-    for (binary, command) in
-        [(private_path, "plan"), (private_path, "run"), (another.to_str().unwrap(), "plan")]
-    {
-        let mut firedrill = engine.inside(binary);
-        firedrill.args([command, "s.yaml"]).current_dir(single_node.home.path("."));
-        firedrill.env("DOCKER_HOST", format!("unix://{}", engine.path("docker.sock").display()));
-        single_node.home.start_command(firedrill).end().expect(0, &[]);
-        assert_eq!(exists(), before, "{binary} {command}");
-    }
-}
+mod long {
+    use super::*;
 
-#[test]
-fn node_log_contains_only_output_from_the_drill() {
-    if !engine() {
-        return;
+    #[test]
+    fn size_limited_volume_is_filled_and_its_other_users_are_listed() {
+        if !engine() {
+            return;
+        }
+        let name = format!("small-{:08x}", rand::random::<u32>());
+        docker(&format!(
+            "volume create --opt type=tmpfs --opt device=tmpfs --opt o=size=8m {name}"
+        ));
+        let options = format!("--volume {name}:/small");
+        let single_node = SingleNode::with(&options);
+        let other = format!("{}-other", single_node.name);
+        single_node.run(&other, &options);
+        single_node
+            .scenario("  - {at: 1s, for: 1s, inject: {disk-full: {nodes: all, path: /small}}}\n");
+        let shared = format!("writes also fail in {other}");
+        single_node.home.run("plan s.yaml").expect(0, &[&shared]);
+        single_node
+            .home
+            .run_with_retries("run s.yaml -v")
+            .expect(0, &[&shared, "/small is full", "/small has room"]);
+        drop(single_node);
+        try_docker(&format!("volume rm {name}"));
     }
-    let single_node = SingleNode::start();
-    let before = docker(&format!("logs --timestamps {}", single_node.name));
-    single_node.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: all}}}\n");
-    std::thread::sleep(std::time::Duration::from_millis(1100)); // logs are selected by second
-    single_node.home.run_with_retries("run s.yaml").expect(0, &[]);
-    let log = single_node.home.run_folder().join("nodes").join(format!("{}.log", single_node.name));
-    let log = fs::read_to_string(log).unwrap();
-    assert!(
-        !log.is_empty() && before.lines().all(|line| !log.contains(line)),
-        "{before}\n--\n{log}"
-    );
+
+    #[test]
+    fn killed_container_is_not_restarted_next_to_its_replacement() {
+        if !engine() {
+            return;
+        }
+        for renamed in [true, false] {
+            let single_node = SingleNode::with("--volume NAME:/data");
+            single_node.scenario(&faults(&["kill: {nodes: all}"]));
+            single_node.abandon_drill(1);
+            let (name, other) = (&single_node.name, format!("{}-other", single_node.name));
+            if renamed {
+                docker(&format!("rename {name} {other}"));
+                single_node.run(name, "");
+            } else {
+                single_node.run(&other, "--volume NAME:/data");
+            }
+            let old = if renamed { &other } else { name };
+            let reason =
+                if renamed { "now has the same name" } else { "now writes to the same volume" };
+            single_node.home.run("heal --machine").expect(0, &["left", reason, "healed"]);
+            assert!(!runs(old));
+            single_node.home.run("heal --machine").expect(0, &["nothing to heal"]);
+        }
+    }
+
+    /// The nodes run from an image of this binary, so this image exists before the drill, which uses and keeps it. The
+    /// image of another binary is loaded for the drill and removed afterwards.
+    #[test]
+    fn plan_and_run_leave_no_image_or_container() {
+        let Some(engine) = Engine::start(&[]) else { return };
+        let single_node = SingleNode::start();
+        single_node
+            .scenario("  - {at: 1s, for: 1s, inject: {latency: {nodes: all, latency: 20ms}}}\n");
+        let another = single_node.home.path("another");
+        let mut binary = fs::read(env!("CARGO_BIN_EXE_firedrill")).unwrap();
+        binary.push(0);
+        fs::write(&another, binary).unwrap();
+        fs::set_permissions(&another, fs::Permissions::from_mode(0o755)).unwrap();
+        let exists = || {
+            ["images --all", "ps --all", "volume ls"].map(|what| docker(&format!("{what} --quiet")))
+        };
+        let before = exists();
+        let private_path = env!("CARGO_BIN_EXE_firedrill");
+        for (binary, command) in
+            [(private_path, "plan"), (private_path, "run"), (another.to_str().unwrap(), "plan")]
+        {
+            let mut firedrill = engine.inside(binary);
+            firedrill.args([command, "s.yaml"]).current_dir(single_node.home.path("."));
+            firedrill
+                .env("DOCKER_HOST", format!("unix://{}", engine.path("docker.sock").display()));
+            single_node.home.start_command(firedrill).end().expect(0, &[]);
+            assert_eq!(exists(), before, "{binary} {command}");
+        }
+    }
+
+    #[test]
+    fn node_log_contains_only_output_from_the_drill() {
+        if !engine() {
+            return;
+        }
+        let single_node = SingleNode::start();
+        let before = docker(&format!("logs --timestamps {}", single_node.name));
+        single_node.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: all}}}\n");
+        std::thread::sleep(std::time::Duration::from_millis(1100)); // logs are selected by second
+        single_node.home.run_with_retries("run s.yaml").expect(0, &[]);
+        let log =
+            single_node.home.run_folder().join("nodes").join(format!("{}.log", single_node.name));
+        let log = fs::read_to_string(log).unwrap();
+        assert!(
+            !log.is_empty() && before.lines().all(|line| !log.contains(line)),
+            "{before}\n--\n{log}"
+        );
+    }
 }

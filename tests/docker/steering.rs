@@ -68,29 +68,6 @@ fn two_drills_never_strike_the_same_container() {
 }
 
 #[test]
-fn traffic_is_listed_without_a_fault() {
-    if !engine() {
-        return;
-    }
-    let nodes = Nodes::running("");
-    let before = nodes.snapshot("n2");
-    let command = format!("nodes --project {} --traffic", nodes.project.as_ref().unwrap());
-    let out = nodes.home.run(&format!("{command} 3s")).expect(0, &["caller", "map: "]).out;
-    let is_between_nodes = |line: &str| {
-        line.split_whitespace().take(2).filter(|name| ["n1", "n2", "n3"].contains(name)).count()
-            == 2
-    };
-    assert!(out.lines().any(is_between_nodes) && !out.contains("not measured"), "{out}");
-    nodes.assert_no_run_containers();
-    std::fs::rename(nodes.home.path("reports"), nodes.home.path("first")).unwrap();
-    let mut killed = nodes.home.start(&format!("{command} 10m"));
-    killed.wait_for("measuring for").signal(Signal::KILL);
-    nodes.assert_no_run_containers();
-    nodes.home.assert_nothing_left();
-    assert_eq!(nodes.snapshot("n2"), before);
-}
-
-#[test]
 fn serve_heals_when_its_command_is_killed() {
     if !engine() {
         return;
@@ -143,5 +120,32 @@ mod exclusive {
             .expect(0, &["the Docker engine: halted", "stopping inject"]);
         drill.end().expect(3, &["fault 1: healed", "INC-7"]);
         start().end().expect(3, &["not run: halted by"]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn traffic_is_listed_without_a_fault() {
+        if !engine() {
+            return;
+        }
+        let nodes = Nodes::running("");
+        let before = nodes.snapshot("n2");
+        let command = format!("nodes --project {} --traffic", nodes.project.as_ref().unwrap());
+        let out = nodes.home.run(&format!("{command} 3s")).expect(0, &["caller", "map: "]).out;
+        let is_between_nodes = |line: &str| {
+            line.split_whitespace().take(2).filter(|name| ["n1", "n2", "n3"].contains(name)).count()
+                == 2
+        };
+        assert!(out.lines().any(is_between_nodes) && !out.contains("not measured"), "{out}");
+        nodes.assert_no_run_containers();
+        std::fs::rename(nodes.home.path("reports"), nodes.home.path("first")).unwrap();
+        let mut killed = nodes.home.start(&format!("{command} 10m"));
+        killed.wait_for("measuring for").signal(Signal::KILL);
+        nodes.assert_no_run_containers();
+        nodes.home.assert_nothing_left();
+        assert_eq!(nodes.snapshot("n2"), before);
     }
 }

@@ -101,26 +101,6 @@ fn faults_have_the_traffic_that_they_matched_and_a_silent_group_is_inconclusive(
     assert_eq!(Vec::from_iter(routes), expected.map(|(from, to)| (from, to.to_string(), 8080)));
 }
 
-#[test]
-fn load_that_misses_the_nodes_or_their_fault_is_inconclusive() {
-    if !engine() {
-        return;
-    }
-    let project = Project::new();
-    let client = format!("{{http: {{url: '{}'}}}}", project.up());
-    for (node, message) in [
-        ("spare", "the load caused no traffic at any node"),
-        ("db", "at its port 8080, which this fault does not affect; make that caller a node"),
-    ] {
-        let target = format!("project: {}, services: [{node}]", project.1);
-        let fault = "{at: 3s, for: 3s, inject: {reject: {nodes: all}}}";
-        project
-            .scenario(&target, &client, fault)
-            .run_with_retries("run s.yaml")
-            .expect(3, &[message]);
-    }
-}
-
 mod long {
     use super::*;
 
@@ -152,6 +132,26 @@ mod long {
                     output.out
                 );
             }
+        }
+    }
+
+    #[test]
+    fn load_that_misses_the_nodes_or_their_fault_is_inconclusive() {
+        if !engine() {
+            return;
+        }
+        let project = Project::new();
+        let client = format!("{{http: {{url: '{}'}}}}", project.up());
+        for (node, message) in [
+            ("spare", "the load caused no traffic at any node"),
+            ("db", "at its port 8080, which this fault does not affect; make that caller a node"),
+        ] {
+            let target = format!("project: {}, services: [{node}]", project.1);
+            let fault = "{at: 3s, for: 3s, inject: {reject: {nodes: all}}}";
+            project
+                .scenario(&target, &client, fault)
+                .run_with_retries("run s.yaml")
+                .expect(3, &[message]);
         }
     }
 }

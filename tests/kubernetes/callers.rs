@@ -128,23 +128,6 @@ fn faults_affect_the_callers_that_they_name() {
     ]);
 }
 
-#[test]
-fn calls_behind_the_sidecar_of_a_mesh_are_refused() {
-    let Some(members) = system() else { return };
-    let sidecar = format!(
-        r#"{{"name":"istio-proxy","image":"{}","command":["/busybox","sleep","999"]}}"#,
-        members.cluster.load_busybox()
-    );
-    members.kubectl(&format!(r#"patch deployment caller --patch {{"spec":{{"template":{{"spec":{{"containers":[{sidecar}]}}}}}}}}"#));
-    members.kubectl("rollout status deployment/caller");
-    let fault = "dependency: {to: 'server:8080', hang: true}";
-    eventually("only the new pod is left", || {
-        let pods = members.get("pods?labelSelector=app=caller")["items"].as_array().unwrap().len();
-        ensure(pods == 1, String::new)
-    });
-    start(&members, fault).end().expect(2, &["the sidecar `istio-proxy` of a service mesh"]);
-}
-
 mod long {
     use super::*;
 
@@ -183,5 +166,23 @@ mod long {
         drill.wait_for("Service server masquerades its callers");
         members.inside("n2", &format!("nft delete table {table}"));
         drill.interrupt().expect(3, &[]);
+    }
+
+    #[test]
+    fn calls_behind_the_sidecar_of_a_mesh_are_refused() {
+        let Some(members) = system() else { return };
+        let sidecar = format!(
+            r#"{{"name":"istio-proxy","image":"{}","command":["/busybox","sleep","999"]}}"#,
+            members.cluster.load_busybox()
+        );
+        members.kubectl(&format!(r#"patch deployment caller --patch {{"spec":{{"template":{{"spec":{{"containers":[{sidecar}]}}}}}}}}"#));
+        members.kubectl("rollout status deployment/caller");
+        let fault = "dependency: {to: 'server:8080', hang: true}";
+        eventually("only the new pod is left", || {
+            let pods =
+                members.get("pods?labelSelector=app=caller")["items"].as_array().unwrap().len();
+            ensure(pods == 1, String::new)
+        });
+        start(&members, fault).end().expect(2, &["the sidecar `istio-proxy` of a service mesh"]);
     }
 }

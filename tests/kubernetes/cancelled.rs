@@ -96,41 +96,45 @@ fn scaled_deployment_is_healed_without_the_folder() {
     members.home.start_command(mistyped).end().expect(4, &["not found"]);
 }
 
-#[test]
-fn lock_holds_however_a_drill_selects_the_pods() {
-    let Some(members) = web() else { return };
-    let pod = members.kubectl("get pods --output jsonpath={.items[0].metadata.name}");
-    let selections = ["deployment: web", "selector: app=web", &format!("pods: [{pod}]")];
-    for first in &selections[..2] {
-        write_scenario(&members, first, "pause: {nodes: web-1}", "10m");
-        let mut drill = members.home.start_command(members.as_admin("run s.yaml"));
-        drill.wait_for("fault 1: injected");
-        for second in selections {
-            write_scenario(&members, second, "pause: {nodes: one}", "1s");
-            let refused = members.home.start_command(members.as_admin("run s.yaml")).end();
-            refused.expect(3, &["not run: another drill holds deployments/web"]);
-        }
-        drill.interrupt();
-    }
-}
+mod long {
+    use super::*;
 
-/// A pause of a pod ends by itself, so the dead drill's entry has only a lock.
-#[test]
-fn next_drill_waits_for_the_lock_of_a_dead_drill_elsewhere() {
-    let Some(members) = web() else { return };
-    write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "10m");
-    let plain = members.as_admin("run s.yaml");
-    // In its own PID namespace, a drill counts as one of another machine.
-    let mut command = Command::new("unshare");
-    command.args(["--pid", "--kill-child", "--mount-proc"]).arg(plain.get_program());
-    command.args(plain.get_args()).current_dir(members.home.path(""));
-    command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
-    let mut drill = members.home.start_command(command);
-    drill.wait_for("fault 1: injected");
-    write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "100ms");
-    let next = || members.home.start_command(members.as_admin("run s.yaml --out next")).end();
-    next().expect(3, &["not run: another drill holds"]);
-    drill.signal(Signal::KILL);
-    drill.end();
-    next().expect(3, &["waiting to see whether this drill still runs", "fault 1: healed"]);
+    #[test]
+    fn lock_holds_however_a_drill_selects_the_pods() {
+        let Some(members) = web() else { return };
+        let pod = members.kubectl("get pods --output jsonpath={.items[0].metadata.name}");
+        let selections = ["deployment: web", "selector: app=web", &format!("pods: [{pod}]")];
+        for first in &selections[..2] {
+            write_scenario(&members, first, "pause: {nodes: web-1}", "10m");
+            let mut drill = members.home.start_command(members.as_admin("run s.yaml"));
+            drill.wait_for("fault 1: injected");
+            for second in selections {
+                write_scenario(&members, second, "pause: {nodes: one}", "1s");
+                let refused = members.home.start_command(members.as_admin("run s.yaml")).end();
+                refused.expect(3, &["not run: another drill holds deployments/web"]);
+            }
+            drill.interrupt();
+        }
+    }
+
+    /// A pause of a pod ends by itself, so the dead drill's entry has only a lock.
+    #[test]
+    fn next_drill_waits_for_the_lock_of_a_dead_drill_elsewhere() {
+        let Some(members) = web() else { return };
+        write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "10m");
+        let plain = members.as_admin("run s.yaml");
+        // In its own PID namespace, a drill counts as one of another machine.
+        let mut command = Command::new("unshare");
+        command.args(["--pid", "--kill-child", "--mount-proc"]).arg(plain.get_program());
+        command.args(plain.get_args()).current_dir(members.home.path(""));
+        command.envs(plain.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        let mut drill = members.home.start_command(command);
+        drill.wait_for("fault 1: injected");
+        write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "100ms");
+        let next = || members.home.start_command(members.as_admin("run s.yaml --out next")).end();
+        next().expect(3, &["not run: another drill holds"]);
+        drill.signal(Signal::KILL);
+        drill.end();
+        next().expect(3, &["waiting to see whether this drill still runs", "fault 1: healed"]);
+    }
 }

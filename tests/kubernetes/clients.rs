@@ -50,24 +50,6 @@ fn port_forwarding_follows_replacement_pods() {
     assert!(addresses.iter().all(|address| !plan.contains(address)), "{plan}");
 }
 
-#[test]
-fn plan_refuses_to_partition_forwarded_clients() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    prepare(
-        &members,
-        "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1, clients: true}}}\n",
-    );
-    let expected = ["s.yaml:3:", "etcd-1", "cannot be cut off from it"];
-    for command in ["plan s.yaml", "run s.yaml"] {
-        members.home.start_command(members.command(command)).end().expect(2, &expected);
-    }
-    // Direct clients can be partitioned from the pods.
-    let text = members.home.read("s.yaml").replace("clients: port-forward", "clients: auto");
-    members.home.write("s.yaml", &text);
-    members.home.start_command(members.command("plan s.yaml")).end().expect(0, &["isolate etcd-1"]);
-}
-
 /// Waits until all objects of a drill in the cluster are gone.
 fn assert_nothing_made(members: &Members) {
     eventually("nothing of it is left in the cluster", || {
@@ -125,43 +107,6 @@ fn drill_in_cluster_returns_record_and_exit_code() {
 }
 
 #[test]
-fn drill_in_cluster_on_real_traffic_gets_its_configuration() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
-    let text = members.home.read("s.yaml");
-    let of_clients = ["workload: ", "steady_state: ", "checks: "];
-    let is_kept = |line: &&str| !of_clients.iter().any(|field| line.starts_with(field));
-    let kept = text.lines().filter(is_kept).map(|line| format!("{line}\n")).collect::<String>();
-    let health = "steady_state: {probes: [{probe: health}], wait: 5m}
-checks: [{probe: {name: health, within: 30s, from: heal}}]
-";
-    members.home.write("s.yaml", &(kept + health));
-    let pods = members.get("pods");
-    let address = text_at(&items(&pods)[0], "/status/podIP");
-    let probe = format!(
-        "probes: [{{name: health, http: {{url: 'http://{address}:2379/health', auth: {{token: {{file: token}}}}}}}}]\n"
-    );
-    members.home.write("shared/firedrill.yaml", &probe);
-    members.home.write("shared/token", "Open5esame\n");
-    let option = "--config shared/firedrill.yaml";
-    let rights = members.as_admin(&format!("manifests rbac s.yaml {option}")).output().unwrap();
-    let rights = String::from_utf8(rights.stdout).unwrap();
-    let rights = members.home.write("rbac.yaml", &rights);
-    members.kubectl(&format!("apply -f {}", rights.display()));
-    let run = format!("run s.yaml --in-cluster {option}");
-    let expected =
-        ["observation begins", "PASS  pods", "run s.yaml --config shared/firedrill.yaml"];
-    members.home.run_until_conclusive(|| members.command(&run)).expect(0, &expected);
-    std::fs::remove_dir_all(members.home.path("shared")).unwrap();
-    let copy = std::fs::read_to_string(members.home.run_folder().join("firedrill.yaml")).unwrap();
-    assert!(copy.contains("name: health") && !copy.contains("Open5esame"), "{copy}");
-    let again = format!("check {}", members.home.run_folder().display());
-    members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
-    assert_nothing_made(&members);
-}
-
-#[test]
 fn ctrl_c_heals_and_removes_drill_in_cluster() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
@@ -180,39 +125,103 @@ fn ctrl_c_heals_and_removes_drill_in_cluster() {
     assert_nothing_made(&members);
 }
 
-/// Without the process that monitors it, the drill heals its fault and ends.
-#[test]
-fn drill_in_cluster_heals_after_its_monitor_dies() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
-    members.grant_permissions();
-    let before = members.networks();
-    let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
-    drill.wait_for("fault 1: injected");
-    drill.signal(Signal::KILL);
-    drill.end();
-    let pod = members.kubectl("get pods -l batch.kubernetes.io/job-name -o name");
-    eventually("the drill has stopped", || {
-        let output = members.kubectl(&format!("logs {pod}"));
-        ensure(output.contains("fault 1: healed") && output.contains("ended with 3"), || {
-            output.clone()
-        })
-    });
-    members.assert_no_agents();
-    assert_eq!(members.networks(), before);
-    // The cluster deletes the Job some time after its end.
-    assert_eq!(members.get("jobs")["items"][0]["spec"]["ttlSecondsAfterFinished"], 600);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn missing_image_is_reported_and_job_removed() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: etcd-1}}}\n");
-    members.grant_permissions();
-    let run = "run s.yaml --in-cluster --image lab.local/nothing:1 --set target.kubernetes.image_pull_policy=Never";
-    let expected = ["s.yaml:3:", "does not start", "lab.local/nothing:1"];
-    members.home.start_command(members.command(run)).end().expect(2, &expected);
-    assert_nothing_made(&members);
+    #[test]
+    fn plan_refuses_to_partition_forwarded_clients() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        prepare(
+            &members,
+            "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1, clients: true}}}\n",
+        );
+        let expected = ["s.yaml:3:", "etcd-1", "cannot be cut off from it"];
+        for command in ["plan s.yaml", "run s.yaml"] {
+            members.home.start_command(members.command(command)).end().expect(2, &expected);
+        }
+        // Direct clients can be partitioned from the pods.
+        let text = members.home.read("s.yaml").replace("clients: port-forward", "clients: auto");
+        members.home.write("s.yaml", &text);
+        members
+            .home
+            .start_command(members.command("plan s.yaml"))
+            .end()
+            .expect(0, &["isolate etcd-1"]);
+    }
+
+    #[test]
+    fn drill_in_cluster_on_real_traffic_gets_its_configuration() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
+        let text = members.home.read("s.yaml");
+        let of_clients = ["workload: ", "steady_state: ", "checks: "];
+        let is_kept = |line: &&str| !of_clients.iter().any(|field| line.starts_with(field));
+        let kept = text.lines().filter(is_kept).map(|line| format!("{line}\n")).collect::<String>();
+        let health = "steady_state: {probes: [{probe: health}], wait: 5m}
+checks: [{probe: {name: health, within: 30s, from: heal}}]
+";
+        members.home.write("s.yaml", &(kept + health));
+        let pods = members.get("pods");
+        let address = text_at(&items(&pods)[0], "/status/podIP");
+        let probe = format!(
+            "probes: [{{name: health, http: {{url: 'http://{address}:2379/health', auth: {{token: {{file: token}}}}}}}}]\n"
+        );
+        members.home.write("shared/firedrill.yaml", &probe);
+        members.home.write("shared/token", "Open5esame\n");
+        let option = "--config shared/firedrill.yaml";
+        let rights = members.as_admin(&format!("manifests rbac s.yaml {option}")).output().unwrap();
+        let rights = String::from_utf8(rights.stdout).unwrap();
+        let rights = members.home.write("rbac.yaml", &rights);
+        members.kubectl(&format!("apply -f {}", rights.display()));
+        let run = format!("run s.yaml --in-cluster {option}");
+        let expected =
+            ["observation begins", "PASS  pods", "run s.yaml --config shared/firedrill.yaml"];
+        members.home.run_until_conclusive(|| members.command(&run)).expect(0, &expected);
+        std::fs::remove_dir_all(members.home.path("shared")).unwrap();
+        let copy =
+            std::fs::read_to_string(members.home.run_folder().join("firedrill.yaml")).unwrap();
+        assert!(copy.contains("name: health") && !copy.contains("Open5esame"), "{copy}");
+        let again = format!("check {}", members.home.run_folder().display());
+        members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
+        assert_nothing_made(&members);
+    }
+
+    /// Without the process that monitors it, the drill heals its fault and ends.
+    #[test]
+    fn drill_in_cluster_heals_after_its_monitor_dies() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
+        members.grant_permissions();
+        let before = members.networks();
+        let mut drill = members.home.start_command(members.command("run s.yaml --in-cluster"));
+        drill.wait_for("fault 1: injected");
+        drill.signal(Signal::KILL);
+        drill.end();
+        let pod = members.kubectl("get pods -l batch.kubernetes.io/job-name -o name");
+        eventually("the drill has stopped", || {
+            let output = members.kubectl(&format!("logs {pod}"));
+            ensure(output.contains("fault 1: healed") && output.contains("ended with 3"), || {
+                output.clone()
+            })
+        });
+        members.assert_no_agents();
+        assert_eq!(members.networks(), before);
+        // The cluster deletes the Job some time after its end.
+        assert_eq!(members.get("jobs")["items"][0]["spec"]["ttlSecondsAfterFinished"], 600);
+    }
+
+    #[test]
+    fn missing_image_is_reported_and_job_removed() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: etcd-1}}}\n");
+        members.grant_permissions();
+        let run = "run s.yaml --in-cluster --image lab.local/nothing:1 --set target.kubernetes.image_pull_policy=Never";
+        let expected = ["s.yaml:3:", "does not start", "lab.local/nothing:1"];
+        members.home.start_command(members.command(run)).end().expect(2, &expected);
+        assert_nothing_made(&members);
+    }
 }

@@ -72,28 +72,6 @@ fn deployment_is_rolled_out_and_back() {
 }
 
 #[test]
-fn crash_loop_of_a_stateful_set_fails_and_is_rolled_back() {
-    let Some(members) = web("statefulset") else { return };
-    let before = state(&members, "statefulset");
-    write_scenario(&members, "statefulset", ("10m", "command: [/busybox, cat, /no-such-file]"));
-    run(&members).expect(1, &["the new version does not start on web-1", "/no-such-file"]);
-    assert_eq!(state(&members, "statefulset"), before);
-    members.await_ready("statefulsets/web");
-}
-
-#[test]
-fn missing_config_map_is_named_as_the_cause() {
-    let Some(members) = web("deployment") else { return };
-    let before = state(&members, "deployment");
-    // The running pods keep its files.
-    members.kubectl("delete configmap web");
-    write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
-    run(&members).expect(1, &["the new version does not start on", r#"configmap "web" not found"#]);
-    assert_eq!(state(&members, "deployment"), before);
-    members.await_ready("deployments/web");
-}
-
-#[test]
 fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
     let Some(members) = web("deployment") else { return };
     let before = state(&members, "deployment");
@@ -120,47 +98,6 @@ fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
             members.kubectl("rollout status deployment/web");
         }
     }
-}
-
-#[test]
-fn change_by_a_colleague_is_kept_and_is_no_failure_of_the_version() {
-    let Some(members) = web("deployment") else { return };
-    write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
-    let mut drill = members.home.start_command(members.command("run s.yaml"));
-    drill.wait_for("injected in");
-    members.kubectl("set env deployment/web OTHER=1");
-    drill.wait_for("DIED");
-    let output =
-        drill.interrupt().expect(4, &["did not roll it back", "still run the drill's version"]);
-    assert!(!output.out.contains("FAIL"), "{}", output.out);
-    assert!(state(&members, "deployment")[0].to_string().contains("OTHER"));
-}
-
-#[test]
-fn pods_that_a_command_replaces_have_not_died() {
-    let Some(members) = web("deployment") else { return };
-    write_scenario(&members, "deployment", ("1s", "env: {A: b}"));
-    let kubectl = format!(
-        "{} -n {}",
-        firedrill_testkit::lab::folder().join("bin/kubectl").display(),
-        members.namespace
-    );
-    let roll = format!(
-        "[sh, -c, '{kubectl} rollout restart deploy/web && {kubectl} rollout status deploy/web']"
-    );
-    let fault = format!(
-        "command: {{inject: {roll}, prove: [test, '!', -e, healed], heal: [touch, healed]}}"
-    );
-    let scenario = members
-        .home
-        .read("s.yaml")
-        .replace("deploy: {env: {A: b}, rollback_is_safe: true}", &fault);
-    members.home.write("s.yaml", &scenario);
-    let output = members.home.run_until_conclusive(|| {
-        let _ = fs::remove_file(members.home.path("healed"));
-        members.as_admin("run s.yaml")
-    });
-    output.expect(0, &[]);
 }
 
 mod long {
@@ -190,5 +127,69 @@ mod long {
         members.kubectl(&format!("patch deployment web --patch-file {}", patch.display()));
         members.kubectl("rollout status deployment/web");
         run(&members).expect(1, &["FAIL  availability", "in phase mixed"]);
+    }
+
+    #[test]
+    fn crash_loop_of_a_stateful_set_fails_and_is_rolled_back() {
+        let Some(members) = web("statefulset") else { return };
+        let before = state(&members, "statefulset");
+        write_scenario(&members, "statefulset", ("10m", "command: [/busybox, cat, /no-such-file]"));
+        run(&members).expect(1, &["the new version does not start on web-1", "/no-such-file"]);
+        assert_eq!(state(&members, "statefulset"), before);
+        members.await_ready("statefulsets/web");
+    }
+
+    #[test]
+    fn missing_config_map_is_named_as_the_cause() {
+        let Some(members) = web("deployment") else { return };
+        let before = state(&members, "deployment");
+        // The running pods keep its files.
+        members.kubectl("delete configmap web");
+        write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
+        run(&members)
+            .expect(1, &["the new version does not start on", r#"configmap "web" not found"#]);
+        assert_eq!(state(&members, "deployment"), before);
+        members.await_ready("deployments/web");
+    }
+
+    #[test]
+    fn change_by_a_colleague_is_kept_and_is_no_failure_of_the_version() {
+        let Some(members) = web("deployment") else { return };
+        write_scenario(&members, "deployment", ("10m", "env: {NEW: '1'}"));
+        let mut drill = members.home.start_command(members.command("run s.yaml"));
+        drill.wait_for("injected in");
+        members.kubectl("set env deployment/web OTHER=1");
+        drill.wait_for("DIED");
+        let output =
+            drill.interrupt().expect(4, &["did not roll it back", "still run the drill's version"]);
+        assert!(!output.out.contains("FAIL"), "{}", output.out);
+        assert!(state(&members, "deployment")[0].to_string().contains("OTHER"));
+    }
+
+    #[test]
+    fn pods_that_a_command_replaces_have_not_died() {
+        let Some(members) = web("deployment") else { return };
+        write_scenario(&members, "deployment", ("1s", "env: {A: b}"));
+        let kubectl = format!(
+            "{} -n {}",
+            firedrill_testkit::lab::folder().join("bin/kubectl").display(),
+            members.namespace
+        );
+        let roll = format!(
+            "[sh, -c, '{kubectl} rollout restart deploy/web && {kubectl} rollout status deploy/web']"
+        );
+        let fault = format!(
+            "command: {{inject: {roll}, prove: [test, '!', -e, healed], heal: [touch, healed]}}"
+        );
+        let scenario = members
+            .home
+            .read("s.yaml")
+            .replace("deploy: {env: {A: b}, rollback_is_safe: true}", &fault);
+        members.home.write("s.yaml", &scenario);
+        let output = members.home.run_until_conclusive(|| {
+            let _ = fs::remove_file(members.home.path("healed"));
+            members.as_admin("run s.yaml")
+        });
+        output.expect(0, &[]);
     }
 }

@@ -91,24 +91,6 @@ fn pods_have_events_and_report_has_reactions() {
     );
 }
 
-#[test]
-fn liveness_restart_is_not_an_unexpected_death() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.probed_members();
-    // The cluster restarts the first one during its pause. The second one gets SIGTERM during the pause, and ends
-    // after it.
-    members.scenario(
-        "  - {at: 1s, for: 12s, inject: {pause: {nodes: etcd-0}}}\n  - {at: 20s, for: 5s, inject: {pause: {nodes: \
-         etcd-1}}}\n",
-    );
-    let restarts = || ["etcd-0", "etcd-1"].map(|pod| members.pod(pod).1);
-    let before = restarts();
-    let expected =
-        ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    assert!(restarts().iter().zip(before).all(|(now, before)| *now > before));
-}
-
 mod exclusive {
     use super::*;
 
@@ -138,5 +120,27 @@ mod exclusive {
                 assert!(described.contains(&expected), "no `{expected}`: {described}");
             }
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn liveness_restart_is_not_an_unexpected_death() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.probed_members();
+        // The cluster restarts the first one during its pause. The second one gets SIGTERM during the pause, and ends
+        // after it.
+        members.scenario(
+            "  - {at: 1s, for: 12s, inject: {pause: {nodes: etcd-0}}}\n  - {at: 20s, for: 5s, inject: {pause: {nodes: \
+             etcd-1}}}\n",
+        );
+        let restarts = || ["etcd-0", "etcd-1"].map(|pod| members.pod(pod).1);
+        let before = restarts();
+        let expected =
+            ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        assert!(restarts().iter().zip(before).all(|(now, before)| *now > before));
     }
 }

@@ -6,23 +6,6 @@ use firedrill_testkit::lab::{cluster, ensure, text_at};
 use rustix::process::Signal;
 
 #[test]
-fn partition_leaves_no_rules_in_pods() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    let before = members.networks();
-    assert!(before[0].contains("eth0"), "it is looked into the pods: {before:?}");
-    members
-        .scenario("  - {at: 1s, for: 6s, inject: {partition: {isolate: etcd-1, clients: true}}}\n");
-    let mut drill = members.home.start_command(members.command("run s.yaml -v"));
-    drill.wait_for("fault 1: injected");
-    assert!(members.network("etcd-1").contains("drop"), "{}", members.network("etcd-1"));
-    drill.end().expect(0, &["etcd-0 -> etcd-1: none of 3", "etcd-0 -> etcd-1: 3 of 3"]);
-    assert_eq!(members.networks(), before);
-    members.assert_no_agents();
-    members.home.assert_nothing_left();
-}
-
-#[test]
 fn partition_heals_after_sigkill() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
@@ -72,30 +55,6 @@ fn replacement_pod_is_partitioned() {
     // The drill is inconclusive, because someone else ended a node.
     drill.interrupt().expect(3, &["etcd-1 died unexpectedly", "fault 1 partition: healed"]);
     assert!(!members.networks().iter().any(|network| network.contains("drop")));
-}
-
-#[test]
-fn members_recover_from_kill_crash_and_pause() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    let ((killed, _), (crashed, restarts)) = (members.pod("etcd-0"), members.pod("etcd-1"));
-    members.scenario(
-        "  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-0}}}\n  - {at: 12s, for: 3s, inject: {crash: {nodes: \
-         etcd-1}}}\n  - {at: 20s, for: 2s, inject: {pause: {nodes: etcd-2}}}\n",
-    );
-    let expected = ["is gone", "ended by signal 9", "threads stand still"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    assert_ne!(members.pod("etcd-0").0, killed, "another pod took its place");
-    let (same, more) = members.pod("etcd-1");
-    assert!(same == crashed && more > restarts, "the same pod, another process: {more} restarts");
-    // The crash counts from the signal. The cluster reports it later.
-    let record = file::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap();
-    let crash = record.faults[1].injected.as_ref().unwrap();
-    let of_it = |event: &&NodeEvent| event.node.as_str() == "etcd-1" && event.at > crash.issued;
-    let reported = record.nodes.iter().filter(of_it);
-    let ended = reported.clone().find(|event| matches!(event.kind, NodeEventKind::Ended(_)));
-    assert!(crash.effective < ended.unwrap().at, "{crash:?}: {:#?}", reported.collect::<Vec<_>>());
-    members.assert_no_agents();
 }
 
 #[test]
@@ -152,4 +111,57 @@ fn impossible_drills_are_refused_before_any_change() {
         &["bare", "no controller"],
     );
     members.assert_no_agents();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn partition_leaves_no_rules_in_pods() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        let before = members.networks();
+        assert!(before[0].contains("eth0"), "it is looked into the pods: {before:?}");
+        members.scenario(
+            "  - {at: 1s, for: 6s, inject: {partition: {isolate: etcd-1, clients: true}}}\n",
+        );
+        let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+        drill.wait_for("fault 1: injected");
+        assert!(members.network("etcd-1").contains("drop"), "{}", members.network("etcd-1"));
+        drill.end().expect(0, &["etcd-0 -> etcd-1: none of 3", "etcd-0 -> etcd-1: 3 of 3"]);
+        assert_eq!(members.networks(), before);
+        members.assert_no_agents();
+        members.home.assert_nothing_left();
+    }
+
+    #[test]
+    fn members_recover_from_kill_crash_and_pause() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        let ((killed, _), (crashed, restarts)) = (members.pod("etcd-0"), members.pod("etcd-1"));
+        members.scenario(
+            "  - {at: 1s, for: 3s, inject: {kill: {nodes: etcd-0}}}\n  - {at: 12s, for: 3s, inject: {crash: {nodes: \
+             etcd-1}}}\n  - {at: 20s, for: 2s, inject: {pause: {nodes: etcd-2}}}\n",
+        );
+        let expected = ["is gone", "ended by signal 9", "threads stand still"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        assert_ne!(members.pod("etcd-0").0, killed, "another pod took its place");
+        let (same, more) = members.pod("etcd-1");
+        assert!(
+            same == crashed && more > restarts,
+            "the same pod, another process: {more} restarts"
+        );
+        // The crash counts from the signal. The cluster reports it later.
+        let record = file::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap();
+        let crash = record.faults[1].injected.as_ref().unwrap();
+        let of_it = |event: &&NodeEvent| event.node.as_str() == "etcd-1" && event.at > crash.issued;
+        let reported = record.nodes.iter().filter(of_it);
+        let ended = reported.clone().find(|event| matches!(event.kind, NodeEventKind::Ended(_)));
+        assert!(
+            crash.effective < ended.unwrap().at,
+            "{crash:?}: {:#?}",
+            reported.collect::<Vec<_>>()
+        );
+        members.assert_no_agents();
+    }
 }

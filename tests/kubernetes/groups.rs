@@ -51,79 +51,6 @@ fn record(members: &Members) -> Record {
     firedrill::history::file::read(&members.home.run_folder().join("history.jsonl.zst")).unwrap()
 }
 
-#[test]
-fn each_group_has_its_own_controller_and_ports() {
-    let Some(members) = application() else { return };
-    write_scenario(
-        &members,
-        "ports: {client: {api: 8080}}, \
-         groups: {api: {deployment: web}, db: [{statefulset: store}, {selector: app in (store)}], \
-         set: {statefulset: store, container: store}}",
-        "initialize: [{run: [/busybox, test, -e, /www/index.html], in: api/all}]
-faults:
-  - {at: 1s, for: 3s, inject: {scale: {to: 2, group: api}}}
-  - {at: 6s, for: 2s, inject: {kill: {nodes: db/leader}}}
-  - {at: 10s, for: 1s, inject: {rollout-restart: {group: api}}}
-",
-    );
-    let (web, store) = (uids(&members, "web"), uids(&members, "store"));
-    let roles = members.as_admin("manifests rbac s.yaml").output().unwrap().stdout;
-    let roles = String::from_utf8(roles).unwrap();
-    assert!(roles.contains("[statefulsets], resourceNames: [store], verbs: [get]}"), "{roles}");
-    let mut drill = members.home.start_command(members.command("run s.yaml -v"));
-    drill.wait_for("fault 1: injected");
-    // Like the standbys of a database, the store's pods are no longer ready endpoints.
-    let (addresses, conditions) = (["10.244.0.9"], json!({"ready": false}));
-    let endpoint =
-        |uid| json!({"addresses": addresses, "conditions": conditions, "targetRef": {"uid": uid}});
-    let slice = json!({
-        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-        "metadata": {"name": "primary", "labels": {"kubernetes.io/service-name": "primary"}},
-        "endpoints": store.iter().map(endpoint).collect::<Vec<_>>(),
-    });
-    members.apply(&slice.to_string());
-    drill.end().expect(0, &["scale api to 2, without web-", "kill store-", "PASS  app"]);
-    let kept = |before: &[String], app| {
-        uids(&members, app).iter().filter(|uid| before.contains(uid)).count()
-    };
-    assert_eq!((kept(&web, "web"), kept(&store, "store")), (0, 2));
-    let record = record(&members);
-    let mut nodes = record.operations.iter().filter_map(|operation| operation.node.as_ref());
-    assert!(nodes.all(|node| node.as_str().starts_with("web-")));
-
-    let failing = members.home.read("s.yaml").replace("test, -e, /www/index.html", "ls, /missing");
-    members.home.write("s.yaml", &failing);
-    let expected = ["web-1", "exit code 1", "/missing: No such file"];
-    members.home.start_command(members.command("run s.yaml")).end().expect(3, &expected);
-}
-
-#[test]
-fn clients_use_a_service_whose_pods_are_not_nodes() {
-    let Some(members) = application() else { return };
-    let (home, web) = (&members.home, uids(&members, "web"));
-    let write = |target: &str| {
-        let target = format!("groups: {{db: {{statefulset: store}}}}, {target}");
-        let faults = "faults: [{at: 1s, for: 2s, inject: {kill: {nodes: db/leader}}}]";
-        write_scenario(&members, &target, faults);
-    };
-    for (target, expected) in [
-        ("service: api", "Service api: services \"api\" not found"),
-        ("service: 'web:8080'", "Service web has no port `8080`, only 80 (http)"),
-        ("service: store", "has several ports: 7000 (client), 7001 (peer)"),
-    ] {
-        write(target);
-        home.start_command(members.command("plan s.yaml")).end().expect(2, &[expected]);
-    }
-    write("service: web, clients: port-forward");
-    home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
-    write("service: 'web:80'");
-    members.grant_permissions();
-    home.run_until_conclusive(|| members.command("run s.yaml --in-cluster"))
-        .expect(0, &["PASS  app"]);
-    assert_eq!(uids(&members, "web"), web);
-    assert!(!members.get("pods?labelSelector=app=web").to_string().contains("ephemeralCont"));
-}
-
 /// Starts a server that answers with 200 only for this host. Returns its port.
 fn virtual_host(host: &'static str) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -159,13 +86,89 @@ fn clients_use_the_address_and_host_of_an_ingress() {
     members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
 }
 
-#[test]
-fn subscribers_move_to_other_pods() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.system(&manifest(cluster, "store.yaml"), "statefulsets/store");
-    let (namespace, image) = (&members.namespace, &cluster.image);
-    let scenario = format!(
-        "name: messages
+mod long {
+    use super::*;
+
+    #[test]
+    fn each_group_has_its_own_controller_and_ports() {
+        let Some(members) = application() else { return };
+        write_scenario(
+            &members,
+            "ports: {client: {api: 8080}}, \
+             groups: {api: {deployment: web}, db: [{statefulset: store}, {selector: app in (store)}], \
+             set: {statefulset: store, container: store}}",
+            "initialize: [{run: [/busybox, test, -e, /www/index.html], in: api/all}]
+faults:
+  - {at: 1s, for: 3s, inject: {scale: {to: 2, group: api}}}
+  - {at: 6s, for: 2s, inject: {kill: {nodes: db/leader}}}
+  - {at: 10s, for: 1s, inject: {rollout-restart: {group: api}}}
+",
+        );
+        let (web, store) = (uids(&members, "web"), uids(&members, "store"));
+        let roles = members.as_admin("manifests rbac s.yaml").output().unwrap().stdout;
+        let roles = String::from_utf8(roles).unwrap();
+        assert!(roles.contains("[statefulsets], resourceNames: [store], verbs: [get]}"), "{roles}");
+        let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+        drill.wait_for("fault 1: injected");
+        // Like the standbys of a database, the store's pods are no longer ready endpoints.
+        let (addresses, conditions) = (["10.244.0.9"], json!({"ready": false}));
+        let endpoint = |uid| json!({"addresses": addresses, "conditions": conditions, "targetRef": {"uid": uid}});
+        let slice = json!({
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+            "metadata": {"name": "primary", "labels": {"kubernetes.io/service-name": "primary"}},
+            "endpoints": store.iter().map(endpoint).collect::<Vec<_>>(),
+        });
+        members.apply(&slice.to_string());
+        drill.end().expect(0, &["scale api to 2, without web-", "kill store-", "PASS  app"]);
+        let kept = |before: &[String], app| {
+            uids(&members, app).iter().filter(|uid| before.contains(uid)).count()
+        };
+        assert_eq!((kept(&web, "web"), kept(&store, "store")), (0, 2));
+        let record = record(&members);
+        let mut nodes = record.operations.iter().filter_map(|operation| operation.node.as_ref());
+        assert!(nodes.all(|node| node.as_str().starts_with("web-")));
+
+        let failing =
+            members.home.read("s.yaml").replace("test, -e, /www/index.html", "ls, /missing");
+        members.home.write("s.yaml", &failing);
+        let expected = ["web-1", "exit code 1", "/missing: No such file"];
+        members.home.start_command(members.command("run s.yaml")).end().expect(3, &expected);
+    }
+
+    #[test]
+    fn clients_use_a_service_whose_pods_are_not_nodes() {
+        let Some(members) = application() else { return };
+        let (home, web) = (&members.home, uids(&members, "web"));
+        let write = |target: &str| {
+            let target = format!("groups: {{db: {{statefulset: store}}}}, {target}");
+            let faults = "faults: [{at: 1s, for: 2s, inject: {kill: {nodes: db/leader}}}]";
+            write_scenario(&members, &target, faults);
+        };
+        for (target, expected) in [
+            ("service: api", "Service api: services \"api\" not found"),
+            ("service: 'web:8080'", "Service web has no port `8080`, only 80 (http)"),
+            ("service: store", "has several ports: 7000 (client), 7001 (peer)"),
+        ] {
+            write(target);
+            home.start_command(members.command("plan s.yaml")).end().expect(2, &[expected]);
+        }
+        write("service: web, clients: port-forward");
+        home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
+        write("service: 'web:80'");
+        members.grant_permissions();
+        home.run_until_conclusive(|| members.command("run s.yaml --in-cluster"))
+            .expect(0, &["PASS  app"]);
+        assert_eq!(uids(&members, "web"), web);
+        assert!(!members.get("pods?labelSelector=app=web").to_string().contains("ephemeralCont"));
+    }
+
+    #[test]
+    fn subscribers_move_to_other_pods() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.system(&manifest(cluster, "store.yaml"), "statefulsets/store");
+        let (namespace, image) = (&members.namespace, &cluster.image);
+        let scenario = format!(
+            "name: messages
 target:
   kubernetes:
     {{namespace: {namespace}, agent_image: '{image}', statefulset: store, ports: {{client: 7000}}}}
@@ -175,8 +178,9 @@ faults: [{{at: 1s, for: 2s, inject: {{kill: {{nodes: follower}}}}}}]
 recover: 2s
 checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s}}}}]
 "
-    );
-    members.home.write("s.yaml", &scenario);
-    let output = members.home.run_until_conclusive(|| members.command("run s.yaml"));
-    output.expect(0, &["delivered to 6 subscribers exactly once", "received again"]);
+        );
+        members.home.write("s.yaml", &scenario);
+        let output = members.home.run_until_conclusive(|| members.command("run s.yaml"));
+        output.expect(0, &["delivered to 6 subscribers exactly once", "received again"]);
+    }
 }

@@ -318,16 +318,6 @@ macro_rules! kill_tests {
         }
 
         #[test]
-        fn runner_killed_during_crash() {
-            kill_runner(3, $coverage);
-        }
-
-        #[test]
-        fn runner_killed_during_kill() {
-            kill_runner(4, $coverage);
-        }
-
-        #[test]
         fn runner_killed_during_scale() {
             kill_runner(5, $coverage);
         }
@@ -340,16 +330,6 @@ macro_rules! kill_tests {
         #[test]
         fn agent_killed_during_partition_and_dns() {
             kill_agent(0, $coverage);
-        }
-
-        #[test]
-        fn agent_killed_during_port_cut_and_latency() {
-            kill_agent(1, $coverage);
-        }
-
-        #[test]
-        fn agent_killed_during_reject() {
-            kill_agent(2, $coverage);
         }
 
         #[test]
@@ -370,6 +350,26 @@ mod long {
     use super::*;
 
     kill_tests!(Coverage::Full);
+
+    #[test]
+    fn agent_killed_during_port_cut_and_latency() {
+        kill_agent(1, Coverage::Full);
+    }
+
+    #[test]
+    fn agent_killed_during_reject() {
+        kill_agent(2, Coverage::Full);
+    }
+
+    #[test]
+    fn runner_killed_during_crash() {
+        kill_runner(3, Coverage::Full);
+    }
+
+    #[test]
+    fn runner_killed_during_kill() {
+        kill_runner(4, Coverage::Full);
+    }
 
     mod cancelled {
         use super::*;

@@ -3,13 +3,13 @@
 
 mod callers;
 mod cancelled;
-mod chat_api;
 mod clients;
 mod deploys;
 mod events;
 mod exclusive;
 mod explore;
 mod faults;
+mod first_drill;
 mod generators;
 mod groups;
 mod image;

@@ -20,34 +20,6 @@ spec:
       - {name: backup, image: lab.local/etcd:3.6, imagePullPolicy: IfNotPresent, command: [/etcd, --version]}
 "#;
 
-#[test]
-fn pod_of_a_finished_job_gets_no_agent() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: the job's image is the lab's");
-        return;
-    };
-    let members = cluster.members();
-    let manifest = members.home.write("job.yaml", JOB);
-    members.kubectl(&format!("apply -f {}", manifest.display()));
-    let finished = || {
-        let all = members.get("pods?labelSelector=job-name=backup");
-        items(&all).first().cloned().unwrap_or_default()
-    };
-    eventually("the job is finished", || {
-        let phase = text_at(&finished(), "/status/phase");
-        ensure(phase == "Succeeded", || phase.clone())
-    });
-    let (before, name) = (finished(), text_at(&finished(), "/metadata/name"));
-    members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
-    let out = members.home.run_until_conclusive(|| members.command("run s.yaml -v"));
-    out.expect(0, &["fault 1 partition: healed"]);
-    assert_eq!(finished()["spec"], before["spec"], "no agent was added");
-    members.assert_no_agents();
-    let plan = members.home.start_command(members.as_admin("plan s.yaml")).end();
-    let plan = plan.expect(0, &["not drilled, because these pods have ended", &name]);
-    assert!(plan.out.contains("etcd-0 (") && !plan.out.contains(&format!("{name} (")));
-}
-
 /// Every object of the members' namespace but events, and what a drill could change of the cluster's Kubernetes nodes.
 fn objects(members: &Members) -> BTreeSet<String> {
     let kinds = members.kubectl("api-resources --namespaced --verbs=list --output=name");
@@ -94,5 +66,37 @@ mod exclusive {
             });
             members.assert_no_agents();
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn pod_of_a_finished_job_gets_no_agent() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+            println!("skipped: the job's image is the lab's");
+            return;
+        };
+        let members = cluster.members();
+        let manifest = members.home.write("job.yaml", JOB);
+        members.kubectl(&format!("apply -f {}", manifest.display()));
+        let finished = || {
+            let all = members.get("pods?labelSelector=job-name=backup");
+            items(&all).first().cloned().unwrap_or_default()
+        };
+        eventually("the job is finished", || {
+            let phase = text_at(&finished(), "/status/phase");
+            ensure(phase == "Succeeded", || phase.clone())
+        });
+        let (before, name) = (finished(), text_at(&finished(), "/metadata/name"));
+        members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
+        let out = members.home.run_until_conclusive(|| members.command("run s.yaml -v"));
+        out.expect(0, &["fault 1 partition: healed"]);
+        assert_eq!(finished()["spec"], before["spec"], "no agent was added");
+        members.assert_no_agents();
+        let plan = members.home.start_command(members.as_admin("plan s.yaml")).end();
+        let plan = plan.expect(0, &["not drilled, because these pods have ended", &name]);
+        assert!(plan.out.contains("etcd-0 (") && !plan.out.contains(&format!("{name} (")));
     }
 }

@@ -145,48 +145,6 @@ fn plan_reports_each_missing_permission() {
 }
 
 #[test]
-fn missing_permission_names_its_fault() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    prepare(&members);
-    apply(&members, "manifests rbac s.yaml");
-    let kubeconfig = members.write_kubeconfig(NAME);
-    // The account has the permissions for another scenario with weaker faults.
-    let text = members.home.read("s.yaml").replace("kill:", "crash:");
-    members.home.write(
-        "crash.yaml",
-        &text.replace("partition: {isolate: etcd-1}", "kill: {nodes: etcd-1}"),
-    );
-    members.home.write(
-        "less.yaml",
-        &text.replace("crash: {nodes: etcd-0}", "partition: {isolate: etcd-0}"),
-    );
-    apply(&members, "manifests rbac less.yaml");
-    let expected = [
-        "crash.yaml:3:",
-        &format!(
-            "delete pods etcd-0 to etcd-2 in namespace {}: for kill (line 9)",
-            members.namespace
-        ),
-        "kind: Role",
-    ];
-    eventually("the smaller role is in force", || {
-        let out = command(&members, &kubeconfig, "plan crash.yaml").output().unwrap();
-        ensure(out.status.code() == Some(2), || format!("{out:?}"))
-    });
-    members
-        .home
-        .start_command(command(&members, &kubeconfig, "plan crash.yaml"))
-        .end()
-        .expect(2, &expected);
-    members
-        .home
-        .start_command(command(&members, &kubeconfig, "plan less.yaml"))
-        .end()
-        .expect(0, &[]);
-}
-
-#[test]
 fn plan_detects_pod_security() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
@@ -211,61 +169,6 @@ fn plan_detects_pod_security() {
     label("privileged");
     members.home.start_command(members.command("plan s.yaml")).end().expect(0, &["isolate etcd-1"]);
     assert_eq!(agents(&members), before);
-}
-
-#[test]
-fn plan_refuses_unsupported_traffic_shaping() {
-    let Some(cluster) = cluster() else { return };
-    if !cluster.is_lab() {
-        println!("skipped: only the lab has a runtime under which no agent can shape traffic");
-        return;
-    }
-    let members = cluster.members();
-    // Replaces one of the three pods by one with another runtime.
-    let template = json!({"spec": {"runtimeClassName": "no-devices"}});
-    let patch = json!({"spec": {
-        "template": template, "updateStrategy": {"rollingUpdate": {"partition": 2}},
-    }});
-    let patch = members.home.write("patch.json", &patch.to_string());
-    members.kubectl(&format!("patch statefulset etcd --patch-file {}", patch.display()));
-    eventually("etcd-2 runs under the other runtime, and all are ready", || {
-        let pods = members.get("pods");
-        let agents_of = |pod: &Value| {
-            let conditions = pod["status"]["conditions"].as_array().cloned().unwrap_or_default();
-            let ready = conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True");
-            (ready, pod["spec"]["runtimeClassName"] == "no-devices")
-        };
-        let all: Vec<_> = items(&pods).iter().map(agents_of).collect();
-        ensure(all == [(true, false), (true, false), (true, true)], || format!("{all:?}"))
-    });
-    let before = agents(&members);
-    let slow = |node: &str| {
-        members.scenario(&format!(
-            "  - {{at: 1s, for: 2s, inject: {{partition: {{isolate: etcd-2}}}}}}\n  - {{at: 4s, for: 2s, inject: \
-             {{latency: {{nodes: {node}, latency: 50ms}}}}}}\n"
-        ));
-    };
-    let plan = || members.home.start_command(members.command("plan s.yaml")).end();
-    slow("etcd-1");
-    plan().expect(0, &["traffic shaping: ", "latency"]);
-    slow("etcd-2");
-    let refused = ["s.yaml:10:", "latency: not possible on target kubernetes: etcd-2: ", "TAP"];
-    plan().expect(2, &refused);
-    eventually("what was asked is gone", || {
-        let left = [members.get("jobs"), members.get("pods")].map(|list| items(&list).len());
-        ensure(left == [0, 3], || format!("{left:?}"))
-    });
-    assert_eq!(agents(&members), before, "nothing was touched");
-    // Without the permission to create the test pod, the plan reports the result as unknown. The drill detects the
-    // problem before it starts the load.
-    let account = members.account("s.yaml").unwrap();
-    let unknown = ["not known yet", "cannot create resource \"jobs\"", "done without"];
-    let plan = command(&members, &account, "plan s.yaml");
-    members.home.start_command(plan).end().expect(0, &unknown);
-    let output = members.home.start_command(members.command("run s.yaml")).end();
-    let output = output.expect(3, &["etcd-2: traffic shaping is not available"]);
-    assert!(!output.err.contains("load begins"), "{}", output.err);
-    members.assert_no_agents();
 }
 
 /// Creates a volume claim, and a volume for it: a writable folder on one of the Kubernetes nodes.
@@ -307,10 +210,9 @@ fn printed_cronjob_runs_a_drill() {
     let ended = || members.get("jobs/now")["status"]["conditions"].to_string();
     // This takes the duration of the drill and of a container start.
     let is_over = || ["Complete", "Failed"].iter().any(|word| ended().contains(word));
-    let started_at = std::time::Instant::now();
-    while !is_over() && started_at.elapsed() < 3 * firedrill_testkit::WAIT_TIMEOUT {
-        std::thread::sleep(std::time::Duration::from_millis(500));
-    }
+    firedrill_testkit::wait_up_to(3 * firedrill_testkit::WAIT_TIMEOUT, "the job ends", || {
+        firedrill_testkit::lab::ensure(is_over(), || members.kubectl("logs job/now"))
+    });
     let log = members.kubectl("logs job/now");
     assert!(ended().contains("Complete"), "{log}");
     assert!(log.contains("PASS  pods") && log.contains("--seed 7"), "{log}");
@@ -392,5 +294,108 @@ mod exclusive {
         let mut heal = command(&members, &kubeconfig, "heal --cluster-of s.yaml --force");
         heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
         members.home.start_command(heal).end().expect(0, &["gone: scaled etcd back"]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn missing_permission_names_its_fault() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        prepare(&members);
+        apply(&members, "manifests rbac s.yaml");
+        let kubeconfig = members.write_kubeconfig(NAME);
+        // The account has the permissions for another scenario with weaker faults.
+        let text = members.home.read("s.yaml").replace("kill:", "crash:");
+        members.home.write(
+            "crash.yaml",
+            &text.replace("partition: {isolate: etcd-1}", "kill: {nodes: etcd-1}"),
+        );
+        members.home.write(
+            "less.yaml",
+            &text.replace("crash: {nodes: etcd-0}", "partition: {isolate: etcd-0}"),
+        );
+        apply(&members, "manifests rbac less.yaml");
+        let expected = [
+            "crash.yaml:3:",
+            &format!(
+                "delete pods etcd-0 to etcd-2 in namespace {}: for kill (line 9)",
+                members.namespace
+            ),
+            "kind: Role",
+        ];
+        eventually("the smaller role is in force", || {
+            let out = command(&members, &kubeconfig, "plan crash.yaml").output().unwrap();
+            ensure(out.status.code() == Some(2), || format!("{out:?}"))
+        });
+        members
+            .home
+            .start_command(command(&members, &kubeconfig, "plan crash.yaml"))
+            .end()
+            .expect(2, &expected);
+        members
+            .home
+            .start_command(command(&members, &kubeconfig, "plan less.yaml"))
+            .end()
+            .expect(0, &[]);
+    }
+
+    #[test]
+    fn plan_refuses_unsupported_traffic_shaping() {
+        let Some(cluster) = cluster() else { return };
+        if !cluster.is_lab() {
+            println!("skipped: only the lab has a runtime under which no agent can shape traffic");
+            return;
+        }
+        let members = cluster.members();
+        // Replaces one of the three pods by one with another runtime.
+        let template = json!({"spec": {"runtimeClassName": "no-devices"}});
+        let patch = json!({"spec": {
+            "template": template, "updateStrategy": {"rollingUpdate": {"partition": 2}},
+        }});
+        let patch = members.home.write("patch.json", &patch.to_string());
+        members.kubectl(&format!("patch statefulset etcd --patch-file {}", patch.display()));
+        eventually("etcd-2 runs under the other runtime, and all are ready", || {
+            let pods = members.get("pods");
+            let agents_of = |pod: &Value| {
+                let conditions =
+                    pod["status"]["conditions"].as_array().cloned().unwrap_or_default();
+                let ready =
+                    conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True");
+                (ready, pod["spec"]["runtimeClassName"] == "no-devices")
+            };
+            let all: Vec<_> = items(&pods).iter().map(agents_of).collect();
+            ensure(all == [(true, false), (true, false), (true, true)], || format!("{all:?}"))
+        });
+        let before = agents(&members);
+        let slow = |node: &str| {
+            members.scenario(&format!(
+                "  - {{at: 1s, for: 2s, inject: {{partition: {{isolate: etcd-2}}}}}}\n  - {{at: 4s, for: 2s, inject: \
+                 {{latency: {{nodes: {node}, latency: 50ms}}}}}}\n"
+            ));
+        };
+        let plan = || members.home.start_command(members.command("plan s.yaml")).end();
+        slow("etcd-1");
+        plan().expect(0, &["traffic shaping: ", "latency"]);
+        slow("etcd-2");
+        let refused = ["s.yaml:10:", "latency: not possible on target kubernetes: etcd-2: ", "TAP"];
+        plan().expect(2, &refused);
+        eventually("what was asked is gone", || {
+            let left = [members.get("jobs"), members.get("pods")].map(|list| items(&list).len());
+            ensure(left == [0, 3], || format!("{left:?}"))
+        });
+        assert_eq!(agents(&members), before, "nothing was touched");
+        // Without the permission to create the test pod, the plan reports the result as unknown. The drill detects the
+        // problem before it starts the load.
+        let account = members.account("s.yaml").unwrap();
+        let unknown = ["not known yet", "cannot create resource \"jobs\"", "done without"];
+        let plan = command(&members, &account, "plan s.yaml");
+        members.home.start_command(plan).end().expect(0, &unknown);
+        let output = members.home.start_command(members.command("run s.yaml")).end();
+        let output = output.expect(3, &["etcd-2: traffic shaping is not available"]);
+        assert!(!output.err.contains("load begins"), "{}", output.err);
+        members.assert_no_agents();
     }
 }

@@ -107,25 +107,6 @@ const CONTRACT: [&str; 10] = [
     "datacenter-partition: {zone: one, clients: outside}",
 ];
 
-#[test]
-fn all_targets_inject_and_heal_common_faults() {
-    let (head, rest) = ANYWHERE.split_once("faults:\n").unwrap();
-    assert!(rest.contains("checks:\n"));
-    let fault = |(i, inject): (usize, &&str)| {
-        format!("  - {{at: {}ms, for: 1500ms, inject: {{{inject}}}}}\n", 1000 + 4000 * i)
-    };
-    let faults: String = CONTRACT.iter().enumerate().map(fault).collect();
-    // An additional fault that overlaps with another one and lasts longer. It must stay in effect after the other one
-    // ends.
-    let overlap = "  - {at: 1500ms, for: 3s, inject: {partition: {isolate: one, direction: to}}}\n";
-    let text = format!(
-        "{head}faults:\n{faults}{overlap}recover: 4s\nsteady_state: {{window: 1s, success: 50%, rate: 50%}}\nchecks: \
-         [linearizable, {{lost-writes: {{max: 0}}}}, {{availability: {{at_least: 5%}}}}]\n"
-    );
-    let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
-    assert_the_same(&all);
-}
-
 mod long {
     use super::*;
 
@@ -145,5 +126,25 @@ mod long {
             let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
             assert_the_same(&all);
         }
+    }
+
+    #[test]
+    fn all_targets_inject_and_heal_common_faults() {
+        let (head, rest) = ANYWHERE.split_once("faults:\n").unwrap();
+        assert!(rest.contains("checks:\n"));
+        let fault = |(i, inject): (usize, &&str)| {
+            format!("  - {{at: {}ms, for: 1500ms, inject: {{{inject}}}}}\n", 1000 + 4000 * i)
+        };
+        let faults: String = CONTRACT.iter().enumerate().map(fault).collect();
+        // An additional fault that overlaps with another one and lasts longer. It must stay in effect after the other
+        // one ends.
+        let overlap =
+            "  - {at: 1500ms, for: 3s, inject: {partition: {isolate: one, direction: to}}}\n";
+        let text = format!(
+            "{head}faults:\n{faults}{overlap}recover: 4s\nsteady_state: {{window: 1s, success: 50%, rate: 50%}}\nchecks: \
+             [linearizable, {{lost-writes: {{max: 0}}}}, {{availability: {{at_least: 5%}}}}]\n"
+        );
+        let Some(all) = everywhere(&text, "PASS  etcd-anywhere") else { return };
+        assert_the_same(&all);
     }
 }

@@ -53,65 +53,69 @@ fn resource_faults_are_measured_and_reverted() {
     refused.expect(2, &["cpu-limit", "target docker"]);
 }
 
-#[test]
-fn folder_that_does_not_exist_leaves_nothing_to_heal() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members_with_disks();
-    members.scenario(&one_after_the_other(&["disk-full: {nodes: etcd-2, path: /typo}"]));
-    let ended = members.home.start_command(members.command("run s.yaml -v")).end();
-    ended.expect(3, &["cannot fill /typo: no such folder", "ok    fault 1 disk-full: healed"]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn restarted_container_gets_the_same_faults() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's Kubernetes nodes can be inspected");
-        return;
-    };
-    let members = cluster.members_with_disks();
-    members.scenario(
-        "  - {at: 1s, for: 20s, inject: {cpu-stress: {nodes: etcd-0, workers: 1, load: 20%}}}\n  - {at: 1s, for: 20s, \
-         inject: {disk-full: {nodes: etcd-0, path: /full}}}\n  - {at: 5s, for: 1s, inject: {crash: {nodes: etcd-0}}}\n",
-    );
-    let mut drill = members.home.start_command(members.command("run s.yaml -v"));
-    drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
-    let before = processes(&members, "etcd-0", "agent-stress");
-    assert_eq!(before.len(), 1);
-    drill.wait_for("fault 3: healed");
-    eventually("another stress beside another process", || {
-        let now = processes(&members, "etcd-0", "agent-stress");
-        ensure(now.len() == 1 && now != before, || format!("{now:?}"))
-    });
-    drill.end().expect(0, &["/full has room", "the stress process has ended", "PASS  pods"]);
-    assert!(processes(&members, "etcd-0", "agent").is_empty());
-}
+    #[test]
+    fn folder_that_does_not_exist_leaves_nothing_to_heal() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members_with_disks();
+        members.scenario(&one_after_the_other(&["disk-full: {nodes: etcd-2, path: /typo}"]));
+        let ended = members.home.start_command(members.command("run s.yaml -v")).end();
+        ended.expect(3, &["cannot fill /typo: no such folder", "ok    fault 1 disk-full: healed"]);
+    }
 
-#[test]
-fn killed_agent_is_replaced_and_gap_reported() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's Kubernetes nodes can be inspected");
-        return;
-    };
-    let members = cluster.members();
-    let faults = [
-        ("pause: {nodes: etcd-1}", "its processes went on until a new agent came"),
-        (
-            "cpu-stress: {nodes: etcd-1, workers: 1}",
-            "nothing was taken from it until a new agent came",
-        ),
-    ];
-    for (inject, expected) in faults {
-        members.scenario(&format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"));
+    #[test]
+    fn restarted_container_gets_the_same_faults() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+            println!("skipped: only the lab's Kubernetes nodes can be inspected");
+            return;
+        };
+        let members = cluster.members_with_disks();
+        members.scenario(
+            "  - {at: 1s, for: 20s, inject: {cpu-stress: {nodes: etcd-0, workers: 1, load: 20%}}}\n  - {at: 1s, for: 20s, \
+             inject: {disk-full: {nodes: etcd-0, path: /full}}}\n  - {at: 5s, for: 1s, inject: {crash: {nodes: etcd-0}}}\n",
+        );
         let mut drill = members.home.start_command(members.command("run s.yaml -v"));
-        drill.wait_for("fault 1: injected");
-        let agents = processes(&members, "etcd-1", "agent-within");
-        let kube_node = members.node_of("etcd-1");
-        members.inside(&kube_node, &format!("kill -KILL {}", agents.join(" ")));
-        eventually("another agent is there", || {
-            let now = processes(&members, "etcd-1", "agent-within");
-            ensure(!now.is_empty() && now != agents, || format!("{now:?}"))
+        drill.wait_for("fault 1: injected").wait_for("fault 2: injected");
+        let before = processes(&members, "etcd-0", "agent-stress");
+        assert_eq!(before.len(), 1);
+        drill.wait_for("fault 3: healed");
+        eventually("another stress beside another process", || {
+            let now = processes(&members, "etcd-0", "agent-stress");
+            ensure(now.len() == 1 && now != before, || format!("{now:?}"))
         });
-        drill.interrupt().expect(3, &[expected]);
-        assert!(processes(&members, "etcd-1", "agent").is_empty());
+        drill.end().expect(0, &["/full has room", "the stress process has ended", "PASS  pods"]);
+        assert!(processes(&members, "etcd-0", "agent").is_empty());
+    }
+
+    #[test]
+    fn killed_agent_is_replaced_and_gap_reported() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+            println!("skipped: only the lab's Kubernetes nodes can be inspected");
+            return;
+        };
+        let members = cluster.members();
+        let faults = [
+            ("pause: {nodes: etcd-1}", "its processes went on until a new agent came"),
+            (
+                "cpu-stress: {nodes: etcd-1, workers: 1}",
+                "nothing was taken from it until a new agent came",
+            ),
+        ];
+        for (inject, expected) in faults {
+            members.scenario(&format!("  - {{at: 1s, for: 60s, inject: {{{inject}}}}}\n"));
+            let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+            drill.wait_for("fault 1: injected");
+            let agents = processes(&members, "etcd-1", "agent-within");
+            let kube_node = members.node_of("etcd-1");
+            members.inside(&kube_node, &format!("kill -KILL {}", agents.join(" ")));
+            eventually("another agent is there", || {
+                let now = processes(&members, "etcd-1", "agent-within");
+                ensure(!now.is_empty() && now != agents, || format!("{now:?}"))
+            });
+            drill.interrupt().expect(3, &[expected]);
+            assert!(processes(&members, "etcd-1", "agent").is_empty());
+        }
     }
 }

@@ -8,63 +8,6 @@ use firedrill_testkit::lab::{Members, cluster};
 use firedrill_testkit::{Home, connect_proxy};
 use serde_json::json;
 
-#[test]
-fn api_server_is_reached_through_the_configured_proxy() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
-    let mut config = cluster.configuration();
-    let url = config["clusters"][0]["cluster"]["server"].as_str().unwrap().to_string();
-    let server = url.strip_prefix("https://").unwrap();
-    let (host, _) = server.rsplit_once(':').unwrap();
-    let (proxy, requests) = connect_proxy::start_for(server);
-    let at = format!("http://{proxy}");
-    let plan = |variables: &[(&str, &str)]| {
-        let mut command = members.as_admin("plan s.yaml");
-        for name in ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"] {
-            command.env_remove(name);
-        }
-        command.envs(variables.iter().copied());
-        members.home.start_command(command).end().expect(0, &["stop etcd-1"]);
-        let connects: Vec<String> = requests.try_iter().collect();
-        assert!(
-            connects.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
-            "{connects:?}"
-        );
-        !connects.is_empty()
-    };
-    assert!(plan(&[("HTTPS_PROXY", &at)]));
-    assert!(plan(&[("https_proxy", &proxy.to_string()), ("no_proxy", "example.com,")]));
-    assert!(!plan(&[("HTTPS_PROXY", &at), ("NO_PROXY", host)]));
-    assert!(!plan(&[("https_proxy", &at), ("no_proxy", &format!("{host}/32"))]));
-    // The cluster's own proxy has priority.
-    config["clusters"][0]["cluster"]["proxy-url"] = at.clone().into();
-    let file = members.home.write("proxied.json", &config.to_string());
-    assert!(plan(&[("KUBECONFIG", file.to_str().unwrap()), ("NO_PROXY", "*")]));
-}
-
-#[test]
-fn login_plugin_runs_once_for_all_connections() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: only the lab's administrator is known to have a certificate");
-        return;
-    };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
-    let mut config = cluster.configuration();
-    let user = &mut config["users"][0]["user"];
-    let [certificate, key] = ["client-certificate-data", "client-key-data"].map(|field| {
-        String::from_utf8(BASE64_STANDARD.decode(user[field].as_str().unwrap()).unwrap()).unwrap()
-    });
-    let status = json!({"status": {"clientCertificateData": certificate, "clientKeyData": key}});
-    members.home.write("credential.json", &status.to_string());
-    *user = json!({"exec": {"command": "sh", "args": ["-c", "echo >>runs; cat credential.json"]}});
-    let mut plan = members.as_admin("plan s.yaml");
-    plan.env("KUBECONFIG", members.home.write("plugin.json", &config.to_string()));
-    members.home.start_command(plan).end().expect(0, &["stop etcd-1"]);
-    assert_eq!(members.home.read("runs"), "\n");
-}
-
 /// Every pod of the namespace must name its resources.
 const QUOTA: &str = "apiVersion: v1
 kind: ResourceQuota
@@ -95,28 +38,6 @@ fn restricted() -> Option<Members> {
         .home
         .write("s.yaml", &text.replace("recovery: {within: 10s}", "recovery: {within: 40s}"));
     Some(members)
-}
-
-#[test]
-fn drill_in_the_cluster_fits_a_quota() {
-    let Some(members) = restricted() else { return };
-    members.grant_permissions();
-    let image = &members.cluster.image;
-    let run = format!("run s.yaml --in-cluster --image {image} --limits memory=512Mi");
-    members
-        .home
-        .run_until_conclusive(|| members.command(&run))
-        .expect(0, &["PASS  my-first-drill"]);
-
-    let cron = format!("manifests cronjob s.yaml --image {image} --requests cpu=100m");
-    let out = members.as_admin(&cron).output().unwrap();
-    let file = members.home.write("cron.yaml", &String::from_utf8(out.stdout).unwrap());
-    members.kubectl(&format!("apply -f {}", file.display()));
-    members.kubectl("create job now --from cronjob/firedrill-my-first-drill");
-    firedrill_testkit::eventually("the quota admits the job's pod", || {
-        let job = members.get("jobs/now");
-        lab::ensure(job["status"]["active"] == 1, || job["status"].to_string())
-    });
 }
 
 mod exclusive {
@@ -168,5 +89,91 @@ mod exclusive {
         members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
         let expected = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
         members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &expected);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn api_server_is_reached_through_the_configured_proxy() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
+        let mut config = cluster.configuration();
+        let url = config["clusters"][0]["cluster"]["server"].as_str().unwrap().to_string();
+        let server = url.strip_prefix("https://").unwrap();
+        let (host, _) = server.rsplit_once(':').unwrap();
+        let (proxy, requests) = connect_proxy::start_for(server);
+        let at = format!("http://{proxy}");
+        let plan = |variables: &[(&str, &str)]| {
+            let mut command = members.as_admin("plan s.yaml");
+            for name in ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"] {
+                command.env_remove(name);
+            }
+            command.envs(variables.iter().copied());
+            members.home.start_command(command).end().expect(0, &["stop etcd-1"]);
+            let connects: Vec<String> = requests.try_iter().collect();
+            assert!(
+                connects.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
+                "{connects:?}"
+            );
+            !connects.is_empty()
+        };
+        assert!(plan(&[("HTTPS_PROXY", &at)]));
+        assert!(plan(&[("https_proxy", &proxy.to_string()), ("no_proxy", "example.com,")]));
+        assert!(!plan(&[("HTTPS_PROXY", &at), ("NO_PROXY", host)]));
+        assert!(!plan(&[("https_proxy", &at), ("no_proxy", &format!("{host}/32"))]));
+        // The cluster's own proxy has priority.
+        config["clusters"][0]["cluster"]["proxy-url"] = at.clone().into();
+        let file = members.home.write("proxied.json", &config.to_string());
+        assert!(plan(&[("KUBECONFIG", file.to_str().unwrap()), ("NO_PROXY", "*")]));
+    }
+
+    #[test]
+    fn login_plugin_runs_once_for_all_connections() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+            println!("skipped: only the lab's administrator is known to have a certificate");
+            return;
+        };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 1s, inject: {stop: {nodes: etcd-1}}}\n");
+        let mut config = cluster.configuration();
+        let user = &mut config["users"][0]["user"];
+        let [certificate, key] = ["client-certificate-data", "client-key-data"].map(|field| {
+            String::from_utf8(BASE64_STANDARD.decode(user[field].as_str().unwrap()).unwrap())
+                .unwrap()
+        });
+        let status =
+            json!({"status": {"clientCertificateData": certificate, "clientKeyData": key}});
+        members.home.write("credential.json", &status.to_string());
+        *user =
+            json!({"exec": {"command": "sh", "args": ["-c", "echo >>runs; cat credential.json"]}});
+        let mut plan = members.as_admin("plan s.yaml");
+        plan.env("KUBECONFIG", members.home.write("plugin.json", &config.to_string()));
+        members.home.start_command(plan).end().expect(0, &["stop etcd-1"]);
+        assert_eq!(members.home.read("runs"), "\n");
+    }
+
+    #[test]
+    fn drill_in_the_cluster_fits_a_quota() {
+        let Some(members) = restricted() else { return };
+        members.grant_permissions();
+        let image = &members.cluster.image;
+        let run = format!("run s.yaml --in-cluster --image {image} --limits memory=512Mi");
+        members
+            .home
+            .run_until_conclusive(|| members.command(&run))
+            .expect(0, &["PASS  my-first-drill"]);
+
+        let cron = format!("manifests cronjob s.yaml --image {image} --requests cpu=100m");
+        let out = members.as_admin(&cron).output().unwrap();
+        let file = members.home.write("cron.yaml", &String::from_utf8(out.stdout).unwrap());
+        members.kubectl(&format!("apply -f {}", file.display()));
+        members.kubectl("create job now --from cronjob/firedrill-my-first-drill");
+        firedrill_testkit::eventually("the quota admits the job's pod", || {
+            let job = members.get("jobs/now");
+            lab::ensure(job["status"]["active"] == 1, || job["status"].to_string())
+        });
     }
 }

@@ -65,30 +65,6 @@ fn any_autoscaler_is_judged_and_scaling_down_is_no_death() {
     }
 }
 
-#[test]
-fn quota_is_named_and_an_autoscaler_is_noted_for_scale() {
-    let Some(members) = web() else { return };
-    members.apply(
-        "{apiVersion: v1, kind: ResourceQuota, metadata: {name: few}, spec: {hard: {pods: 3}}}",
-    );
-    shorten(&members, "{at_least: 4, within: 15s}");
-    let mut drill = members.home.start_command(members.command("run s.yaml"));
-    drill.wait_for("fault 1: injected");
-    members.kubectl("scale deployment web --replicas=4");
-    drill.end().expect(1, &["had at most 3 ready nodes", "a quota forbids further pods"]);
-    assert!(result(&members).to_string().contains("\"not-scaled\""));
-
-    members.apply(&shipped("manifests/web-autoscaler.yaml"));
-    members.kubectl("scale deployment web --replicas=3");
-    let mut plan = members.as_admin("plan s.yaml --set");
-    plan.arg("faults.0.inject={scale: {to: 2}}");
-    members
-        .home
-        .start_command(plan)
-        .end()
-        .expect(0, &["HorizontalPodAutoscaler web owns the replicas"]);
-}
-
 mod long {
     use std::process::Command;
 
@@ -154,5 +130,29 @@ mod long {
                 .expect(1, &["had at most 4 ready nodes", "`maxReplicas` of web is 4"])
                 .out
         );
+    }
+
+    #[test]
+    fn quota_is_named_and_an_autoscaler_is_noted_for_scale() {
+        let Some(members) = web() else { return };
+        members.apply(
+            "{apiVersion: v1, kind: ResourceQuota, metadata: {name: few}, spec: {hard: {pods: 3}}}",
+        );
+        shorten(&members, "{at_least: 4, within: 15s}");
+        let mut drill = members.home.start_command(members.command("run s.yaml"));
+        drill.wait_for("fault 1: injected");
+        members.kubectl("scale deployment web --replicas=4");
+        drill.end().expect(1, &["had at most 3 ready nodes", "a quota forbids further pods"]);
+        assert!(result(&members).to_string().contains("\"not-scaled\""));
+
+        members.apply(&shipped("manifests/web-autoscaler.yaml"));
+        members.kubectl("scale deployment web --replicas=3");
+        let mut plan = members.as_admin("plan s.yaml --set");
+        plan.arg("faults.0.inject={scale: {to: 2}}");
+        members
+            .home
+            .start_command(plan)
+            .end()
+            .expect(0, &["HorizontalPodAutoscaler web owns the replicas"]);
     }
 }

@@ -91,17 +91,6 @@ fn relays_disappear_after_sigkill() {
     assert_no_relays(&members);
 }
 
-#[test]
-fn new_finds_the_service_and_a_wrong_target_port_is_in_the_result() {
-    let Some(members) = web() else { return };
-    members.kubectl(r#"patch service web -p {"spec":{"ports":[{"port":80,"targetPort":9090}]}}"#);
-    let new = format!("new --from deployment/web -n {}", members.namespace);
-    members.home.start_command(members.as_admin(&new)).end().expect(0, &[]);
-    assert!(members.home.read("scenario.yaml").contains("service: \"web:80\""));
-    write_scenario(&members, "ports: {client: 8080}", "2s");
-    assert_imitated(&members, "targetPort");
-}
-
 mod long {
     use super::*;
 
@@ -141,5 +130,17 @@ mod long {
         let delays = record.delays(firedrill::history::DelaySource::Client);
         assert_eq!(delays.map(|delay| delay.length.as_secs()).max().min(Some(3)), Some(3));
         assert_no_relays(&members);
+    }
+
+    #[test]
+    fn new_finds_the_service_and_a_wrong_target_port_is_in_the_result() {
+        let Some(members) = web() else { return };
+        members
+            .kubectl(r#"patch service web -p {"spec":{"ports":[{"port":80,"targetPort":9090}]}}"#);
+        let new = format!("new --from deployment/web -n {}", members.namespace);
+        members.home.start_command(members.as_admin(&new)).end().expect(0, &[]);
+        assert!(members.home.read("scenario.yaml").contains("service: \"web:80\""));
+        write_scenario(&members, "ports: {client: 8080}", "2s");
+        assert_imitated(&members, "targetPort");
     }
 }

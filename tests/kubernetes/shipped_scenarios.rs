@@ -36,42 +36,8 @@ fn deploy(cluster: &'static Cluster, manifest: &str, workload: &str, scenario: &
     members
 }
 
-/// The clients are served during the whole drill, and all checks of their operations pass.
-#[test]
-fn member_without_data_fails_the_redundancy_check() {
-    let Some(cluster) = cluster() else { return };
-    let (manifest, scenario) = ("manifests/forgetful.yaml", "forgetful.yaml");
-    let members = deploy(cluster, manifest, "statefulsets/forgetful", scenario);
-    // After a crash, the cluster waits 10 s before it restarts the container. The timeout is long enough for one
-    // restart after the heal.
-    let text = members
-        .home
-        .read("s.yaml")
-        .replace("redundancy: {within: 60s}", "redundancy: {within: 20s}");
-    let text = text.replace("    agent_image:", "    ready: {timeout: 5s}\n    agent_image:");
-    members.home.write("s.yaml", &text.replace("recover: 15s", "recover: 5s"));
-    let expected = ["FAIL  redundancy", "is not back", "ok    linearizable"];
-    // A member that lost its data never recovers, so a repeated drill needs new pods for all members.
-    let recreate = || {
-        members.kubectl("delete pods --all");
-        members.await_ready("statefulsets/forgetful");
-        members.command("run s.yaml")
-    };
-    members.home.run_until_conclusive(recreate).expect(1, &expected);
-}
-
 mod long {
     use super::*;
-
-    #[test]
-    fn store_keeps_writes_after_three_leader_losses() {
-        let Some(cluster) = cluster() else { return };
-        let (manifest, scenario) = ("manifests/store.yaml", "store-leader-lost.yaml");
-        let members = deploy(cluster, manifest, "statefulsets/store", scenario);
-        let expected = ["PASS  store-leader-lost"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &expected);
-        members.home.assert_nothing_left();
-    }
 
     mod exclusive {
         use super::*;
@@ -100,5 +66,29 @@ mod long {
                 ensure(items(&left).is_empty(), || left.to_string())
             });
         }
+    }
+
+    /// The clients are served during the whole drill, and all checks of their operations pass.
+    #[test]
+    fn member_without_data_fails_the_redundancy_check() {
+        let Some(cluster) = cluster() else { return };
+        let (manifest, scenario) = ("manifests/forgetful.yaml", "forgetful.yaml");
+        let members = deploy(cluster, manifest, "statefulsets/forgetful", scenario);
+        // After a crash, the cluster waits 10 s before it restarts the container. The timeout is long enough for one
+        // restart after the heal.
+        let text = members
+            .home
+            .read("s.yaml")
+            .replace("redundancy: {within: 60s}", "redundancy: {within: 20s}");
+        let text = text.replace("    agent_image:", "    ready: {timeout: 5s}\n    agent_image:");
+        members.home.write("s.yaml", &text.replace("recover: 15s", "recover: 5s"));
+        let expected = ["FAIL  redundancy", "is not back", "ok    linearizable"];
+        // A member that lost its data never recovers, so a repeated drill needs new pods for all members.
+        let recreate = || {
+            members.kubectl("delete pods --all");
+            members.await_ready("statefulsets/forgetful");
+            members.command("run s.yaml")
+        };
+        members.home.run_until_conclusive(recreate).expect(1, &expected);
     }
 }

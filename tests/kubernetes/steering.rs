@@ -41,60 +41,64 @@ fn pods_are_steered_and_restored_after_a_kill() {
     as_admin(&members, &inject).expect(0, &["fault 1: injected", "fault 1: healed"]);
 }
 
-#[test]
-fn halt_stops_the_drill_of_a_cronjob() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
-    let schedule = [
-        "schedule",
-        "s.yaml",
-        "--cron",
-        "0 3 29 2 *",
-        "--timezone=Europe/Berlin",
-        "--as=kubernetes",
-    ];
-    let printed = as_admin(&members, &schedule).expect(0, &["timeZone: \"Europe/Berlin\""]).out;
-    let apply = |text: &str, option: &str| {
-        members.kubectl(&format!(
-            "apply {option} -f {}",
-            members.home.write("job.yaml", text).display()
-        ))
-    };
-    apply(&printed, "--dry-run=server");
-    apply(&printed, "");
-    let switch = |command: &str| as_admin(&members, &[command, "-n", &members.namespace]);
-    let start =
-        |job: &str| members.kubectl(&format!("create job {job} --from cronjob/firedrill-pods"));
-    let wait_for_log = |job: &str, text: &str| {
-        eventually(text, || {
-            let log = cluster.try_kubectl(&format!("logs -n {} job/{job}", members.namespace));
-            let log = String::from_utf8_lossy(&log.stdout).into_owned();
-            ensure(log.contains(text), || log)
-        });
-    };
-    // Kubernetes gives this name to the Job of 2026-01-01, so its pod is late.
-    start("firedrill-pods-29453760");
-    wait_for_log("firedrill-pods-29453760", "not run: the pod started");
-    start("first");
-    wait_for_log("first", "fault 1: injected");
-    switch("status").expect(0, &["running: pods"]);
-    switch("halt").expect(0, &["stopping pods"]);
-    wait_for_log("first", "ABORTING: halted by");
-    wait_for_cut(&members, false);
-    start("second");
-    wait_for_log("second", "not run: halted by");
-    switch("resume").expect(0, &[]);
-    // The roles of earlier releases have no rule for the switch.
-    let old: Vec<&str> = printed
-        .lines()
-        .filter(|line| !line.contains("firedrill-halt") && !line.contains("[leases]"))
-        .collect();
-    apply(&old.join("\n"), "");
-    start("third");
-    wait_for_log("third", "cannot read the stop switch");
-    wait_for_log("third", "fault 1: injected");
-    switch("halt").expect(0, &["third"]);
-    wait_for_cut(&members, false);
-    members.assert_no_agents();
+mod long {
+    use super::*;
+
+    #[test]
+    fn halt_stops_the_drill_of_a_cronjob() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        members.scenario("  - {at: 1s, for: 10m, inject: {partition: {isolate: etcd-1}}}\n");
+        let schedule = [
+            "schedule",
+            "s.yaml",
+            "--cron",
+            "0 3 29 2 *",
+            "--timezone=Europe/Berlin",
+            "--as=kubernetes",
+        ];
+        let printed = as_admin(&members, &schedule).expect(0, &["timeZone: \"Europe/Berlin\""]).out;
+        let apply = |text: &str, option: &str| {
+            members.kubectl(&format!(
+                "apply {option} -f {}",
+                members.home.write("job.yaml", text).display()
+            ))
+        };
+        apply(&printed, "--dry-run=server");
+        apply(&printed, "");
+        let switch = |command: &str| as_admin(&members, &[command, "-n", &members.namespace]);
+        let start =
+            |job: &str| members.kubectl(&format!("create job {job} --from cronjob/firedrill-pods"));
+        let wait_for_log = |job: &str, text: &str| {
+            eventually(text, || {
+                let log = cluster.try_kubectl(&format!("logs -n {} job/{job}", members.namespace));
+                let log = String::from_utf8_lossy(&log.stdout).into_owned();
+                ensure(log.contains(text), || log)
+            });
+        };
+        // Kubernetes gives this name to the Job of 2026-01-01, so its pod is late.
+        start("firedrill-pods-29453760");
+        wait_for_log("firedrill-pods-29453760", "not run: the pod started");
+        start("first");
+        wait_for_log("first", "fault 1: injected");
+        switch("status").expect(0, &["running: pods"]);
+        switch("halt").expect(0, &["stopping pods"]);
+        wait_for_log("first", "ABORTING: halted by");
+        wait_for_cut(&members, false);
+        start("second");
+        wait_for_log("second", "not run: halted by");
+        switch("resume").expect(0, &[]);
+        // The roles of earlier releases have no rule for the switch.
+        let old: Vec<&str> = printed
+            .lines()
+            .filter(|line| !line.contains("firedrill-halt") && !line.contains("[leases]"))
+            .collect();
+        apply(&old.join("\n"), "");
+        start("third");
+        wait_for_log("third", "cannot read the stop switch");
+        wait_for_log("third", "fault 1: injected");
+        switch("halt").expect(0, &["third"]);
+        wait_for_cut(&members, false);
+        members.assert_no_agents();
+    }
 }

@@ -175,135 +175,6 @@ fn outage(members: &Members) -> Duration {
     times.windows(2).map(|pair| pair[1].since(pair[0])).max().unwrap()
 }
 
-#[test]
-fn kill_sends_no_sigterm_if_an_agent_can_join() {
-    let Some(cluster) = lab() else { return };
-    let members = cluster.system(WEB, "deployments/web");
-    scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: web-1}}}\n");
-    let first = pod(&members);
-    // firedrill measures that the port is closed, whatever its name is.
-    let expected = ["its process was killed by SIGKILL", ":8000, where it was,", "PASS  web"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    assert!(!got_sigterm(&members, &first));
-    // Clients wait until the new pod is a ready endpoint, although it responds earlier.
-    assert!(outage(&members) > Duration::from_secs(3), "{:?}", outage(&members));
-
-    let second = pod(&members);
-    assert_ne!(first, second);
-    let image = format!(", agent_image: '{}'", cluster.image);
-    change(&members, &image, "");
-    let sigterm_note =
-        "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
-    run(&members, "plan s.yaml").expect(0, &[sigterm_note]);
-    members
-        .home
-        .run_until_conclusive(|| members.command("run s.yaml -v"))
-        .expect(0, &[sigterm_note, "PASS  web"]);
-    wait_up_to(Duration::from_secs(30), "it was asked", || {
-        ensure(got_sigterm(&members, &second), || "not yet".into())
-    });
-    // An agent cannot kill processes either if Pod Security denies its capabilities.
-    let label = "pod-security.kubernetes.io/enforce=baseline --overwrite";
-    cluster.kubectl(&format!("label namespace {} {label}", members.namespace));
-    change(&members, "ports:", &format!("agent_image: '{}', ports:", cluster.image));
-    let expected = ["asked to end first", "PodSecurity \"baseline"];
-    run(&members, "plan s.yaml").expect(0, &expected);
-}
-
-#[test]
-fn pause_is_healed_when_the_port_is_open_again() {
-    let Some(cluster) = lab() else { return };
-    let members = cluster.system(LATE, "deployments/web");
-    scenario(&members, "  - {at: 2s, for: 5s, inject: {pause: {nodes: web-1}}}\n");
-    members
-        .home
-        .run_until_conclusive(|| members.command("run s.yaml -v"))
-        .expect(0, &["PASS  web"]);
-}
-
-#[test]
-fn command_may_stop_a_pod() {
-    let Some(cluster) = lab() else { return };
-    let members = cluster.system(WEB, "deployments/web");
-    let (program, namespace) = (lab::folder().join("bin/kubectl"), &members.namespace);
-    let config = cluster.kubeconfig().display();
-    let kubectl = format!("{} --kubeconfig {config} --namespace {namespace}", program.display());
-    let argv = kubectl.replace(' ', ", ");
-    let scale = |to: u8| format!("[{argv}, scale, deployment/web, --replicas={to}]");
-    let replicas = format!("{kubectl} get deployment web --output jsonpath={{.spec.replicas}}");
-    let (inject, heal) = (scale(0), scale(1));
-    scenario(
-        &members,
-        &format!(
-            "  - at: 1s\n    for: 1s\n    inject:\n      command:\n        nodes: web-1\n        inject: {inject}\n        \
-             prove: [sh, -c, 'test $({replicas}) = 0']\n        heal: {heal}\n"
-        ),
-    );
-    members
-        .home
-        .run_until_conclusive(|| members.command("run s.yaml -v"))
-        .expect(0, &["PASS  web"]);
-}
-
-#[test]
-fn unusable_pods_ports_and_names_are_refused() {
-    let Some(cluster) = lab() else { return };
-    let members = cluster.system(WEB, "deployments/web");
-    scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: one}}}\n");
-    run(&members, "plan s.yaml").expect(0, &["kill web-1"]);
-
-    change(&members, "ports: {http: 8000}", "ports: {}");
-    let expected = ["s.yaml:3:", "client `http` connects to the pods", "the target has no `ports`"];
-    run(&members, "plan s.yaml").expect(2, &expected);
-    change(&members, "ports: {}", "ports: {http: 8000}");
-
-    let url = format!("http: {{url: 'http://web.{}.svc:8000/'}}", members.namespace);
-    change(&members, "http: {}", &url);
-    let expected = ["does not resolve", "run --in-cluster", "leave out `url`"];
-    run(&members, "plan s.yaml").expect(0, &expected);
-    run(&members, "run s.yaml").expect(2, &expected);
-    change(&members, &url, "http: {}");
-
-    // The second pod cannot be scheduled.
-    let nowhere = r#"{"spec":{"replicas":2,"template":{"spec":{"nodeSelector":{"no":"where"}}}}}"#;
-    members.kubectl(&format!("patch deployment web --patch {nowhere}"));
-    eventually("a pod is Pending, and the cluster says why", || {
-        let pods = members.get("pods?labelSelector=app=web");
-        ensure(pods.to_string().contains("Unschedulable"), || pods.to_string())
-    });
-    let expected = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
-    run(&members, "plan s.yaml").expect(2, &expected);
-    // `run` refuses a pod that has been pending for longer than the timeout. It would wait for a younger one.
-    std::thread::sleep(std::time::Duration::from_secs(2));
-    change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
-    run(&members, "run s.yaml").expect(2, &expected);
-}
-
-#[test]
-fn faults_reach_the_application_next_to_sidecars() {
-    let Some(cluster) = lab() else { return };
-    let members = cluster.system(SIDECARS, "deployments/web");
-    let faults = "  - {at: 1s, for: 1s, inject: {pause: {nodes: web-1}}}
-  - {at: 4s, for: 1s, inject: {kill: {nodes: web-1}}}\n";
-    scenario(&members, faults);
-    change(&members, "recover: 9s", "recover: 2s");
-    run(&members, "plan s.yaml").expect(0, &["faults of processes affect container web"]);
-    let first = pod(&members);
-    let expected = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    assert!(!got_sigterm(&members, &first));
-    members.assert_no_agents();
-
-    // The pod has no readiness probe, so the cluster reports it as ready.
-    change(&members, "ports: {http: 8000}", "ports: {http: 8001}, ready: {timeout: 1s}");
-    let output = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
-    assert!(
-        !output.err.contains("is ready") && !output.err.contains("load begins"),
-        "{}",
-        output.err
-    );
-}
-
 /// Three web servers that start and end at once.
 fn three_servers(cluster: &'static Cluster) -> Members {
     let manifest = WEB
@@ -311,26 +182,6 @@ fn three_servers(cluster: &'static Cluster) -> Members {
         .replace("initialDelaySeconds: 4, ", "")
         .replace("terminationGracePeriodSeconds: 10", "terminationGracePeriodSeconds: 1");
     cluster.system(&manifest, "deployments/web")
-}
-
-#[test]
-fn scale_that_is_undone_or_refused_does_not_pass() {
-    let Some(cluster) = lab() else { return };
-    let members = three_servers(cluster);
-    // The controller removes the pod with the lowest cost, which is node web-1.
-    let cheap = "controller.kubernetes.io/pod-deletion-cost=-1";
-    members.kubectl(&format!("annotate pod {} {cheap}", pod(&members).0));
-    scenario(&members, "  - {at: 1s, for: 10m, inject: {scale: {to: 2}}}\n");
-    let start = || members.home.start_command(members.as_admin("run s.yaml"));
-    let mut first = start();
-    first.wait_for("scale to 2, without web-1");
-
-    // Only the first drill may change the Deployment.
-    change(&members, "to: 2", "to: 1");
-    start().end().expect(3, &["not run: another drill holds"]);
-    members.kubectl("scale deployment web --replicas 3");
-    first.wait_for("the fault ended early");
-    first.interrupt().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
 }
 
 #[test]
@@ -353,4 +204,160 @@ fn forced_heal_stops_a_running_drill() {
     assert!(items(&pods).iter().all(|pod| lab::running_agents(pod).is_empty()), "{pods}");
     assert!(!pods.to_string().contains("firedrill.stop"), "{pods}");
     drill.end().expect(3, &["stopped by `firedrill heal", "fault 1: healed"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn kill_sends_no_sigterm_if_an_agent_can_join() {
+        let Some(cluster) = lab() else { return };
+        let members = cluster.system(WEB, "deployments/web");
+        scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: web-1}}}\n");
+        let first = pod(&members);
+        // firedrill measures that the port is closed, whatever its name is.
+        let expected = ["its process was killed by SIGKILL", ":8000, where it was,", "PASS  web"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        assert!(!got_sigterm(&members, &first));
+        // Clients wait until the new pod is a ready endpoint, although it responds earlier.
+        assert!(outage(&members) > Duration::from_secs(3), "{:?}", outage(&members));
+
+        let second = pod(&members);
+        assert_ne!(first, second);
+        let image = format!(", agent_image: '{}'", cluster.image);
+        change(&members, &image, "");
+        let sigterm_note =
+            "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
+        run(&members, "plan s.yaml").expect(0, &[sigterm_note]);
+        members
+            .home
+            .run_until_conclusive(|| members.command("run s.yaml -v"))
+            .expect(0, &[sigterm_note, "PASS  web"]);
+        wait_up_to(Duration::from_secs(30), "it was asked", || {
+            ensure(got_sigterm(&members, &second), || "not yet".into())
+        });
+        // An agent cannot kill processes either if Pod Security denies its capabilities.
+        let label = "pod-security.kubernetes.io/enforce=baseline --overwrite";
+        cluster.kubectl(&format!("label namespace {} {label}", members.namespace));
+        change(&members, "ports:", &format!("agent_image: '{}', ports:", cluster.image));
+        let expected = ["asked to end first", "PodSecurity \"baseline"];
+        run(&members, "plan s.yaml").expect(0, &expected);
+    }
+
+    #[test]
+    fn pause_is_healed_when_the_port_is_open_again() {
+        let Some(cluster) = lab() else { return };
+        let members = cluster.system(LATE, "deployments/web");
+        scenario(&members, "  - {at: 2s, for: 5s, inject: {pause: {nodes: web-1}}}\n");
+        members
+            .home
+            .run_until_conclusive(|| members.command("run s.yaml -v"))
+            .expect(0, &["PASS  web"]);
+    }
+
+    #[test]
+    fn command_may_stop_a_pod() {
+        let Some(cluster) = lab() else { return };
+        let members = cluster.system(WEB, "deployments/web");
+        let (program, namespace) = (lab::folder().join("bin/kubectl"), &members.namespace);
+        let config = cluster.kubeconfig().display();
+        let kubectl =
+            format!("{} --kubeconfig {config} --namespace {namespace}", program.display());
+        let argv = kubectl.replace(' ', ", ");
+        let scale = |to: u8| format!("[{argv}, scale, deployment/web, --replicas={to}]");
+        let replicas = format!("{kubectl} get deployment web --output jsonpath={{.spec.replicas}}");
+        let (inject, heal) = (scale(0), scale(1));
+        scenario(
+            &members,
+            &format!(
+                "  - at: 1s\n    for: 1s\n    inject:\n      command:\n        nodes: web-1\n        inject: {inject}\n        \
+                 prove: [sh, -c, 'test $({replicas}) = 0']\n        heal: {heal}\n"
+            ),
+        );
+        members
+            .home
+            .run_until_conclusive(|| members.command("run s.yaml -v"))
+            .expect(0, &["PASS  web"]);
+    }
+
+    #[test]
+    fn unusable_pods_ports_and_names_are_refused() {
+        let Some(cluster) = lab() else { return };
+        let members = cluster.system(WEB, "deployments/web");
+        scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: one}}}\n");
+        run(&members, "plan s.yaml").expect(0, &["kill web-1"]);
+
+        change(&members, "ports: {http: 8000}", "ports: {}");
+        let expected =
+            ["s.yaml:3:", "client `http` connects to the pods", "the target has no `ports`"];
+        run(&members, "plan s.yaml").expect(2, &expected);
+        change(&members, "ports: {}", "ports: {http: 8000}");
+
+        let url = format!("http: {{url: 'http://web.{}.svc:8000/'}}", members.namespace);
+        change(&members, "http: {}", &url);
+        let expected = ["does not resolve", "run --in-cluster", "leave out `url`"];
+        run(&members, "plan s.yaml").expect(0, &expected);
+        run(&members, "run s.yaml").expect(2, &expected);
+        change(&members, &url, "http: {}");
+
+        // The second pod cannot be scheduled.
+        let nowhere =
+            r#"{"spec":{"replicas":2,"template":{"spec":{"nodeSelector":{"no":"where"}}}}}"#;
+        members.kubectl(&format!("patch deployment web --patch {nowhere}"));
+        eventually("a pod is Pending, and the cluster says why", || {
+            let pods = members.get("pods?labelSelector=app=web");
+            ensure(pods.to_string().contains("Unschedulable"), || pods.to_string())
+        });
+        let expected = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
+        run(&members, "plan s.yaml").expect(2, &expected);
+        // `run` refuses a pod that has been pending for longer than the timeout. It would wait for a younger one.
+        std::thread::sleep(std::time::Duration::from_secs(2));
+        change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
+        run(&members, "run s.yaml").expect(2, &expected);
+    }
+
+    #[test]
+    fn faults_reach_the_application_next_to_sidecars() {
+        let Some(cluster) = lab() else { return };
+        let members = cluster.system(SIDECARS, "deployments/web");
+        let faults = "  - {at: 1s, for: 1s, inject: {pause: {nodes: web-1}}}
+  - {at: 4s, for: 1s, inject: {kill: {nodes: web-1}}}\n";
+        scenario(&members, faults);
+        change(&members, "recover: 9s", "recover: 2s");
+        run(&members, "plan s.yaml").expect(0, &["faults of processes affect container web"]);
+        let first = pod(&members);
+        let expected = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        assert!(!got_sigterm(&members, &first));
+        members.assert_no_agents();
+
+        // The pod has no readiness probe, so the cluster reports it as ready.
+        change(&members, "ports: {http: 8000}", "ports: {http: 8001}, ready: {timeout: 1s}");
+        let output = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
+        assert!(
+            !output.err.contains("is ready") && !output.err.contains("load begins"),
+            "{}",
+            output.err
+        );
+    }
+
+    #[test]
+    fn scale_that_is_undone_or_refused_does_not_pass() {
+        let Some(cluster) = lab() else { return };
+        let members = three_servers(cluster);
+        // The controller removes the pod with the lowest cost, which is node web-1.
+        let cheap = "controller.kubernetes.io/pod-deletion-cost=-1";
+        members.kubectl(&format!("annotate pod {} {cheap}", pod(&members).0));
+        scenario(&members, "  - {at: 1s, for: 10m, inject: {scale: {to: 2}}}\n");
+        let start = || members.home.start_command(members.as_admin("run s.yaml"));
+        let mut first = start();
+        first.wait_for("scale to 2, without web-1");
+
+        // Only the first drill may change the Deployment.
+        change(&members, "to: 2", "to: 1");
+        start().end().expect(3, &["not run: another drill holds"]);
+        members.kubectl("scale deployment web --replicas 3");
+        first.wait_for("the fault ended early");
+        first.interrupt().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
+    }
 }

@@ -127,45 +127,6 @@ steady_state: {{window: 1s, wait: 5m}}
     );
 }
 
-/// The Service sends requests to the new pod for the 4 s in which its server starts.
-#[test]
-fn errors_without_a_readiness_probe_match_the_witness() {
-    let Some(cluster) = lab() else { return };
-    // The time counts from the first connection, because a busy kubelet reports the pod late.
-    let start = "/busybox nc -l -p 8000 -e /busybox true; /busybox sleep 4";
-    let manifest = servers("web", cluster.load_busybox(), start, "");
-    let members = cluster.system(&manifest, "deployments/web");
-    let rest = "faults: [{at: 2s, for: 1s, inject: {kill: {nodes: one}}}]
-checks: [{recovery: {within: 90s}}, {availability: {at_least: 99%}}]
-recover: 12s
-";
-    scenario(&members, "web", rest);
-    let service = format!("{}:8000", text_at(&members.get("services/web"), "/spec/clusterIP"));
-    let mut drill = members.home.start_command(members.command("run s.yaml"));
-    drill.wait_for("fault 1: injected");
-    let kube_node = first_process("n1");
-    let witness = Witness::start(&["nsenter", "--target", &kube_node, "--net"], "http", &service);
-    let output = drill.end();
-    let observed = witness.end();
-    assert!(
-        observed.errors_for > 1_000.0,
-        "the witness saw no errors: {observed:?}\n{}",
-        output.out
-    );
-    // Not the recovery time, which has two parts if the new pod starts after the heal.
-    let history = members.home.run_folder().join("history.jsonl.zst");
-    let record = firedrill::history::file::read(&history).unwrap();
-    let failed = record.operations.iter().filter(|operation| !operation.outcome.is_ok());
-    let last = failed.map(|operation| operation.invoked).max().unwrap();
-    let injected = record.faults[0].injected.as_ref().unwrap().effective;
-    let errors_for = last.since(injected).as_secs_f64() * 1e3;
-    println!("errors for {errors_for} ms, and the witness saw {observed:?}");
-    // kube-proxy and firedrill learn of a change of the endpoints at different times.
-    let close = errors_for * 2.0 >= observed.errors_for && errors_for <= observed.errors_for * 3.0;
-    assert!(close, "{errors_for}, and the witness saw {observed:?}\n{}", output.out);
-    output.expect(1, &["FAIL  availability", "firedrill acts as the load balancer"]);
-}
-
 /// The pods of `app` are not nodes of the drill.
 #[test]
 fn lost_datacenter_reaches_only_its_kubelet() {
@@ -234,4 +195,49 @@ checks: [{availability: {at_least: 1%}}]
     );
     await_open();
     members.assert_no_agents();
+}
+
+mod long {
+    use super::*;
+
+    /// The Service sends requests to the new pod for the 4 s in which its server starts.
+    #[test]
+    fn errors_without_a_readiness_probe_match_the_witness() {
+        let Some(cluster) = lab() else { return };
+        // The time counts from the first connection, because a busy kubelet reports the pod late.
+        let start = "/busybox nc -l -p 8000 -e /busybox true; /busybox sleep 4";
+        let manifest = servers("web", cluster.load_busybox(), start, "");
+        let members = cluster.system(&manifest, "deployments/web");
+        let rest = "faults: [{at: 2s, for: 1s, inject: {kill: {nodes: one}}}]
+checks: [{recovery: {within: 90s}}, {availability: {at_least: 99%}}]
+recover: 12s
+";
+        scenario(&members, "web", rest);
+        let service = format!("{}:8000", text_at(&members.get("services/web"), "/spec/clusterIP"));
+        let mut drill = members.home.start_command(members.command("run s.yaml"));
+        drill.wait_for("fault 1: injected");
+        let kube_node = first_process("n1");
+        let witness =
+            Witness::start(&["nsenter", "--target", &kube_node, "--net"], "http", &service);
+        let output = drill.end();
+        let observed = witness.end();
+        assert!(
+            observed.errors_for > 1_000.0,
+            "the witness saw no errors: {observed:?}\n{}",
+            output.out
+        );
+        // Not the recovery time, which has two parts if the new pod starts after the heal.
+        let history = members.home.run_folder().join("history.jsonl.zst");
+        let record = firedrill::history::file::read(&history).unwrap();
+        let failed = record.operations.iter().filter(|operation| !operation.outcome.is_ok());
+        let last = failed.map(|operation| operation.invoked).max().unwrap();
+        let injected = record.faults[0].injected.as_ref().unwrap().effective;
+        let errors_for = last.since(injected).as_secs_f64() * 1e3;
+        println!("errors for {errors_for} ms, and the witness saw {observed:?}");
+        // kube-proxy and firedrill learn of a change of the endpoints at different times.
+        let close =
+            errors_for * 2.0 >= observed.errors_for && errors_for <= observed.errors_for * 3.0;
+        assert!(close, "{errors_for}, and the witness saw {observed:?}\n{}", output.out);
+        output.expect(1, &["FAIL  availability", "firedrill acts as the load balancer"]);
+    }
 }

@@ -78,63 +78,11 @@ fn retries_with_a_key_notify_once() {
 }
 
 #[test]
-fn missing_retry_loses_calls() {
-    let Some(home) = chat(&["to: push, reset: true"], PUSH) else { return };
-    run(&home, "s.yaml", &[&defect("no-retry")]).expect(1, &[]);
-    assert_case(&home, "calls to push", "lost-call", "had no accepted call within 5s");
-    assert_provider_agrees(&home);
-}
-
-#[test]
 fn missing_key_repeats_calls() {
     let Some(home) = chat(&["to: push, lose: answer"], PUSH) else { return };
     run(&home, "s.yaml", &[&defect("no-idempotency-key")]).expect(1, &[]);
     assert_case(&home, "calls to push", "duplicate-call", "without the `idempotency_key`");
     assert_provider_agrees(&home);
-}
-
-#[test]
-fn endless_retries_are_a_storm() {
-    let Some(home) =
-        chat(&["to: users, path: /v1/profile, status: 503"], "calls: {to: users, at_most: 4x}")
-    else {
-        return;
-    };
-    run(&home, "s.yaml", &[&defect("endless-retries")]).expect(1, &[]);
-    assert_case(&home, "calls to users", "too-many-calls", "during and after fault 1");
-}
-
-#[test]
-fn fault_that_matches_no_call_is_inconclusive() {
-    let Some(home) = chat(&["to: users, path: /v2, status: 503"], "availability: {at_least: 10%}")
-    else {
-        return;
-    };
-    home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
-    assert_case(&home, "fault 1 dependency: calls", "no-calls", "`path`");
-}
-
-#[test]
-fn host_is_reached_through_its_placeholder() {
-    let Some(home) = chat(&["to: sms, hang: true"], "availability: {at_least: 99%}") else {
-        return;
-    };
-    let port = firedrill_testkit::ports::one();
-    let mut provider = std::process::Command::new("python3");
-    provider.arg(home.path("scenarios/chat-api/provider.py")).arg(format!("127.0.0.1:{port}"));
-    let _provider = home.start_command(provider);
-    let host = format!("dependencies.sms={{host: localhost, port: {port}}}");
-    home.start_command(command(&home, "s.yaml", &[&host]))
-        .end()
-        .expect(2, &["pass `{dependencies.NAME}`"]);
-    let output = home.run_until_conclusive(|| {
-        command(
-            &home,
-            "s.yaml",
-            &[&host, "target.local.groups.api.env.NEEDS='http://{dependencies.sms}'"],
-        )
-    });
-    output.expect(1, &["FAIL  availability", &format!("the outside host localhost:{port}")]);
 }
 
 #[test]
@@ -183,8 +131,55 @@ mod long {
     }
 
     #[test]
-    fn synapse_notifies_its_pusher() {
-        let Some(home) = home("synapse_homeserver") else { return };
-        run(&home, "scenarios/matrix/pusher.yaml", &[]).expect(0, &["had one accepted call"]);
+    fn missing_retry_loses_calls() {
+        let Some(home) = chat(&["to: push, reset: true"], PUSH) else { return };
+        run(&home, "s.yaml", &[&defect("no-retry")]).expect(1, &[]);
+        assert_case(&home, "calls to push", "lost-call", "had no accepted call within 5s");
+        assert_provider_agrees(&home);
+    }
+
+    #[test]
+    fn endless_retries_are_a_storm() {
+        let Some(home) =
+            chat(&["to: users, path: /v1/profile, status: 503"], "calls: {to: users, at_most: 4x}")
+        else {
+            return;
+        };
+        run(&home, "s.yaml", &[&defect("endless-retries")]).expect(1, &[]);
+        assert_case(&home, "calls to users", "too-many-calls", "during and after fault 1");
+    }
+
+    #[test]
+    fn fault_that_matches_no_call_is_inconclusive() {
+        let Some(home) =
+            chat(&["to: users, path: /v2, status: 503"], "availability: {at_least: 10%}")
+        else {
+            return;
+        };
+        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        assert_case(&home, "fault 1 dependency: calls", "no-calls", "`path`");
+    }
+
+    #[test]
+    fn host_is_reached_through_its_placeholder() {
+        let Some(home) = chat(&["to: sms, hang: true"], "availability: {at_least: 99%}") else {
+            return;
+        };
+        let port = firedrill_testkit::ports::one();
+        let mut provider = std::process::Command::new("python3");
+        provider.arg(home.path("scenarios/chat-api/provider.py")).arg(format!("127.0.0.1:{port}"));
+        let _provider = home.start_command(provider);
+        let host = format!("dependencies.sms={{host: localhost, port: {port}}}");
+        home.start_command(command(&home, "s.yaml", &[&host]))
+            .end()
+            .expect(2, &["pass `{dependencies.NAME}`"]);
+        let output = home.run_until_conclusive(|| {
+            command(
+                &home,
+                "s.yaml",
+                &[&host, "target.local.groups.api.env.NEEDS='http://{dependencies.sms}'"],
+            )
+        });
+        output.expect(1, &["FAIL  availability", &format!("the outside host localhost:{port}")]);
     }
 }

@@ -43,18 +43,6 @@ fn starts(home: &Home, node: &str) -> Vec<String> {
 }
 
 #[test]
-fn killed_node_returns_in_its_current_version() {
-    let faults = "{at: 2s, for: 12s, inject: {deploy: {nodes: web/all, env: {VERSION: new}, pause: 2s, before: [touch, migrated]}}}, \
-                  {at: 9s, for: 1s, inject: {kill: {nodes: web1}}}";
-    let Some(home) = web(faults) else { return };
-    run(&home, "s.yaml", &[]).expect(0, &["replaced 2 nodes in", "step `migration` took"]);
-    assert!(starts(&home, "web1").ends_with(&["old", "new", "new", "old"].map(String::from)));
-    assert!(home.path("migrated").exists());
-    assert_case(&home, VERSIONS, "ok", "phase rolled back");
-    assert!(!home.read("j.json").contains("same-version"));
-}
-
-#[test]
 fn version_that_does_not_start_is_rolled_back_at_once() {
     let Some(home) =
         web("{at: 2s, for: 10m, inject: {deploy: {env: {VERSION: broken}, rollback: false}}}")
@@ -76,19 +64,6 @@ fn same_version_is_a_rolling_replacement() {
     };
     run(&home, "s.yaml", &[]).expect(0, &["deployed what the nodes already ran"]);
     assert_eq!(case(&home, VERSIONS)["figures"]["new_errors"], 0.0);
-}
-
-#[test]
-fn missing_program_and_failed_migration_replace_no_node() {
-    let Some(home) = web("{at: 2s, for: 10m, inject: {deploy: {command: [./missing]}}}") else {
-        return;
-    };
-    let drill = home.start_command(command(&home, "s.yaml", &[]));
-    drill.end().expect(3, &["cannot find `./missing`"]);
-    let migration = "faults.0.inject.deploy={env: {VERSION: new}, before: ['false']}";
-    run(&home, "s.yaml", &[migration])
-        .expect(1, &["step `migration` failed, so no node was replaced"]);
-    assert!(!home.read("starts").contains("new"));
 }
 
 mod long {
@@ -170,5 +145,30 @@ mod long {
             log.contains("etcd Version: 3.4") && log.contains(r#""etcd-version":"3.5"#),
             "{log}"
         );
+    }
+
+    #[test]
+    fn killed_node_returns_in_its_current_version() {
+        let faults = "{at: 2s, for: 12s, inject: {deploy: {nodes: web/all, env: {VERSION: new}, pause: 2s, before: [touch, migrated]}}}, \
+                      {at: 9s, for: 1s, inject: {kill: {nodes: web1}}}";
+        let Some(home) = web(faults) else { return };
+        run(&home, "s.yaml", &[]).expect(0, &["replaced 2 nodes in", "step `migration` took"]);
+        assert!(starts(&home, "web1").ends_with(&["old", "new", "new", "old"].map(String::from)));
+        assert!(home.path("migrated").exists());
+        assert_case(&home, VERSIONS, "ok", "phase rolled back");
+        assert!(!home.read("j.json").contains("same-version"));
+    }
+
+    #[test]
+    fn missing_program_and_failed_migration_replace_no_node() {
+        let Some(home) = web("{at: 2s, for: 10m, inject: {deploy: {command: [./missing]}}}") else {
+            return;
+        };
+        let drill = home.start_command(command(&home, "s.yaml", &[]));
+        drill.end().expect(3, &["cannot find `./missing`"]);
+        let migration = "faults.0.inject.deploy={env: {VERSION: new}, before: ['false']}";
+        run(&home, "s.yaml", &[migration])
+            .expect(1, &["step `migration` failed, so no node was replaced"]);
+        assert!(!home.read("starts").contains("new"));
     }
 }

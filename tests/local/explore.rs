@@ -38,25 +38,6 @@ fn finding_is_resumed_and_its_drill_fails() {
 }
 
 #[test]
-fn shards_pass_only_together() {
-    let home = home("{faults: [pause, kill], nodes: [follower], for: 1s}");
-    let shard =
-        |index| home.run_with_retries(&format!("explore s.yaml --trials 1 --shard {index}/2"));
-    shard(0).expect(0, &["Nothing found in 1 trial"]);
-    fs::rename(home.path("reports"), home.path("first")).unwrap();
-    home.run("explore --merge first --out partial").expect(3, &["Missing shards: 1"]);
-    shard(1).expect(0, &[]);
-    home.run("explore --merge first reports --out all").expect(0, &["2 of 2 single faults"]);
-    let merged = &files(&home.path("all"))[0];
-    assert!(
-        state(merged)
-            .trials
-            .iter()
-            .all(|trial| merged.join(&trial.folder).join("report.html").is_file())
-    );
-}
-
-#[test]
 fn stopped_search_is_no_pass_and_leaves_nothing() {
     for signal in [Some(Signal::KILL), Some(Signal::INT), None] {
         let home = home("{faults: [pause], for: 5m}");
@@ -82,25 +63,51 @@ fn stopped_search_is_no_pass_and_leaves_nothing() {
     }
 }
 
-#[test]
-fn blackout_and_a_system_that_never_starts_end_the_search() {
-    let home = home("{}");
-    home.run("explore s.yaml --budget 1s").expect(2, &["raise --budget"]);
-    home.run("explore s.yaml --set target.local.command=[/bin/false]")
-        .expect(3, &["3 trials in a row"]);
-    home.write("firedrill.yaml", "blackouts: [{from: 2020-01-01, to: 2999-01-01, reason: freeze}]");
-    home.run("explore s.yaml").expect(3, &["freeze", "after 0 trials"]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn unrestored_trial_blocks_the_search_until_it_is_healed() {
-    let home = home("{for: 1s}\nteardown: [{run: [test, -e, repaired]}]");
-    home.run("explore s.yaml").expect(4, &["NOT RESTORED"]);
-    home.run("explore s.yaml --resume").expect(2, &["first run `firedrill heal"]);
-    home.write("repaired", "");
-    eventually("the trial is healed", || {
-        let output = home.run("heal --machine");
-        (output.code == Some(0)).then_some(()).ok_or(output.err)
-    });
-    home.run("explore s.yaml --resume --budget 1s").expect(2, &["raise --budget"]);
+    #[test]
+    fn shards_pass_only_together() {
+        let home = home("{faults: [pause, kill], nodes: [follower], for: 1s}");
+        let shard =
+            |index| home.run_with_retries(&format!("explore s.yaml --trials 1 --shard {index}/2"));
+        shard(0).expect(0, &["Nothing found in 1 trial"]);
+        fs::rename(home.path("reports"), home.path("first")).unwrap();
+        home.run("explore --merge first --out partial").expect(3, &["Missing shards: 1"]);
+        shard(1).expect(0, &[]);
+        home.run("explore --merge first reports --out all").expect(0, &["2 of 2 single faults"]);
+        let merged = &files(&home.path("all"))[0];
+        assert!(
+            state(merged)
+                .trials
+                .iter()
+                .all(|trial| merged.join(&trial.folder).join("report.html").is_file())
+        );
+    }
+
+    #[test]
+    fn blackout_and_a_system_that_never_starts_end_the_search() {
+        let home = home("{}");
+        home.run("explore s.yaml --budget 1s").expect(2, &["raise --budget"]);
+        home.run("explore s.yaml --set target.local.command=[/bin/false]")
+            .expect(3, &["3 trials in a row"]);
+        home.write(
+            "firedrill.yaml",
+            "blackouts: [{from: 2020-01-01, to: 2999-01-01, reason: freeze}]",
+        );
+        home.run("explore s.yaml").expect(3, &["freeze", "after 0 trials"]);
+    }
+
+    #[test]
+    fn unrestored_trial_blocks_the_search_until_it_is_healed() {
+        let home = home("{for: 1s}\nteardown: [{run: [test, -e, repaired]}]");
+        home.run("explore s.yaml").expect(4, &["NOT RESTORED"]);
+        home.run("explore s.yaml --resume").expect(2, &["first run `firedrill heal"]);
+        home.write("repaired", "");
+        eventually("the trial is healed", || {
+            let output = home.run("heal --machine");
+            (output.code == Some(0)).then_some(()).ok_or(output.err)
+        });
+        home.run("explore s.yaml --resume --budget 1s").expect(2, &["raise --budget"]);
+    }
 }

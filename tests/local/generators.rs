@@ -45,43 +45,6 @@ fn start(home: &Home, count: usize) -> (RunningProcess, Vec<RunningProcess>) {
 }
 
 #[test]
-fn three_generators_give_the_verdict_and_the_figures_of_one() {
-    let recovery = |count: usize| {
-        let home = Home::new();
-        home.write("s.yaml", SCENARIO);
-        let (runner, generators) = start(&home, count);
-        runner.end().expect(
-            1,
-            &[
-                "FAIL  recovery",
-                "ok    linearizable",
-                "ok    lost-writes",
-                "shorter violations cannot be seen",
-            ],
-        );
-        generators.into_iter().for_each(|generator| drop(generator.end().expect(0, &[])));
-        let report = std::fs::read_to_string(home.run_folder().join("report.json")).unwrap();
-        let offset = report
-            .split(&format!("generator {} +", count - 1))
-            .nth(1)
-            .and_then(|rest| rest.split(' ').next()?.parse::<f64>().ok());
-        assert!(offset.is_some_and(|ms| (ms - 2e3).abs() < 50.0), "{report}");
-        let history = home.run_folder().join("history.jsonl.zst");
-        let fault = firedrill::history::file::read(&history).unwrap().faults.remove(0);
-        let report: Value = serde_json::from_str(&report).unwrap();
-        let figure = |name: &str| {
-            report["runs"][0]["key_figures"]["values"]["recovery_ms"][name].as_f64().unwrap()
-        };
-        // No client can be served while all nodes are paused.
-        let paused = fault.healed.unwrap().issued.since(fault.injected.unwrap().effective);
-        assert!(figure("value") + figure("resolution") >= paused.as_secs_f64() * 1e3);
-        (figure("value"), figure("resolution"))
-    };
-    // The election after the heal takes a random time, so the runs are compared with the fault, not with each other.
-    println!("{:?}", [1, 3].map(recovery));
-}
-
-#[test]
 fn lost_generator_is_inconclusive_and_a_lost_runner_ends_the_others() {
     let home = Home::new();
     home.write(
@@ -143,27 +106,6 @@ fn messages() -> String {
         .replace("linearizable, lost-writes", "{delivery: {guarantee: exactly-once, within: 5s}}")
 }
 
-#[test]
-fn subscribers_run_in_generators() {
-    run(&messages(), 2, 0, &["ok    delivery", "generators ran the subscribers"]);
-}
-
-/// Its last writes are in no batch, and other generators read them.
-#[test]
-fn silent_generator_causes_no_failure() {
-    let of_load = FAILOVER
-        .replace("lost-writes]", "{recovery: {within: 4s}}, {availability: {at_least: 30%}}]");
-    for (scenario, count) in [(of_load.clone(), 2), (of_load, 1), (messages(), 2)] {
-        let home = Home::new();
-        home.write("s.yaml", &scenario);
-        let (mut runner, mut generators) = start(&home, count);
-        runner.wait_for("fault 1: injected");
-        generators[0].signal(Signal::STOP);
-        runner.end().expect(3, &["lost generator 0"]);
-        generators[0].signal(Signal::KILL);
-    }
-}
-
 mod long {
     use super::*;
 
@@ -179,6 +121,65 @@ mod long {
             let planned = 400.0 * result["load_s"].as_f64().unwrap();
             assert!((due[0] + due[1] - planned).abs() < 0.05 * planned, "{operations}");
             println!("{count}: {due:?} {figures}");
+        }
+    }
+
+    #[test]
+    fn three_generators_give_the_verdict_and_the_figures_of_one() {
+        let recovery = |count: usize| {
+            let home = Home::new();
+            home.write("s.yaml", SCENARIO);
+            let (runner, generators) = start(&home, count);
+            runner.end().expect(
+                1,
+                &[
+                    "FAIL  recovery",
+                    "ok    linearizable",
+                    "ok    lost-writes",
+                    "shorter violations cannot be seen",
+                ],
+            );
+            generators.into_iter().for_each(|generator| drop(generator.end().expect(0, &[])));
+            let report = std::fs::read_to_string(home.run_folder().join("report.json")).unwrap();
+            let offset = report
+                .split(&format!("generator {} +", count - 1))
+                .nth(1)
+                .and_then(|rest| rest.split(' ').next()?.parse::<f64>().ok());
+            assert!(offset.is_some_and(|ms| (ms - 2e3).abs() < 50.0), "{report}");
+            let history = home.run_folder().join("history.jsonl.zst");
+            let fault = firedrill::history::file::read(&history).unwrap().faults.remove(0);
+            let report: Value = serde_json::from_str(&report).unwrap();
+            let figure = |name: &str| {
+                report["runs"][0]["key_figures"]["values"]["recovery_ms"][name].as_f64().unwrap()
+            };
+            // No client can be served while all nodes are paused.
+            let paused = fault.healed.unwrap().issued.since(fault.injected.unwrap().effective);
+            assert!(figure("value") + figure("resolution") >= paused.as_secs_f64() * 1e3);
+            (figure("value"), figure("resolution"))
+        };
+        // The election after the heal takes a random time, so the runs are compared with the fault, not with each
+        // other.
+        println!("{:?}", [1, 3].map(recovery));
+    }
+
+    #[test]
+    fn subscribers_run_in_generators() {
+        run(&messages(), 2, 0, &["ok    delivery", "generators ran the subscribers"]);
+    }
+
+    /// Its last writes are in no batch, and other generators read them.
+    #[test]
+    fn silent_generator_causes_no_failure() {
+        let of_load = FAILOVER
+            .replace("lost-writes]", "{recovery: {within: 4s}}, {availability: {at_least: 30%}}]");
+        for (scenario, count) in [(of_load.clone(), 2), (of_load, 1), (messages(), 2)] {
+            let home = Home::new();
+            home.write("s.yaml", &scenario);
+            let (mut runner, mut generators) = start(&home, count);
+            runner.wait_for("fault 1: injected");
+            generators[0].signal(Signal::STOP);
+            runner.end().expect(3, &["lost generator 0"]);
+            generators[0].signal(Signal::KILL);
         }
     }
 }

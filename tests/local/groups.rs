@@ -69,71 +69,6 @@ checks:
     home.assert_nothing_left();
 }
 
-/// The users notice nothing: their servers do not depend on the replica, which stops following its primary.
-#[test]
-fn detached_replica_fails_only_the_checks_of_its_group() {
-    if std::process::Command::new("redis-server").arg("--version").output().is_err() {
-        return println!("skipped: redis-server is not installed");
-    }
-    let cli = "redis-cli -h {nodes.cache2.redis.host} -p {nodes.cache2.redis.port}";
-    let rest = format!(
-        "groups: {{cache: {{client: redis}}}}
-initialize:
-  - run: [sh, -c, '{cli} replicaof {{nodes.cache1.redis.host}} {{nodes.cache1.redis.port}};
-      echo {cli} replicaof 127.0.0.1 {} > detach']
-  - {{run: [sh, -c, '{cli} role | grep connected'], retry: true}}
-faults:
-  - {{at: 2s, for: 1s, inject: {{command: {{inject: [sh, -c, 'sh detach && touch on'],
-      prove: [test, -e, on], heal: [rm, -f, on]}}}}}}
-checks:
-  - redundancy: {{group: cache, within: 2s}}
-  - convergence: {{group: cache}}
-  - availability: {{at_least: 20%}}",
-        firedrill_testkit::ports::one()
-    );
-    let redis = "cache: {count: 2, ports: [redis], command: [redis-server, --dir, '{data}', --bind,
-        '{listen.redis.host}', --port, '{listen.redis.port}', --protected-mode, 'no',
-        --repl-diskless-sync-delay, '0']}";
-    let home = Home::new();
-    home.write("s.yaml", &SCENARIO.replace("db: {count: 3}", redis).replace("REST", &rest));
-    home.run("run s.yaml --json j.json").expect(1, &["cache2"]);
-    let report = report(&home);
-    assert_eq!(case(&report, "convergence of cache")["code"], "replicas-differ");
-    assert_eq!(case(&report, "redundancy of cache")["status"], "fail");
-    assert_eq!(case(&report, "availability")["status"], "pass");
-}
-
-/// Redis overwrites its environment, and connects to its primary as soon as it starts.
-#[test]
-fn partition_cuts_replicas_that_a_command_line_or_initialize_has_set_up() {
-    if std::process::Command::new("redis-server").arg("--version").output().is_err() {
-        return println!("skipped: redis-server is not installed");
-    }
-    let server = "ports: [r], command: [redis-server, --dir, '{data}', --bind, '{listen.r.host}',
-        --port, '{listen.r.port}', --protected-mode, 'no', --repl-diskless-sync-delay, '0'";
-    let follow = "--replicaof, '{nodes.main.r.host}', '{nodes.main.r.port}'";
-    let groups = format!(
-        "main: {{{server}]}}\n      early: {{{server}, {follow}]}}\n      late: {{{server}]}}"
-    );
-    let [main, early, late] = ["main", "early", "late"]
-        .map(|node| format!("redis-cli -h {{nodes.{node}.r.host}} -p {{nodes.{node}.r.port}}"));
-    let rest = format!(
-        "initialize:
-  - run: [sh, -c, '{late} replicaof {{nodes.main.r.host}} {{nodes.main.r.port}}; {main} set k old;
-      echo \"{main} set k new; sleep 0.3; {early} get k; {late} get k\" > look']
-  - {{run: [sh, -c, '{early} get k | grep old && {late} get k | grep old'], retry: true}}
-faults:
-  - {{at: 2s, for: 4s, inject: {{partition: {{halves: [[main], [early, late]]}}}}}}
-  - {{at: 2500ms, for: 1s, inject: {{command: {{inject: [sh, -c, 'sh look > seen && touch on'],
-      prove: [test, -e, on], heal: [rm, -f, on]}}}}}}
-checks: [{{availability: {{at_least: 20%}}}}]"
-    );
-    let home = Home::new();
-    home.write("s.yaml", &SCENARIO.replace("db: {count: 3}", &groups).replace("REST", &rest));
-    home.run_with_retries("run s.yaml").expect(0, &[]);
-    assert_eq!(home.read("seen"), "OK\nold\nold\n");
-}
-
 #[test]
 fn command_finds_the_leader() {
     let home = home(
@@ -154,4 +89,75 @@ checks: [{availability: {at_least: 20%}}]",
     let output = home.run("run s.yaml").expect(3, &["initialize: ", "no such role"]);
     assert!(!home.path("later").exists() && !output.err.contains("load begins"), "{}", output.err);
     home.assert_nothing_left();
+}
+
+mod long {
+    use super::*;
+
+    /// The users notice nothing: their servers do not depend on the replica, which stops following its primary.
+    #[test]
+    fn detached_replica_fails_only_the_checks_of_its_group() {
+        if std::process::Command::new("redis-server").arg("--version").output().is_err() {
+            return println!("skipped: redis-server is not installed");
+        }
+        let cli = "redis-cli -h {nodes.cache2.redis.host} -p {nodes.cache2.redis.port}";
+        let rest = format!(
+            "groups: {{cache: {{client: redis}}}}
+initialize:
+  - run: [sh, -c, '{cli} replicaof {{nodes.cache1.redis.host}} {{nodes.cache1.redis.port}};
+      echo {cli} replicaof 127.0.0.1 {} > detach']
+  - {{run: [sh, -c, '{cli} role | grep connected'], retry: true}}
+faults:
+  - {{at: 2s, for: 1s, inject: {{command: {{inject: [sh, -c, 'sh detach && touch on'],
+      prove: [test, -e, on], heal: [rm, -f, on]}}}}}}
+checks:
+  - redundancy: {{group: cache, within: 2s}}
+  - convergence: {{group: cache}}
+  - availability: {{at_least: 20%}}",
+            firedrill_testkit::ports::one()
+        );
+        let redis =
+            "cache: {count: 2, ports: [redis], command: [redis-server, --dir, '{data}', --bind,
+        '{listen.redis.host}', --port, '{listen.redis.port}', --protected-mode, 'no',
+        --repl-diskless-sync-delay, '0']}";
+        let home = Home::new();
+        home.write("s.yaml", &SCENARIO.replace("db: {count: 3}", redis).replace("REST", &rest));
+        home.run("run s.yaml --json j.json").expect(1, &["cache2"]);
+        let report = report(&home);
+        assert_eq!(case(&report, "convergence of cache")["code"], "replicas-differ");
+        assert_eq!(case(&report, "redundancy of cache")["status"], "fail");
+        assert_eq!(case(&report, "availability")["status"], "pass");
+    }
+
+    /// Redis overwrites its environment, and connects to its primary as soon as it starts.
+    #[test]
+    fn partition_cuts_replicas_that_a_command_line_or_initialize_has_set_up() {
+        if std::process::Command::new("redis-server").arg("--version").output().is_err() {
+            return println!("skipped: redis-server is not installed");
+        }
+        let server =
+            "ports: [r], command: [redis-server, --dir, '{data}', --bind, '{listen.r.host}',
+        --port, '{listen.r.port}', --protected-mode, 'no', --repl-diskless-sync-delay, '0'";
+        let follow = "--replicaof, '{nodes.main.r.host}', '{nodes.main.r.port}'";
+        let groups = format!(
+            "main: {{{server}]}}\n      early: {{{server}, {follow}]}}\n      late: {{{server}]}}"
+        );
+        let [main, early, late] = ["main", "early", "late"]
+            .map(|node| format!("redis-cli -h {{nodes.{node}.r.host}} -p {{nodes.{node}.r.port}}"));
+        let rest = format!(
+            "initialize:
+  - run: [sh, -c, '{late} replicaof {{nodes.main.r.host}} {{nodes.main.r.port}}; {main} set k old;
+      echo \"{main} set k new; sleep 0.3; {early} get k; {late} get k\" > look']
+  - {{run: [sh, -c, '{early} get k | grep old && {late} get k | grep old'], retry: true}}
+faults:
+  - {{at: 2s, for: 4s, inject: {{partition: {{halves: [[main], [early, late]]}}}}}}
+  - {{at: 2500ms, for: 1s, inject: {{command: {{inject: [sh, -c, 'sh look > seen && touch on'],
+      prove: [test, -e, on], heal: [rm, -f, on]}}}}}}
+checks: [{{availability: {{at_least: 20%}}}}]"
+        );
+        let home = Home::new();
+        home.write("s.yaml", &SCENARIO.replace("db: {count: 3}", &groups).replace("REST", &rest));
+        home.run_with_retries("run s.yaml").expect(0, &[]);
+        assert_eq!(home.read("seen"), "OK\nold\nold\n");
+    }
 }

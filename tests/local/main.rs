@@ -5,7 +5,6 @@ mod cancelled;
 mod dependencies;
 mod deploys;
 mod disks;
-mod etcd;
 mod explore;
 mod generators;
 mod groups;

@@ -158,26 +158,31 @@ fn invalid_query_ends_the_drill_before_any_fault() {
     assert!(!output.out.contains("injected (took"), "{}", output.out);
 }
 
-#[test]
-fn shipped_scenario_shows_the_alert_and_the_restart() {
-    if !is_installed() {
-        return;
+mod long {
+    use super::*;
+
+    #[test]
+    fn shipped_scenario_shows_the_alert_and_the_restart() {
+        if !is_installed() {
+            return;
+        }
+        let home = Home::new();
+        let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+        std::os::unix::fs::symlink(&scenarios, home.path("scenarios")).unwrap();
+        let binary = Path::new(env!("CARGO_BIN_EXE_firedrill")).parent().unwrap();
+        let path = format!("{}:{}", binary.display(), std::env::var("PATH").unwrap());
+        // The limits depend on the load of the machine.
+        let limits = "--set faults.0.for=40s --set checks.0.alert.fires=30s \
+                      --set checks.1.alert.delivered=35s --set checks.2.probe.within=40s \
+                      --set checks.4.recovery.within=1m --set steady_state.wait=5m";
+        let output = home.run_until_conclusive(|| {
+            let mut command =
+                home.command(&format!("run scenarios/monitoring/member-killed.yaml {limits}"));
+            command.env("PATH", &path);
+            command
+        });
+        output
+            .expect(0, &["PASS  member-killed", "StoreMemberDown arrived", "replicas: back after"]);
+        home.assert_nothing_left();
     }
-    let home = Home::new();
-    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    std::os::unix::fs::symlink(&scenarios, home.path("scenarios")).unwrap();
-    let binary = Path::new(env!("CARGO_BIN_EXE_firedrill")).parent().unwrap();
-    let path = format!("{}:{}", binary.display(), std::env::var("PATH").unwrap());
-    // The limits depend on the load of the machine.
-    let limits = "--set faults.0.for=40s --set checks.0.alert.fires=30s \
-                  --set checks.1.alert.delivered=35s --set checks.2.probe.within=40s \
-                  --set checks.4.recovery.within=1m --set steady_state.wait=5m";
-    let output = home.run_until_conclusive(|| {
-        let mut command =
-            home.command(&format!("run scenarios/monitoring/member-killed.yaml {limits}"));
-        command.env("PATH", &path);
-        command
-    });
-    output.expect(0, &["PASS  member-killed", "StoreMemberDown arrived", "replicas: back after"]);
-    home.assert_nothing_left();
 }

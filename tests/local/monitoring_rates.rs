@@ -179,46 +179,54 @@ const PROBES: &str = "  - probe: {name: errors, at_most: 1%, within: 6s, from: h
 ";
 
 #[test]
-fn recovered_service_passes_although_its_rate_lags() {
-    let Some(shop) = Shop::start() else { return };
-    let alert = "  - alert: {name: Errors, labels: {site: berlin}, prometheus: PROMETHEUS, fires: 1m, resolves: 1m, receiver: RECEIVER, delivered: 1m}";
-    let output = shop.drill("rm, -f, broken, injected", &format!("{PROBES}{alert}"));
-    assert!(shop.last_status() == "200" && shop.home.read("python3.log").contains("500"));
-    output.expect(0, &["PASS  rates", "lag 6.000 s"]);
-}
-
-#[test]
-fn broken_service_fails_and_missing_alerts_are_explained() {
-    let Some(shop) = Shop::start() else { return };
-    eventually("the alert is silenced", || {
-        let url = format!("--alertmanager.url=http://127.0.0.1:{}", shop.alertmanager);
-        let mut amtool = Command::new("amtool");
-        let added = amtool
-            .args([&url, "silence", "add", "--comment=test", "alertname=Silenced"])
-            .output()
-            .unwrap();
-        added.status.success().then_some(()).ok_or_else(|| format!("{added:?}"))
-    });
-    let alerts = "  - alert: {name: Silenced, receiver: RECEIVER, delivered: 5s}
-  - alert: {name: Mistyped, prometheus: PROMETHEUS, fires: 5s}
-  - alert: {name: Unrelated, prometheus: PROMETHEUS, fires: 5s}";
-    let output = shop.drill("rm, -f, injected", &format!("{PROBES}{alerts}"));
-    assert_eq!(shop.last_status(), "500");
-    output.expect(
-        1,
-        &["was silenced in Alertmanager", "no alerting rule `Mistyped`", "its rule's `for` is 10m"],
-    );
-    assert_eq!(
-        shop.codes(),
-        ["probe-too-slow", "probe-failed", "alert-missing", "alert-missing", "alert-missing"]
-    );
-}
-
-#[test]
 fn guard_aborts_while_the_service_cannot_be_scraped() {
     let Some(shop) = Shop::start() else { return };
     let guard = "  - probe: {name: errors, at_most: 1%}\nguards: [{abort_when: {probe: errors, above: 20%, for: 1s}}]";
     shop.home.write("crashes", "");
     shop.drill("rm, -f, broken, injected", guard)
         .expect(3, &["ABORTING", "no target of its metrics can be scraped"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn recovered_service_passes_although_its_rate_lags() {
+        let Some(shop) = Shop::start() else { return };
+        let alert = "  - alert: {name: Errors, labels: {site: berlin}, prometheus: PROMETHEUS, fires: 1m, resolves: 1m, receiver: RECEIVER, delivered: 1m}";
+        let output = shop.drill("rm, -f, broken, injected", &format!("{PROBES}{alert}"));
+        assert!(shop.last_status() == "200" && shop.home.read("python3.log").contains("500"));
+        output.expect(0, &["PASS  rates", "lag 6.000 s"]);
+    }
+
+    #[test]
+    fn broken_service_fails_and_missing_alerts_are_explained() {
+        let Some(shop) = Shop::start() else { return };
+        eventually("the alert is silenced", || {
+            let url = format!("--alertmanager.url=http://127.0.0.1:{}", shop.alertmanager);
+            let mut amtool = Command::new("amtool");
+            let added = amtool
+                .args([&url, "silence", "add", "--comment=test", "alertname=Silenced"])
+                .output()
+                .unwrap();
+            added.status.success().then_some(()).ok_or_else(|| format!("{added:?}"))
+        });
+        let alerts = "  - alert: {name: Silenced, receiver: RECEIVER, delivered: 5s}
+  - alert: {name: Mistyped, prometheus: PROMETHEUS, fires: 5s}
+  - alert: {name: Unrelated, prometheus: PROMETHEUS, fires: 5s}";
+        let output = shop.drill("rm, -f, injected", &format!("{PROBES}{alerts}"));
+        assert_eq!(shop.last_status(), "500");
+        output.expect(
+            1,
+            &[
+                "was silenced in Alertmanager",
+                "no alerting rule `Mistyped`",
+                "its rule's `for` is 10m",
+            ],
+        );
+        assert_eq!(
+            shop.codes(),
+            ["probe-too-slow", "probe-failed", "alert-missing", "alert-missing", "alert-missing"]
+        );
+    }
 }

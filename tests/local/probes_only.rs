@@ -105,35 +105,6 @@ fn failing_probe_fails_the_drill() {
 }
 
 #[test]
-fn probe_that_fails_for_too_long_aborts_the_drill() {
-    let guard = "guards: [{abort_when: {probe: page, for: 600ms}}]\nrecover: 1s";
-    let scenario = SCENARIO.replace("for: 2s", "for: 5m").replace("recover: 1s", guard);
-    let home = home(&scenario, "none");
-    let output = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1: healed"]);
-    assert!(!output.out.contains("PASS"), "{}", output.out);
-    home.assert_nothing_left();
-}
-
-#[test]
-fn blind_guard_prevents_the_fault_unless_that_is_allowed() {
-    let blind =
-        "probes:\n  - {name: errors, command: {run: [echo, NaN]}, every: 200ms}\n  - {name: page";
-    let scenario = SCENARIO.replace("probes: [{name: page", blind).replace("200ms}]", "200ms}");
-    let scenario = scenario
-        .replace("  - probe: {name: page, within: 8s, from: heal}\n", "")
-        .replace("probes: [{probe: page}], wait: 5m", "wait: 1s");
-    let guarded = |more: &str| {
-        let guard =
-            format!("guards: [{{abort_when: {{probe: errors, for: 1s{more}}}}}]\nrecover: 1s");
-        home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml -v")
-    };
-    let output = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
-    assert!(!output.err.contains("injecting"), "{}", output.err);
-    guarded(", above: 1%, on_no_data: continue")
-        .expect(0, &["guards: probe errors had no result for"]);
-}
-
-#[test]
 fn planning_refuses_what_needs_clients() {
     for (line, from, to, message) in [
         (1, "probes: [{name: page", "labels: {x: y} #", "expected a `workload`, or `probes`"),
@@ -160,5 +131,37 @@ fn planning_refuses_what_needs_clients() {
         let errors = output.err.lines().filter(|text| text.starts_with("s.yaml:"));
         assert!(errors.count() == 1 && output.err.starts_with(&place), "{to}: {}", output.err);
         assert!(output.err.contains(message) && output.err.contains(" = "), "{to}: {}", output.err);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn probe_that_fails_for_too_long_aborts_the_drill() {
+        let guard = "guards: [{abort_when: {probe: page, for: 600ms}}]\nrecover: 1s";
+        let scenario = SCENARIO.replace("for: 2s", "for: 5m").replace("recover: 1s", guard);
+        let home = home(&scenario, "none");
+        let output = home.run("run s.yaml").expect(3, &["ABORTING", "page", "fault 1: healed"]);
+        assert!(!output.out.contains("PASS"), "{}", output.out);
+        home.assert_nothing_left();
+    }
+
+    #[test]
+    fn blind_guard_prevents_the_fault_unless_that_is_allowed() {
+        let blind = "probes:\n  - {name: errors, command: {run: [echo, NaN]}, every: 200ms}\n  - {name: page";
+        let scenario = SCENARIO.replace("probes: [{name: page", blind).replace("200ms}]", "200ms}");
+        let scenario = scenario
+            .replace("  - probe: {name: page, within: 8s, from: heal}\n", "")
+            .replace("probes: [{probe: page}], wait: 5m", "wait: 1s");
+        let guarded = |more: &str| {
+            let guard =
+                format!("guards: [{{abort_when: {{probe: errors, for: 1s{more}}}}}]\nrecover: 1s");
+            home(&scenario.replace("recover: 1s", &guard), "none").run("run s.yaml -v")
+        };
+        let output = guarded(", above: 1%").expect(3, &["probe errors", "NaN"]);
+        assert!(!output.err.contains("injecting"), "{}", output.err);
+        guarded(", above: 1%, on_no_data: continue")
+            .expect(0, &["guards: probe errors had no result for"]);
     }
 }

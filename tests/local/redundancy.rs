@@ -58,17 +58,20 @@ fn node_that_hangs_after_a_restart_is_reported_missing() {
     }
 }
 
-/// Like an etcd member on an emptyDir: the member loses its data with its process, and the others do not accept it
-/// again.
-#[test]
-fn etcd_member_without_its_data_is_reported_missing() {
-    if Command::new("etcd").arg("--version").output().is_err() {
-        println!("skipped: etcd is not installed");
-        assert!(std::env::var_os("CI").is_none(), "CI must have etcd");
-        return;
-    }
-    let home = Home::new();
-    let scenario = "name: lost-member
+mod long {
+    use super::*;
+
+    /// Like an etcd member on an emptyDir: the member loses its data with its process, and the others do not accept it
+    /// again.
+    #[test]
+    fn etcd_member_without_its_data_is_reported_missing() {
+        if Command::new("etcd").arg("--version").output().is_err() {
+            println!("skipped: etcd is not installed");
+            assert!(std::env::var_os("CI").is_none(), "CI must have etcd");
+            return;
+        }
+        let home = Home::new();
+        let scenario = "name: lost-member
 target:
   local:
     zones: {dc1: 1, dc2: 1, dc3: 1}
@@ -80,58 +83,61 @@ target:
     ready: {timeout: 10s}
 workload: {client: etcd, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}
 ";
-    home.write("s.yaml", &(scenario.to_string() + WORKLOAD));
-    let output = home.run_with_retries("run s.yaml --json j.json");
-    let output = output.expect(1, &["FAIL  lost-member"]);
-    let (status, text) = redundancy(&home, &output);
-    assert_eq!(status, "fail", "{text}");
-    for part in [" is not back ", "allowed 3s: absent (", "not full since ", "its process died at "]
-    {
-        assert!(text.contains(part), "no `{part}`: {text}");
+        home.write("s.yaml", &(scenario.to_string() + WORKLOAD));
+        let output = home.run_with_retries("run s.yaml --json j.json");
+        let output = output.expect(1, &["FAIL  lost-member"]);
+        let (status, text) = redundancy(&home, &output);
+        assert_eq!(status, "fail", "{text}");
+        for part in
+            [" is not back ", "allowed 3s: absent (", "not full since ", "its process died at "]
+        {
+            assert!(text.contains(part), "no `{part}`: {text}");
+        }
     }
-}
 
-#[test]
-fn client_without_member_states_makes_redundancy_inconclusive() {
-    let home = Home::new();
-    // Answers each call with a constant, and supports no other request. It uses no node, so it avoids the test of that.
-    let client = r#"read -r hello; case $hello in *1000000*) exit;; esac; i=0; while read -r line; do i=$((i+1)); case $line in
+    #[test]
+    fn client_without_member_states_makes_redundancy_inconclusive() {
+        let home = Home::new();
+        // Answers each call with a constant, and supports no other request. It uses no node, so it avoids the test of
+        // that.
+        let client = r#"read -r hello; case $hello in *1000000*) exit;; esac; i=0; while read -r line; do i=$((i+1)); case $line in
       *call*) echo "{\"id\":$i,\"ok\":{\"value\":null}}";; *) echo "{\"id\":$i,\"unsupported\":true}";; esac; done"#;
-    home.write("client", client);
-    let scenario = format!(
-        "name: lost-member
+        home.write("client", client);
+        let scenario = format!(
+            "name: lost-member
 target: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}
 workload: {{client: {{exec: {{command: [sh, client]}}}}, model: register, workers: 5, rate: 20/s, keys: 5}}
 {}",
-        WORKLOAD.replace("follower", "one").replace("{lost-writes: {max: 0}}", "{node-deaths: {max: 0}}")
-    );
-    home.write("s.yaml", &scenario);
-    let output = home.run("run s.yaml --json j.json");
-    assert_eq!(output.code, Some(3), "{}\n{}", output.out, output.err);
-    let (status, text) = redundancy(&home, &output);
-    assert_eq!(status, "inconclusive", "{text}");
-    for expected in ["the state of n", "let your client answer the question `standings`"] {
-        assert!(text.contains(expected), "no `{expected}`: {text}");
+            WORKLOAD.replace("follower", "one").replace("{lost-writes: {max: 0}}", "{node-deaths: {max: 0}}")
+        );
+        home.write("s.yaml", &scenario);
+        let output = home.run("run s.yaml --json j.json");
+        assert_eq!(output.code, Some(3), "{}\n{}", output.out, output.err);
+        let (status, text) = redundancy(&home, &output);
+        assert_eq!(status, "inconclusive", "{text}");
+        for expected in ["the state of n", "let your client answer the question `standings`"] {
+            assert!(text.contains(expected), "no `{expected}`: {text}");
+        }
     }
-}
 
-#[test]
-fn members_of_the_steady_state_must_be_back_at_the_end() {
-    let home = firedrill_testkit::Home::new();
-    home.write(
-        "s.yaml",
-        &firedrill_testkit::SHORT
-            .replace("nodes: one", "nodes: n1")
-            .replace("duration: 3s", "duration: 8s"),
-    );
-    let mut drill = home.start("run s.yaml --set steady_state.members=true --set steady_state.wait=15s --set workload.keys=1");
-    drill.wait_for("fault 1: healed");
-    for (pid, _) in home
-        .processes()
-        .into_iter()
-        .filter(|(_, line)| line.contains("--name n1") && !line.contains(" guard "))
-    {
-        rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+    #[test]
+    fn members_of_the_steady_state_must_be_back_at_the_end() {
+        let home = firedrill_testkit::Home::new();
+        home.write(
+            "s.yaml",
+            &firedrill_testkit::SHORT
+                .replace("nodes: one", "nodes: n1")
+                .replace("duration: 3s", "duration: 8s"),
+        );
+        let mut drill = home.start("run s.yaml --set steady_state.members=true --set steady_state.wait=15s --set workload.keys=1");
+        drill.wait_for("fault 1: healed");
+        for (pid, _) in home
+            .processes()
+            .into_iter()
+            .filter(|(_, line)| line.contains("--name n1") && !line.contains(" guard "))
+        {
+            rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
+        }
+        drill.end().expect(3, &["after the last heal, member n1 is absent"]);
     }
-    drill.end().expect(3, &["after the last heal, member n1 is absent"]);
 }

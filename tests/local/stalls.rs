@@ -32,30 +32,35 @@ fn stall_prevents_a_pass_of_data_and_probes() {
     paused_drill("").1.expect(3, &expected);
 }
 
-#[test]
-fn timeout_of_a_sample_in_a_stall_is_no_failure() {
-    let home = Home::new();
-    // Each sample takes 1 s, so one is in flight at nearly any time.
-    let probe = "probes: [{name: slow, every: 1s, command: {run: [sh, -c, 'while test -e held; \
-                 do sleep 0.1; done; sleep 1'], timeout: 4s}}]\n";
-    let scenario = SHORT.replace("linearizable, {lost-writes: {max: 0}}", "{probe: {name: slow}}");
-    let scenario = scenario.replace("duration: 3s", "duration: 12s\nlease: 1m");
-    home.write("s.yaml", &(scenario + probe));
-    let mut drill = home.start("run s.yaml");
-    drill.wait_for("fault 1: healed");
-    let held = home.write("held", "");
-    std::thread::sleep(Duration::from_millis(1_500));
-    drill.signal(Signal::STOP);
-    std::thread::sleep(Duration::from_secs(5));
-    std::fs::remove_file(held).unwrap();
-    drill.signal(Signal::CONT);
-    drill.end().expect(3, &["??    probe"]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn tolerated_stall_is_named_and_recorded() {
-    let (home, output) = paused_drill("--tolerate-stalls 1m");
-    let expected = ["ok    probe", "ok    linearizable", "which `--tolerate-stalls` allows"];
-    output.expect(0, &expected);
-    home.run(&format!("check {}", home.run_folder().display())).expect(0, &expected);
+    #[test]
+    fn timeout_of_a_sample_in_a_stall_is_no_failure() {
+        let home = Home::new();
+        // Each sample takes 1 s, so one is in flight at nearly any time.
+        let probe = "probes: [{name: slow, every: 1s, command: {run: [sh, -c, 'while test -e held; \
+                     do sleep 0.1; done; sleep 1'], timeout: 4s}}]\n";
+        let scenario =
+            SHORT.replace("linearizable, {lost-writes: {max: 0}}", "{probe: {name: slow}}");
+        let scenario = scenario.replace("duration: 3s", "duration: 12s\nlease: 1m");
+        home.write("s.yaml", &(scenario + probe));
+        let mut drill = home.start("run s.yaml");
+        drill.wait_for("fault 1: healed");
+        let held = home.write("held", "");
+        std::thread::sleep(Duration::from_millis(1_500));
+        drill.signal(Signal::STOP);
+        std::thread::sleep(Duration::from_secs(5));
+        std::fs::remove_file(held).unwrap();
+        drill.signal(Signal::CONT);
+        drill.end().expect(3, &["??    probe"]);
+    }
+
+    #[test]
+    fn tolerated_stall_is_named_and_recorded() {
+        let (home, output) = paused_drill("--tolerate-stalls 1m");
+        let expected = ["ok    probe", "ok    linearizable", "which `--tolerate-stalls` allows"];
+        output.expect(0, &expected);
+        home.run(&format!("check {}", home.run_folder().display())).expect(0, &expected);
+    }
 }

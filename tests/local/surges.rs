@@ -3,18 +3,6 @@
 use firedrill_testkit::{Home, repository};
 
 #[test]
-fn retries_keep_only_an_unbounded_queue_overloaded() {
-    let home = Home::new();
-    std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-    let run = "run scenarios/surge/retry-storm.yaml";
-    home.run_with_retries(run).expect(1, &["FAIL  recovery"]);
-    let page = std::fs::read_to_string(home.runs().pop().unwrap().join("report.html")).unwrap();
-    assert!(page.contains("Offered and useful operations per second"));
-    home.run_with_retries(&format!("{run} --set target.local.command.4=10 -v"))
-        .expect(0, &["planned operations started"]);
-}
-
-#[test]
 fn curve_from_a_file_sets_the_rate_and_the_duration() {
     let home = Home::new();
     let scenario = |rate: &str| {
@@ -32,4 +20,20 @@ fn curve_from_a_file_sets_the_rate_and_the_duration() {
     home.run("plan s.yaml").expect(2, &["s.yaml:3", "begin with `hold`"]);
     home.write("s.yaml", "name: s\ntarget: {local: {}}\ninject_only: true\nfaults: [{at: 1s, for: 1s, inject: {surge: {factor: 2}}}]\n");
     home.run("plan s.yaml").expect(2, &["this scenario has none"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn retries_keep_only_an_unbounded_queue_overloaded() {
+        let home = Home::new();
+        std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
+        let run = "run scenarios/surge/retry-storm.yaml";
+        home.run_with_retries(run).expect(1, &["FAIL  recovery"]);
+        let page = std::fs::read_to_string(home.runs().pop().unwrap().join("report.html")).unwrap();
+        assert!(page.contains("Offered and useful operations per second"));
+        home.run_with_retries(&format!("{run} --set target.local.command.4=10 -v"))
+            .expect(0, &["planned operations started"]);
+    }
 }

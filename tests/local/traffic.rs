@@ -70,23 +70,6 @@ fn connection_past_the_proxy_makes_a_partition_inconclusive() {
 }
 
 #[test]
-fn unix_socket_between_the_sides_makes_a_partition_inconclusive() {
-    let home = home("{nodes.db.sql}", REQUESTS, PARTITION);
-    let connect = "import socket, sys, time
-link = socket.socket(socket.AF_UNIX)
-if len(sys.argv) == 2:
-    link.bind('db.socket')
-    link.listen()
-    link = link.accept()
-elif sys.argv[2] != 'none':
-    while link.connect_ex('db.socket'):
-        time.sleep(0.05)
-";
-    home.write("tiers.py", &format!("{connect}{SERVER}"));
-    home.run_with_retries("run s.yaml").expect(3, &["api reached db directly at a Unix socket"]);
-}
-
-#[test]
 fn url_of_another_system_ends_the_drill_before_any_write() {
     let port = firedrill_testkit::ports::one();
     let address = format!("127.0.0.1:{port}");
@@ -104,18 +87,6 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
     other.wait().unwrap();
     output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
     assert!(home.read("other.log").lines().all(|request| request == "GET /rooms/0"));
-}
-
-#[test]
-fn exec_client_of_another_system_ends_the_drill_before_the_load() {
-    let client = "{exec: {command: [python3, client.py]}}, model: counter, workers: 1";
-    let home = home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
-    home.write("client.py", CLIENT_OF_OWN_SERVER);
-    home.run_with_retries("run s.yaml").expect(3, &["got answers, and no node got a request"]);
-    // Without an answer to that read, the record decides.
-    let refusal = "if call and (totals or call['f'] == 'add'):";
-    home.write("client.py", &CLIENT_OF_OWN_SERVER.replace("if call:", refusal));
-    home.run_with_retries("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
 }
 
 mod long {
@@ -139,5 +110,36 @@ mod long {
                     .expect(code, &[text]);
             }
         }
+    }
+
+    #[test]
+    fn unix_socket_between_the_sides_makes_a_partition_inconclusive() {
+        let home = home("{nodes.db.sql}", REQUESTS, PARTITION);
+        let connect = "import socket, sys, time
+link = socket.socket(socket.AF_UNIX)
+if len(sys.argv) == 2:
+    link.bind('db.socket')
+    link.listen()
+    link = link.accept()
+elif sys.argv[2] != 'none':
+    while link.connect_ex('db.socket'):
+        time.sleep(0.05)
+";
+        home.write("tiers.py", &format!("{connect}{SERVER}"));
+        home.run_with_retries("run s.yaml")
+            .expect(3, &["api reached db directly at a Unix socket"]);
+    }
+
+    #[test]
+    fn exec_client_of_another_system_ends_the_drill_before_the_load() {
+        let client = "{exec: {command: [python3, client.py]}}, model: counter, workers: 1";
+        let home =
+            home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
+        home.write("client.py", CLIENT_OF_OWN_SERVER);
+        home.run_with_retries("run s.yaml").expect(3, &["got answers, and no node got a request"]);
+        // Without an answer to that read, the record decides.
+        let refusal = "if call and (totals or call['f'] == 'add'):";
+        home.write("client.py", &CLIENT_OF_OWN_SERVER.replace("if call:", refusal));
+        home.run_with_retries("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
     }
 }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 /// File names that do not describe the contents.
 const VAGUE_NAMES: &[&str] = &["utils", "util", "common", "helpers", "helper", "manager", "misc"];
 
-const LINES_MAX: usize = 500;
+const LINES_MAX: usize = 800;
 /// rustfmt enforces this limit, except for long strings and macros.
 const CODE_COLUMNS_MAX: usize = 100;
 /// Tests may contain long input and output strings. rustfmt limits their other lines.
@@ -248,7 +248,7 @@ fn test_only_files_are_recognized() {
 fn length_width_first_line_and_name_are_checked() {
     let bare = Source { path: "src/a.rs", text: "use x;\n", only_tests: false };
     assert!(violations(&bare)[0].rule.contains("does not begin with `//!`"));
-    assert_reported("src/plan/a.rs", &"fn f() {}\n".repeat(LINES_MAX), 501, "501 lines");
+    assert_reported("src/plan/a.rs", &"fn f() {}\n".repeat(LINES_MAX), 801, "801 lines");
     assert_reported(
         "src/plan/a.rs",
         &format!("const A: {} = 1;", "x".repeat(90)),

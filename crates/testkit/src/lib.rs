@@ -38,10 +38,12 @@ pub fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
 }
 
-/// The firedrill binary that cargo built for this test program or benchmark, which is in `deps` next to it.
+/// The firedrill binary that cargo built for this test program or benchmark, which is in `deps` next to it, or else
+/// the one in `FIREDRILL_TEST_BINARY`.
 pub fn binary() -> &'static Path {
     static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
-        std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("firedrill")
+        let built = std::env::current_exe().unwrap().ancestors().nth(2).unwrap().join("firedrill");
+        std::env::var_os("FIREDRILL_TEST_BINARY").map_or(built, PathBuf::from)
     });
     &PATH
 }

@@ -84,49 +84,6 @@ fn mqtt_5_with_qos_2_delivers_exactly_once() {
     server.assert_passes(&format!("version: 5, qos: 2, {LOGIN}"), "guarantee: exactly-once");
 }
 
-#[test]
-fn mqtt_explains_refusals() {
-    let Some(server) = SecureServer::mosquitto() else { return };
-    server.assert_explains_refusals("the server refused the login");
-}
-
-#[test]
-fn missing_session_announces_a_gap() {
-    let Some(drill) = Drill::new("mosquitto") else { return };
-    let settings = [
-        "target.local.command.3=persistence false",
-        "workload.client={mqtt: {qos: 0, gap: no-session}}",
-        "checks.0.delivery.announced_gaps=6",
-    ];
-    drill.run(MOSQUITTO, &[SHORT, &settings].concat(), 0);
-    assert_eq!(drill.figure("announced_gaps"), drill.figure("subscribers"));
-    assert!(drill.figure("missing_in_gaps") > 0);
-}
-
-/// A message that is delivered again after `ack_wait` arrives after later ones.
-#[test]
-fn durable_consumers_resume_after_a_restart() {
-    let Some(server) = SecureServer::nats() else { return };
-    server.drill.home.write("user.nk", SEED);
-    let seed = server.drill.home.path("user.nk").display().to_string();
-    let options =
-        format!("jetstream: {{durable: {{ack_wait: 1s}}}}, credentials: {{file: {seed}}}");
-    server.assert_passes(&options, "guarantee: at-least-once, order: none");
-}
-
-#[test]
-fn core_nats_delivers_at_most_once() {
-    let Some(server) = SecureServer::nats() else { return };
-    server.assert_passes(LOGIN, "guarantee: at-most-once");
-    assert!(server.drill.figure("lost_messages") > 0);
-}
-
-#[test]
-fn nats_explains_refusals() {
-    let Some(server) = SecureServer::nats() else { return };
-    server.assert_explains_refusals("Authorization Violation");
-}
-
 /// The first fault disconnects the subscribers, so that Redis dies with messages that they have not read.
 const REDIS_STREAMS: &str = "name: streams
 target:
@@ -162,8 +119,55 @@ fn exec_example_resumes_from_a_persistent_stream() {
     drill_redis_streams("yes", 0);
 }
 
-#[test]
-fn exec_example_loses_messages_without_persistence() {
-    let Some(drill) = drill_redis_streams("no", 1) else { return };
-    assert_eq!(drill.case()["code"], "lost-message");
+mod long {
+    use super::*;
+
+    #[test]
+    fn mqtt_explains_refusals() {
+        let Some(server) = SecureServer::mosquitto() else { return };
+        server.assert_explains_refusals("the server refused the login");
+    }
+
+    #[test]
+    fn missing_session_announces_a_gap() {
+        let Some(drill) = Drill::new("mosquitto") else { return };
+        let settings = [
+            "target.local.command.3=persistence false",
+            "workload.client={mqtt: {qos: 0, gap: no-session}}",
+            "checks.0.delivery.announced_gaps=6",
+        ];
+        drill.run(MOSQUITTO, &[SHORT, &settings].concat(), 0);
+        assert_eq!(drill.figure("announced_gaps"), drill.figure("subscribers"));
+        assert!(drill.figure("missing_in_gaps") > 0);
+    }
+
+    /// A message that is delivered again after `ack_wait` arrives after later ones.
+    #[test]
+    fn durable_consumers_resume_after_a_restart() {
+        let Some(server) = SecureServer::nats() else { return };
+        server.drill.home.write("user.nk", SEED);
+        let seed = server.drill.home.path("user.nk").display().to_string();
+        let options =
+            format!("jetstream: {{durable: {{ack_wait: 1s}}}}, credentials: {{file: {seed}}}");
+        server.assert_passes(&options, "guarantee: at-least-once, order: none");
+    }
+
+    #[test]
+    fn core_nats_delivers_at_most_once() {
+        let Some(server) = SecureServer::nats() else { return };
+        server.assert_passes(LOGIN, "guarantee: at-most-once");
+        assert!(server.drill.figure("lost_messages") > 0);
+    }
+
+    #[test]
+    fn nats_explains_refusals() {
+        let Some(server) = SecureServer::nats() else { return };
+        server.assert_explains_refusals("Authorization Violation");
+    }
+
+    #[test]
+    fn exec_example_loses_messages_without_persistence() {
+        let Some(drill) = drill_redis_streams("no", 1) else { return };
+        assert_eq!(drill.case()["code"], "lost-message");
+    }
 }

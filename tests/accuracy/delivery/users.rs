@@ -41,34 +41,6 @@ link.write('CONNECT {"verbose": false}\r\nSUB answer 1\r\n')
 assert request("PURGE." + request("NAMES", "")["streams"][0], '{"seq": 21}')["purged"] == 20
 "#;
 
-#[test]
-fn jetstream_must_still_have_what_it_has_acknowledged() {
-    let Some(drill) = Drill::new("nats-server") else { return };
-    drill.home.write("purge.py", PURGE);
-    let settings = [
-        ONE_SERVER,
-        "initialize=[{run: [sh, -c, 'echo $0 >address', '{nodes.n1.client}']}]",
-        "faults.0.inject={command: {inject: [sh, -c, 'python3 purge.py $(cat address) && touch done'], \
-         prove: [test, -e, done], heal: [rm, done]}}",
-        "checks=[{delivery: {within: 3s}}]",
-        "workload.client.nats.jetstream={}",
-    ];
-    drill.run(NATS, &[SHORT, &settings].concat(), 1);
-    assert_eq!([drill.figure("unstored_messages"), drill.figure("lost_messages")], [20, 20]);
-}
-
-#[test]
-fn jetstream_drops_the_copies_of_a_message() {
-    let Some(drill) = Drill::new("nats-server") else { return };
-    let settings = [
-        ONE_SERVER,
-        "faults.0={at: 3s, for: 2s, inject: {pause: {nodes: n1}}}",
-        "workload={client: {nats: {jetstream: {}}}, model: messages, rate: 20/s, keys: 2, retries: {max: 5, resend: true}}",
-        "checks=[{delivery: {guarantee: exactly-once, within: 5s}}]",
-    ];
-    drill.run(NATS, &[SHORT, &settings].concat(), 0).expect(0, &["that were sent again: "]);
-}
-
 /// Ends TLS in front of a server, so that the handshake comes before the greeting, as with `handshake_first`.
 const TLS_FIRST: &str = r#"
 import asyncio, ssl, subprocess, sys
@@ -88,54 +60,17 @@ async def main():
 asyncio.run(main())
 "#;
 
-#[test]
-fn nats_may_expect_the_handshake_first() {
-    let Some(drill) = Drill::new("nats-server") else { return };
-    firedrill_testkit::certificates::make(&drill.home.path(""));
-    drill.home.write("front.py", TLS_FIRST);
-    let settings = [
-        "target.local={nodes: {n1: dc1}, ports: [client, inner], \
-         command: [python3, front.py, '{listen.client}', '{listen.inner}', '{data}']}",
-        "workload.client={nats: {jetstream: {}, tls: {ca: ca.pem, server_name: shop.example}}}",
-        "faults.0.inject={reset: {nodes: n1}}",
-        "checks.0.delivery.within=3s",
-    ];
-    drill.run(NATS, &[SHORT, &settings].concat(), 0);
-}
-
 mod long {
-    use super::Drill;
+    use super::*;
 
     const NTFY: &str = "scenarios/ntfy/killed.yaml";
-    const SOCKETIO: &str = "scenarios/socketio/connections-reset.yaml";
 
     #[test]
-    fn ntfy_keeps_messages_only_with_a_cache_file() {
+    fn ntfy_without_a_cache_file_loses_more_than_offline_users_miss() {
         let Some(drill) = Drill::new("ntfy") else { return };
-        drill.run(NTFY, &[], 0);
         drill.run(NTFY, &["target.local.command.3=--cache-file="], 1);
         assert!(drill.figure("unstored_messages") > drill.figure("missed_offline_messages"));
         assert!(drill.figure("missed_offline_messages") > 0);
-    }
-
-    #[test]
-    fn socketio_resumes_only_with_state_recovery() {
-        let Some(drill) = Drill::new("node") else { return };
-        let repository = firedrill_testkit::repository();
-        let installed =
-            std::process::Command::new(repository.join(".ci/javascript")).arg("install").status();
-        assert!(installed.unwrap().success());
-        let modules = format!(
-            "target.local.env.NODE_PATH={}/target/javascript/node_modules",
-            repository.display()
-        );
-        drill.run(SOCKETIO, &[&modules], 0);
-        let plain = [
-            "target.local.command.3=plain",
-            "workload.client.websocket.receive={}",
-            "workload.client.websocket.replies.0.send=40",
-        ];
-        drill.run(SOCKETIO, &[&plain[..], &[&modules]].concat(), 1);
     }
 
     #[test]
@@ -156,5 +91,48 @@ mod long {
             drill.run("scenarios/matrix/sync-restart.yaml", &settings, code);
         }
         assert_eq!(drill.case()["code"], "duplicate");
+    }
+
+    #[test]
+    fn jetstream_must_still_have_what_it_has_acknowledged() {
+        let Some(drill) = Drill::new("nats-server") else { return };
+        drill.home.write("purge.py", PURGE);
+        let settings = [
+            ONE_SERVER,
+            "initialize=[{run: [sh, -c, 'echo $0 >address', '{nodes.n1.client}']}]",
+            "faults.0.inject={command: {inject: [sh, -c, 'python3 purge.py $(cat address) && touch done'], \
+             prove: [test, -e, done], heal: [rm, done]}}",
+            "checks=[{delivery: {within: 3s}}]",
+            "workload.client.nats.jetstream={}",
+        ];
+        drill.run(NATS, &[SHORT, &settings].concat(), 1);
+        assert_eq!([drill.figure("unstored_messages"), drill.figure("lost_messages")], [20, 20]);
+    }
+
+    #[test]
+    fn jetstream_drops_the_copies_of_a_message() {
+        let Some(drill) = Drill::new("nats-server") else { return };
+        let settings = [
+            ONE_SERVER,
+            "faults.0={at: 3s, for: 2s, inject: {pause: {nodes: n1}}}",
+            "workload={client: {nats: {jetstream: {}}}, model: messages, rate: 20/s, keys: 2, retries: {max: 5, resend: true}}",
+            "checks=[{delivery: {guarantee: exactly-once, within: 5s}}]",
+        ];
+        drill.run(NATS, &[SHORT, &settings].concat(), 0).expect(0, &["that were sent again: "]);
+    }
+
+    #[test]
+    fn nats_may_expect_the_handshake_first() {
+        let Some(drill) = Drill::new("nats-server") else { return };
+        firedrill_testkit::certificates::make(&drill.home.path(""));
+        drill.home.write("front.py", TLS_FIRST);
+        let settings = [
+            "target.local={nodes: {n1: dc1}, ports: [client, inner], \
+             command: [python3, front.py, '{listen.client}', '{listen.inner}', '{data}']}",
+            "workload.client={nats: {jetstream: {}, tls: {ca: ca.pem, server_name: shop.example}}}",
+            "faults.0.inject={reset: {nodes: n1}}",
+            "checks.0.delivery.within=3s",
+        ];
+        drill.run(NATS, &[SHORT, &settings].concat(), 0);
     }
 }

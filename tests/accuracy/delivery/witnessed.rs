@@ -181,17 +181,6 @@ const NATS: System = System {
 };
 
 #[test]
-fn chat_resumes_from_a_stream() {
-    CHAT.drill("chat 2 4", SHORT, 0);
-}
-
-#[test]
-fn chat_delivers_while_both_gateways_are_replaced() {
-    let deploy = "faults.0.inject={deploy: {group: gateway, env: {RELEASE: '2'}, pause: 3s}}";
-    CHAT.drill("chat 2 0.2", &[SHORT, &["workload.reconnect={}", deploy]].concat(), 0);
-}
-
-#[test]
 fn chat_without_a_stream_misses_messages() {
     let settings = [SHORT, &["target.local.groups.gateway.command.4=pubsub"]].concat();
     let Some(drill) = CHAT.drill("chat 2 4", &settings, 1) else { return };
@@ -200,42 +189,13 @@ fn chat_without_a_stream_misses_messages() {
 }
 
 #[test]
-fn mosquitto_keeps_sessions_across_a_restart() {
-    MOSQUITTO.drill("mqtt 2 4", SHORT, 0);
-}
-
-#[test]
-fn mosquitto_without_persistence_loses_messages() {
-    let killed =
-        ["target.local.command.3=persistence false", "faults.0.inject={kill: {nodes: broker}}"];
-    let Some(drill) = MOSQUITTO.drill("mqtt 2 4", &[SHORT, &killed].concat(), 1) else { return };
-    assert_eq!(drill.case()["code"], "lost-message");
-}
-
-#[test]
 fn jetstream_survives_the_loss_of_its_leader() {
     let settings = [SHORT, &["workload.reconnect={}", "faults.0.for=10s", "recover=3s"]].concat();
     NATS.drill("jetstream 2 0.2", &settings, 0);
 }
 
-#[test]
-fn core_nats_misses_messages() {
-    let core = [
-        "workload.client=nats",
-        "faults.0.inject.kill.nodes=one",
-        "faults.0.for=6s",
-        "recover=2s",
-        "checks.0.delivery.within=5s",
-    ];
-    let Some(drill) = NATS.drill("nats 2 4", &[SHORT, &core].concat(), 1) else { return };
-    // The node may die after it has acknowledged a message, and before it has passed it on.
-    let code = if drill.figure("lost_messages") > 0 { "lost-message" } else { "missed-message" };
-    assert_eq!(drill.case()["code"], code);
-    assert!(drill.figure("missed_messages") > 0);
-}
-
 mod long {
-    use super::System;
+    use super::*;
 
     const SYNAPSE: System = System {
         server: "synapse_homeserver",
@@ -255,5 +215,48 @@ mod long {
         assert_eq!(drill.case()["code"], "too-many-gaps");
         assert_eq!(drill.figure("announced_gaps"), drill.figure("subscribers"));
         assert_eq!(drill.figure("missing_deliveries"), 0);
+    }
+
+    #[test]
+    fn chat_resumes_from_a_stream() {
+        CHAT.drill("chat 2 4", SHORT, 0);
+    }
+
+    #[test]
+    fn chat_delivers_while_both_gateways_are_replaced() {
+        let deploy = "faults.0.inject={deploy: {group: gateway, env: {RELEASE: '2'}, pause: 3s}}";
+        CHAT.drill("chat 2 0.2", &[SHORT, &["workload.reconnect={}", deploy]].concat(), 0);
+    }
+
+    #[test]
+    fn mosquitto_keeps_sessions_across_a_restart() {
+        MOSQUITTO.drill("mqtt 2 4", SHORT, 0);
+    }
+
+    #[test]
+    fn mosquitto_without_persistence_loses_messages() {
+        let killed =
+            ["target.local.command.3=persistence false", "faults.0.inject={kill: {nodes: broker}}"];
+        let Some(drill) = MOSQUITTO.drill("mqtt 2 4", &[SHORT, &killed].concat(), 1) else {
+            return;
+        };
+        assert_eq!(drill.case()["code"], "lost-message");
+    }
+
+    #[test]
+    fn core_nats_misses_messages() {
+        let core = [
+            "workload.client=nats",
+            "faults.0.inject.kill.nodes=one",
+            "faults.0.for=6s",
+            "recover=2s",
+            "checks.0.delivery.within=5s",
+        ];
+        let Some(drill) = NATS.drill("nats 2 4", &[SHORT, &core].concat(), 1) else { return };
+        // The node may die after it has acknowledged a message, and before it has passed it on.
+        let code =
+            if drill.figure("lost_messages") > 0 { "lost-message" } else { "missed-message" };
+        assert_eq!(drill.case()["code"], code);
+        assert!(drill.figure("missed_messages") > 0);
     }
 }

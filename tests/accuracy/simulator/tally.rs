@@ -75,7 +75,7 @@ impl Tally {
         assert!(
             self.groups.is_empty(),
             "\n{details}{summary}\nto repeat a seed: \
-             SIMULATOR_SEEDS=SEED cargo test --test accuracy simulator::long"
+             SIMULATOR_SEEDS=SEED cargo test --test accuracy new_seeds"
         );
     }
 

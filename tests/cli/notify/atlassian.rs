@@ -101,11 +101,6 @@ fn cloud_gets_one_issue_and_one_page() {
 }
 
 #[test]
-fn data_center_gets_one_issue_and_one_page() {
-    results_are_published(false);
-}
-
-#[test]
 fn test_names_what_is_wrong() {
     let (home, (server, site)) = (Home::new(), start(true));
     let test = |notify: &Value| {
@@ -148,4 +143,13 @@ fn test_names_what_is_wrong() {
     test(&all).expect(0, &["ok webhook (firedrill.yaml:1"]);
     assert_eq!(kinds.map(|kind| other.requests_to(&format!("/{kind}")).len()), [1; 5]);
     assert_eq!(other.requests_to("/webhook")[0].json()["test"], true);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn data_center_gets_one_issue_and_one_page() {
+        results_are_published(false);
+    }
 }

@@ -155,17 +155,6 @@ fn refused_notification_is_sent_again() {
 }
 
 #[test]
-fn silent_receiver_is_reported_and_does_not_change_the_verdict() {
-    let home = Home::new();
-    let silent = TcpListener::bind("127.0.0.1:0").unwrap(); // the kernel accepts the connections
-    let url = format!("http://{}", silent.local_addr().unwrap());
-    let notify = [json!({"webhook": {"url": url}})];
-    drill(&home, &notify).expect(0, &["PASS", "not notified: webhook: not all notifications"]);
-    let report = home.read("report.json");
-    assert!(report.contains("not all notifications were delivered"), "{report}");
-}
-
-#[test]
 fn name_with_markup_is_refused_before_the_drill() {
     let home = Home::new();
     home.write("s.yaml", &SHORT.replace("name: short", &format!("name: {}", json!(TEXT))));
@@ -268,5 +257,16 @@ mod long {
         assert_eq!(events, ["drill-started", "drill-injected", "drill-healed", "drill-finished"]);
         assert_eq!(hits[3]["_source"]["event"]["outcome"], "success");
         assert_eq!(hits[3]["_source"]["labels"]["note"], TEXT);
+    }
+
+    #[test]
+    fn silent_receiver_is_reported_and_does_not_change_the_verdict() {
+        let home = Home::new();
+        let silent = TcpListener::bind("127.0.0.1:0").unwrap(); // the kernel accepts the connections
+        let url = format!("http://{}", silent.local_addr().unwrap());
+        let notify = [json!({"webhook": {"url": url}})];
+        drill(&home, &notify).expect(0, &["PASS", "not notified: webhook: not all notifications"]);
+        let report = home.read("report.json");
+        assert!(report.contains("not all notifications were delivered"), "{report}");
     }
 }

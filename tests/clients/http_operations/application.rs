@@ -81,34 +81,6 @@ fn captured_values_reach_later_requests_and_cleanup_removes_the_rooms() {
 }
 
 #[test]
-fn data_stays_after_a_failure_or_with_keep() {
-    let (server, rooms) = chat(2);
-    drill(&server, "set", OPTIONS, "[lost-writes]").1.expect(1, &["kept the data of `cleanup`"]);
-    assert_eq!(rooms.lock().unwrap().len(), 2);
-    let ((server, rooms), home) = (chat(1), Home::new());
-    home.write("s.yaml", &scenario(&server.url(), "set", OPTIONS, "[lost-writes]"));
-    home.run("run s.yaml --set workload.keep=true").expect(0, &[]);
-    assert_eq!(rooms.lock().unwrap().len(), 2);
-}
-
-#[test]
-fn failed_preparation_shows_the_answer_without_secrets_and_cleans_up() {
-    let answer = r#"cannot capture `token`: `$.jwt` matches nothing; there are values at `$.id`, `$.session`; the answer (200) begins with: {"id":7,"session":"<redacted>"}"#;
-    for (right, wrong, message, logouts) in [
-        ("$.session", "$.jwt", answer, None),
-        ("owner:", "user:", "`prepare.1`: POST /rooms: status 400", Some(1)),
-        ("$[*].body", "$.chunk", "`operations.elements`", Some(1)),
-    ] {
-        let (server, rooms) = chat(1);
-        let (home, output) = drill(&server, "set", &OPTIONS.replace(right, wrong), "[lost-writes]");
-        let output = output.expect(3, &[message]);
-        assert_token_is_hidden(&home, &(output.out + &output.err));
-        assert!(rooms.lock().unwrap().is_empty());
-        assert!(logouts.is_none_or(|count| count == server.requests_to("/logout").len()));
-    }
-}
-
-#[test]
 fn try_shows_each_request_once_and_cleans_up() {
     let ((server, rooms), home) = (chat(1), Home::new());
     let rest = "steady_state: {success: 10%, rate: 10%}\n\
@@ -171,4 +143,39 @@ fn killed_try_is_healed() {
     home.run("heal").expect(0, &[]);
     assert_eq!(home.read("ends").lines().count(), 1);
     home.assert_nothing_left();
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn data_stays_after_a_failure_or_with_keep() {
+        let (server, rooms) = chat(2);
+        drill(&server, "set", OPTIONS, "[lost-writes]")
+            .1
+            .expect(1, &["kept the data of `cleanup`"]);
+        assert_eq!(rooms.lock().unwrap().len(), 2);
+        let ((server, rooms), home) = (chat(1), Home::new());
+        home.write("s.yaml", &scenario(&server.url(), "set", OPTIONS, "[lost-writes]"));
+        home.run("run s.yaml --set workload.keep=true").expect(0, &[]);
+        assert_eq!(rooms.lock().unwrap().len(), 2);
+    }
+
+    #[test]
+    fn failed_preparation_shows_the_answer_without_secrets_and_cleans_up() {
+        let answer = r#"cannot capture `token`: `$.jwt` matches nothing; there are values at `$.id`, `$.session`; the answer (200) begins with: {"id":7,"session":"<redacted>"}"#;
+        for (right, wrong, message, logouts) in [
+            ("$.session", "$.jwt", answer, None),
+            ("owner:", "user:", "`prepare.1`: POST /rooms: status 400", Some(1)),
+            ("$[*].body", "$.chunk", "`operations.elements`", Some(1)),
+        ] {
+            let (server, rooms) = chat(1);
+            let (home, output) =
+                drill(&server, "set", &OPTIONS.replace(right, wrong), "[lost-writes]");
+            let output = output.expect(3, &[message]);
+            assert_token_is_hidden(&home, &(output.out + &output.err));
+            assert!(rooms.lock().unwrap().is_empty());
+            assert!(logouts.is_none_or(|count| count == server.requests_to("/logout").len()));
+        }
+    }
 }

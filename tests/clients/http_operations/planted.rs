@@ -168,50 +168,6 @@ fn acknowledgement_before_storing_is_a_lost_write() {
 }
 
 #[test]
-fn storing_twice_is_a_duplicate() {
-    let twice = ["ok", "duplicate"];
-    // In a register, the repeated write replaces a later one.
-    let others = [("counter", ["ok", "total-out-of-bounds"]), ("register", ["lost-write", "*"])];
-    expect(Fault::StoresTwice, &[("set", twice), ("log", twice), ("queue", twice)]);
-    expect(Fault::StoresTwice, &others);
-}
-
-#[test]
-fn lost_page_is_a_lost_write() {
-    expect(Fault::LosesPage, &[("set", ["lost-write"; 2]), ("log", ["lost-write"; 2])]);
-}
-
-#[test]
-fn damaged_and_misplaced_values_are_not_ignored() {
-    expect(Fault::Damages, &[("set", ["lost-write"; 2]), ("register", ["*", "phantom"])]);
-    expect(Fault::Leaks, &["set", "log", "queue"].map(|model| (model, ["ok", "phantom"])));
-}
-
-#[test]
-fn stale_reads_pass_only_with_visible_within() {
-    let stale = ["stale-read", "stale-read", "stale-read", "total-out-of-bounds", "out-of-order"];
-    std::thread::scope(|scope| {
-        for (model, code) in MODELS.into_iter().zip(stale) {
-            scope.spawn(move || {
-                let options = format!("visible_within: 700ms, {}", operations(model));
-                let checks = format!("[lost-writes, {}]", check_of(model));
-                let lenient = checks.replace(", linearizable", "");
-                let server = Server::start(Fault::ReadsStale, model);
-                let (home, output) = drill(&server, model, &options, &lenient);
-                output.expect(0, &[]);
-                let check = format!("check {}", home.run_folder().display());
-                home.run(&check).expect(0, &[]);
-                let strict = home.read("s.yaml").replace("visible_within: 700ms,", "");
-                home.write("strict.yaml", &strict.replace(&lenient, &checks));
-                let output =
-                    home.run(&format!("{check} --scenario strict.yaml --json report.json"));
-                assert_eq!(codes(&home, 1), [code], "{model}: {}", output.out);
-            });
-        }
-    });
-}
-
-#[test]
 fn wrong_mapping_ends_the_drill_before_the_load() {
     let mistakes = [
         ("set", "$.items[*].text", "$.messages[*].text", "`$.messages[*].text` matches nothing"),
@@ -240,27 +196,78 @@ fn wrong_mapping_ends_the_drill_before_the_load() {
     });
 }
 
-#[test]
-fn list_that_is_cut_at_a_limit_is_not_a_loss() {
-    let options = operations("set").replace(", next: {token: $.end, query: after}", "");
-    let (_, output) =
-        drill(&Server::start(Fault::None, "set"), "set", &options, "[lost-writes, set]");
-    output.expect(3, &["seems to cut its list at 10 values", "add or correct `next`"]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn dequeue_of_several_elements_is_not_a_loss() {
-    let queue = Mutex::new(vec![]);
-    let server = MockServer::start(move |request| {
-        let mut queue = queue.lock().unwrap();
-        if request.path.ends_with("write") {
-            queue.push(request.json()["value"].clone());
-            return Response::status(201);
-        }
-        Response::json(json!({"value": std::mem::take(&mut *queue)}))
-    });
-    let home = firedrill_testkit::Home::new();
-    let scenario = super::scenario(&server.url(), "queue", &operations("queue"), "[lost-writes]");
-    home.write("s.yaml", &scenario.replace("keys: 2", "keys: 1"));
-    home.run("run s.yaml").expect(3, &["took several elements at once"]);
+    #[test]
+    fn storing_twice_is_a_duplicate() {
+        let twice = ["ok", "duplicate"];
+        // In a register, the repeated write replaces a later one.
+        let others =
+            [("counter", ["ok", "total-out-of-bounds"]), ("register", ["lost-write", "*"])];
+        expect(Fault::StoresTwice, &[("set", twice), ("log", twice), ("queue", twice)]);
+        expect(Fault::StoresTwice, &others);
+    }
+
+    #[test]
+    fn lost_page_is_a_lost_write() {
+        expect(Fault::LosesPage, &[("set", ["lost-write"; 2]), ("log", ["lost-write"; 2])]);
+    }
+
+    #[test]
+    fn damaged_and_misplaced_values_are_not_ignored() {
+        expect(Fault::Damages, &[("set", ["lost-write"; 2]), ("register", ["*", "phantom"])]);
+        expect(Fault::Leaks, &["set", "log", "queue"].map(|model| (model, ["ok", "phantom"])));
+    }
+
+    #[test]
+    fn stale_reads_pass_only_with_visible_within() {
+        let stale =
+            ["stale-read", "stale-read", "stale-read", "total-out-of-bounds", "out-of-order"];
+        std::thread::scope(|scope| {
+            for (model, code) in MODELS.into_iter().zip(stale) {
+                scope.spawn(move || {
+                    let options = format!("visible_within: 700ms, {}", operations(model));
+                    let checks = format!("[lost-writes, {}]", check_of(model));
+                    let lenient = checks.replace(", linearizable", "");
+                    let server = Server::start(Fault::ReadsStale, model);
+                    let (home, output) = drill(&server, model, &options, &lenient);
+                    output.expect(0, &[]);
+                    let check = format!("check {}", home.run_folder().display());
+                    home.run(&check).expect(0, &[]);
+                    let strict = home.read("s.yaml").replace("visible_within: 700ms,", "");
+                    home.write("strict.yaml", &strict.replace(&lenient, &checks));
+                    let output =
+                        home.run(&format!("{check} --scenario strict.yaml --json report.json"));
+                    assert_eq!(codes(&home, 1), [code], "{model}: {}", output.out);
+                });
+            }
+        });
+    }
+
+    #[test]
+    fn list_that_is_cut_at_a_limit_is_not_a_loss() {
+        let options = operations("set").replace(", next: {token: $.end, query: after}", "");
+        let (_, output) =
+            drill(&Server::start(Fault::None, "set"), "set", &options, "[lost-writes, set]");
+        output.expect(3, &["seems to cut its list at 10 values", "add or correct `next`"]);
+    }
+
+    #[test]
+    fn dequeue_of_several_elements_is_not_a_loss() {
+        let queue = Mutex::new(vec![]);
+        let server = MockServer::start(move |request| {
+            let mut queue = queue.lock().unwrap();
+            if request.path.ends_with("write") {
+                queue.push(request.json()["value"].clone());
+                return Response::status(201);
+            }
+            Response::json(json!({"value": std::mem::take(&mut *queue)}))
+        });
+        let home = firedrill_testkit::Home::new();
+        let scenario =
+            super::super::scenario(&server.url(), "queue", &operations("queue"), "[lost-writes]");
+        home.write("s.yaml", &scenario.replace("keys: 2", "keys: 1"));
+        home.run("run s.yaml").expect(3, &["took several elements at once"]);
+    }
 }

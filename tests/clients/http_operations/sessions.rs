@@ -36,30 +36,6 @@ fn append(request: &Request, list: &mut Vec<String>) -> Response {
 }
 
 #[test]
-fn pages_are_counted_from_zero_or_one_or_by_offset() {
-    let rows = [("page", 0, 7), ("page", 1, 7), ("skip", 0, 1)];
-    map_parallel(3, &rows, |&(name, first, step)| {
-        let server = lists(move |request, list| {
-            if request.method == "POST" {
-                return append(request, list);
-            }
-            let start = (parameter(request, name).unwrap_or(first) - first) * step;
-            match Vec::from_iter(list.iter().skip(start).take(7)) {
-                page if page.is_empty() && start > 0 && first == 1 => Response::status(404),
-                page => Response::json(json!(page)),
-            }
-        });
-        let next = if name == "page" { "{page: page}" } else { "{offset: skip}" };
-        let options = format!(
-            "operations: {{append: {{post: '/{{key}}', body: '{{value}}'}}, \
-             read-log: {{get: '/{{key}}', values: '$[*]', next: {next}}}}}"
-        );
-        drill(&server, "log", &options, "[lost-writes, log]").1.expect(0, &[]);
-        assert!(server.requests().iter().any(|request| parameter(request, name) > Some(3)));
-    });
-}
-
-#[test]
 fn login_captures_a_new_token_after_a_401() {
     let uses = Mutex::new(vec![]);
     let server = MockServer::start(move |request| {
@@ -82,55 +58,87 @@ fn login_captures_a_new_token_after_a_401() {
     assert!(server.requests_to("/login").len() > 8);
 }
 
-#[test]
-fn set_finds_the_copies_that_a_server_keeps() {
-    map_parallel(2, &[("{id}", "ok"), ("{id}{attempt}", "duplicate")], |(id, code)| {
-        let seen = Mutex::new(HashSet::new());
-        let server = lists(move |request, list| match request.method.as_str() {
-            "POST" if seen.lock().unwrap().insert(request.path.clone()) => {
-                let is_late = request.body.ends_with('7') && !list.contains(&request.body);
-                list.push(request.body.clone());
-                Response::status(if is_late { 408 } else { 200 })
-            }
-            _ => Response::json(json!(list)),
+mod long {
+    use super::*;
+
+    #[test]
+    fn pages_are_counted_from_zero_or_one_or_by_offset() {
+        let rows = [("page", 0, 7), ("page", 1, 7), ("skip", 0, 1)];
+        map_parallel(3, &rows, |&(name, first, step)| {
+            let server = lists(move |request, list| {
+                if request.method == "POST" {
+                    return append(request, list);
+                }
+                let start = (parameter(request, name).unwrap_or(first) - first) * step;
+                match Vec::from_iter(list.iter().skip(start).take(7)) {
+                    page if page.is_empty() && start > 0 && first == 1 => Response::status(404),
+                    page => Response::json(json!(page)),
+                }
+            });
+            let next = if name == "page" { "{page: page}" } else { "{offset: skip}" };
+            let options = format!(
+                "operations: {{append: {{post: '/{{key}}', body: '{{value}}'}}, \
+                 read-log: {{get: '/{{key}}', values: '$[*]', next: {next}}}}}"
+            );
+            drill(&server, "log", &options, "[lost-writes, log]").1.expect(0, &[]);
+            assert!(server.requests().iter().any(|request| parameter(request, name) > Some(3)));
         });
-        let options = format!(
-            "operations: {{{}, elements: {{get: '/{{key}}', values: '$[*]'}}}}}}\n  \
-             retries: {{max: 1, resend: true",
-            INSERT.replace("{id}", id)
+    }
+
+    #[test]
+    fn set_finds_the_copies_that_a_server_keeps() {
+        map_parallel(2, &[("{id}", "ok"), ("{id}{attempt}", "duplicate")], |(id, code)| {
+            let seen = Mutex::new(HashSet::new());
+            let server = lists(move |request, list| match request.method.as_str() {
+                "POST" if seen.lock().unwrap().insert(request.path.clone()) => {
+                    let is_late = request.body.ends_with('7') && !list.contains(&request.body);
+                    list.push(request.body.clone());
+                    Response::status(if is_late { 408 } else { 200 })
+                }
+                _ => Response::json(json!(list)),
+            });
+            let options = format!(
+                "operations: {{{}, elements: {{get: '/{{key}}', values: '$[*]'}}}}}}\n  \
+                 retries: {{max: 1, resend: true",
+                INSERT.replace("{id}", id)
+            );
+            let (home, output) = drill(&server, "set", &options, "[set]");
+            assert_eq!(codes(&home, 1), [*code], "{}", output.out);
+        });
+    }
+
+    #[test]
+    fn errors_with_status_200_are_no_success() {
+        let server = MockServer::start(|request| match request.repetition % 2 {
+            0 => Response::json(json!({"data": {"room": 1}})),
+            _ => Response::json(json!({"errors": [{"message": "no database"}], "data": null})),
+        });
+        let (_, output) = drill(
+            &server,
+            "requests",
+            "requests: [{get: /a}]",
+            "[{availability: {at_least: 90%}}]",
         );
-        let (home, output) = drill(&server, "set", &options, "[set]");
-        assert_eq!(codes(&home, 1), [*code], "{}", output.out);
-    });
-}
+        output.expect(1, &["the answer reports an error"]);
+    }
 
-#[test]
-fn errors_with_status_200_are_no_success() {
-    let server = MockServer::start(|request| match request.repetition % 2 {
-        0 => Response::json(json!({"data": {"room": 1}})),
-        _ => Response::json(json!({"errors": [{"message": "no database"}], "data": null})),
-    });
-    let (_, output) =
-        drill(&server, "requests", "requests: [{get: /a}]", "[{availability: {at_least: 90%}}]");
-    output.expect(1, &["the answer reports an error"]);
-}
-
-#[test]
-fn cache_is_not_taken_for_a_cut_list() {
-    let cache = Mutex::new(HashMap::<String, (Instant, Vec<String>)>::new());
-    let server = lists(move |request, list| {
-        if request.method == "POST" {
-            return append(request, list);
-        }
-        let mut cache = cache.lock().unwrap();
-        cache.retain(|_, (at, _)| at.elapsed() < Duration::from_secs(25));
-        Response::json(json!(
-            cache.entry(request.path.clone()).or_insert((Instant::now(), list.clone())).1
-        ))
-    });
-    let options =
-        format!("operations: {{{INSERT}, elements: {{get: '/{{key}}', values: '$[*]'}}}}");
-    drill(&server, "set", &options, "[lost-writes]")
-        .1
-        .expect(3, &["appear only later", "set `visible_within`"]);
+    #[test]
+    fn cache_is_not_taken_for_a_cut_list() {
+        let cache = Mutex::new(HashMap::<String, (Instant, Vec<String>)>::new());
+        let server = lists(move |request, list| {
+            if request.method == "POST" {
+                return append(request, list);
+            }
+            let mut cache = cache.lock().unwrap();
+            cache.retain(|_, (at, _)| at.elapsed() < Duration::from_secs(25));
+            Response::json(json!(
+                cache.entry(request.path.clone()).or_insert((Instant::now(), list.clone())).1
+            ))
+        });
+        let options =
+            format!("operations: {{{INSERT}, elements: {{get: '/{{key}}', values: '$[*]'}}}}");
+        drill(&server, "set", &options, "[lost-writes]")
+            .1
+            .expect(3, &["appear only later", "set `visible_within`"]);
+    }
 }

@@ -170,57 +170,6 @@ fn assert_uncordoned_after_sigkill(members: &Members, before: &str) {
 }
 
 #[test]
-fn refused_eviction_is_inconclusive_unless_expected() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    let budget = |least: u32| {
-        let text = format!(
-            "apiVersion: policy/v1\nkind: PodDisruptionBudget\nmetadata: {{name: etcd}}\nspec: {{minAvailable: \
-             {least}, selector: {{matchLabels: {{app: etcd}}}}}}\n"
-        );
-        let file = members.home.write("budget.yaml", &text);
-        members.kubectl(&format!("apply -f {}", file.display()));
-        eventually("the budget is known", || {
-            let status = &members.get("poddisruptionbudgets/etcd")["status"];
-            let known = status["currentHealthy"] == 3 && status["desiredHealthy"] == least;
-            ensure(known, || status.to_string())
-        });
-    };
-    let old_uid = uid(&members, "etcd-1");
-    budget(3);
-    // firedrill retries the eviction until the ready timeout.
-    let impatient = |faults: &str| {
-        prepare(&members, faults);
-        let text = members.home.read("s.yaml");
-        let text = text.replace("statefulset: etcd", "statefulset: etcd, ready: {timeout: 6s}");
-        members.home.write("s.yaml", &text);
-    };
-    impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1}}}\n");
-    let run = || members.home.start_command(members.command("run s.yaml -v")).end();
-    let expected =
-        ["was not evicted: the cluster refused 2 times", "disruption budget", "INCONCLUSIVE"];
-    run().expect(3, &expected);
-    impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1, expect_refusal: true}}}\n");
-    let expected = ["its eviction is refused, as expected", "disruption budget", "PASS  pods"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    assert_eq!(uid(&members, "etcd-1"), old_uid);
-    // A retried eviction succeeds once the budget allows it.
-    prepare(&members, "  - {at: 1s, for: 10m, inject: {evict: {nodes: etcd-1}}}\n");
-    let mut drill = members.home.start_command(members.command("run s.yaml -v"));
-    drill.wait_for("its eviction is refused");
-    budget(2);
-    drill.wait_for("fault 1: injected");
-    eventually("it is evicted", || {
-        // The pod does not exist for a moment.
-        let pods = members.get("pods");
-        ensure(items(&pods).iter().all(|pod| pod["metadata"]["uid"] != *old_uid), || {
-            "not yet".into()
-        })
-    });
-    drill.interrupt().expect(3, &["fault 1 evict: healed"]);
-}
-
-#[test]
 fn controller_is_scaled_restored_and_restarted() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();
@@ -271,50 +220,108 @@ fn controller_is_scaled_restored_and_restarted() {
     assert!(uids.iter().zip(&after).all(|(before, after)| before != after), "{uids:?} {after:?}");
 }
 
-#[test]
-fn user_commands_power_nodes_off_and_on() {
-    let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
-        println!("skipped: Kubernetes nodes can be switched off in the lab only");
-        return;
-    };
-    let members = cluster.members();
-    prepare(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
-    // This fault needs a command.
-    let expected = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
-    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
-    // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
-    let script = lab::scripts().join("node");
-    // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
-    let power = format!(
-        "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
-        lab::folder().display(),
-        script.display()
-    );
-    let argv = |verb: &str| format!("[sh, -c, '{power}', power, {verb}, '{{machine}}']");
-    let [kill, start, cut, join] = ["kill", "start", "cut", "join"].map(argv);
-    let commands = format!(
-        "node_commands: {{kill: {kill}, start: {start}, cut: {cut}, join: {join}}}, statefulset: etcd"
-    );
-    // Another Kubernetes node is disconnected at the same time. The whole system is unavailable, and recovers after the
-    // faults.
-    prepare(
-        &members,
-        "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n  - {at: 1s, for: 2s, inject: {machine-cut: \
-         {nodes: etcd-1}}}\nblast_radius: {nodes: 2, zones: 2}\n",
-    );
-    let text = members.home.read("s.yaml").replace("statefulset: etcd", &commands);
-    members.home.write("s.yaml", &text);
-    let kube_nodes = ["etcd-2", "etcd-1"].map(|pod| members.node_of(pod));
-    let lost =
-        kube_nodes.each_ref().map(|kube_node| format!("Kubernetes node {kube_node} is not ready"));
-    let healed = ["fault 1 machine-off: healed", "fault 2 machine-cut: healed", "PASS  pods"];
-    let expected: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
-    for kube_node in kube_nodes {
-        let now = cluster.get(&format!("nodes/{kube_node}"));
-        let conditions = now["status"]["conditions"].as_array().unwrap();
-        let ready =
-            conditions.iter().any(|item| item["type"] == "Ready" && item["status"] == "True");
-        assert!(ready, "{kube_node}: {conditions:?}");
+mod long {
+    use super::*;
+
+    #[test]
+    fn refused_eviction_is_inconclusive_unless_expected() {
+        let Some(cluster) = cluster() else { return };
+        let members = cluster.members();
+        let budget = |least: u32| {
+            let text = format!(
+                "apiVersion: policy/v1\nkind: PodDisruptionBudget\nmetadata: {{name: etcd}}\nspec: {{minAvailable: \
+                 {least}, selector: {{matchLabels: {{app: etcd}}}}}}\n"
+            );
+            let file = members.home.write("budget.yaml", &text);
+            members.kubectl(&format!("apply -f {}", file.display()));
+            eventually("the budget is known", || {
+                let status = &members.get("poddisruptionbudgets/etcd")["status"];
+                let known = status["currentHealthy"] == 3 && status["desiredHealthy"] == least;
+                ensure(known, || status.to_string())
+            });
+        };
+        let old_uid = uid(&members, "etcd-1");
+        budget(3);
+        // firedrill retries the eviction until the ready timeout.
+        let impatient = |faults: &str| {
+            prepare(&members, faults);
+            let text = members.home.read("s.yaml");
+            let text = text.replace("statefulset: etcd", "statefulset: etcd, ready: {timeout: 6s}");
+            members.home.write("s.yaml", &text);
+        };
+        impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1}}}\n");
+        let run = || members.home.start_command(members.command("run s.yaml -v")).end();
+        let expected =
+            ["was not evicted: the cluster refused 2 times", "disruption budget", "INCONCLUSIVE"];
+        run().expect(3, &expected);
+        impatient(
+            "  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1, expect_refusal: true}}}\n",
+        );
+        let expected = ["its eviction is refused, as expected", "disruption budget", "PASS  pods"];
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        assert_eq!(uid(&members, "etcd-1"), old_uid);
+        // A retried eviction succeeds once the budget allows it.
+        prepare(&members, "  - {at: 1s, for: 10m, inject: {evict: {nodes: etcd-1}}}\n");
+        let mut drill = members.home.start_command(members.command("run s.yaml -v"));
+        drill.wait_for("its eviction is refused");
+        budget(2);
+        drill.wait_for("fault 1: injected");
+        eventually("it is evicted", || {
+            // The pod does not exist for a moment.
+            let pods = members.get("pods");
+            ensure(items(&pods).iter().all(|pod| pod["metadata"]["uid"] != *old_uid), || {
+                "not yet".into()
+            })
+        });
+        drill.interrupt().expect(3, &["fault 1 evict: healed"]);
+    }
+
+    #[test]
+    fn user_commands_power_nodes_off_and_on() {
+        let Some(cluster) = cluster().filter(|cluster| cluster.is_lab()) else {
+            println!("skipped: Kubernetes nodes can be switched off in the lab only");
+            return;
+        };
+        let members = cluster.members();
+        prepare(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
+        // This fault needs a command.
+        let expected = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
+        members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
+        // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
+        let script = lab::scripts().join("node");
+        // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
+        let power = format!(
+            "unset TMPDIR FIREDRILL_LAB_NUMBER; FIREDRILL_LAB={} exec {} $1 $(echo $2 | tr -d n)",
+            lab::folder().display(),
+            script.display()
+        );
+        let argv = |verb: &str| format!("[sh, -c, '{power}', power, {verb}, '{{machine}}']");
+        let [kill, start, cut, join] = ["kill", "start", "cut", "join"].map(argv);
+        let commands = format!(
+            "node_commands: {{kill: {kill}, start: {start}, cut: {cut}, join: {join}}}, statefulset: etcd"
+        );
+        // Another Kubernetes node is disconnected at the same time. The whole system is unavailable, and recovers after
+        // the faults.
+        prepare(
+            &members,
+            "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n  - {at: 1s, for: 2s, inject: {machine-cut: \
+             {nodes: etcd-1}}}\nblast_radius: {nodes: 2, zones: 2}\n",
+        );
+        let text = members.home.read("s.yaml").replace("statefulset: etcd", &commands);
+        members.home.write("s.yaml", &text);
+        let kube_nodes = ["etcd-2", "etcd-1"].map(|pod| members.node_of(pod));
+        let lost = kube_nodes
+            .each_ref()
+            .map(|kube_node| format!("Kubernetes node {kube_node} is not ready"));
+        let healed = ["fault 1 machine-off: healed", "fault 2 machine-cut: healed", "PASS  pods"];
+        let expected: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
+        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        for kube_node in kube_nodes {
+            let now = cluster.get(&format!("nodes/{kube_node}"));
+            let conditions = now["status"]["conditions"].as_array().unwrap();
+            let ready =
+                conditions.iter().any(|item| item["type"] == "Ready" && item["status"] == "True");
+            assert!(ready, "{kube_node}: {conditions:?}");
+        }
     }
 }

@@ -118,111 +118,6 @@ fn await_eviction(members: &Members) {
     });
 }
 
-/// Three drills with their own members: one with a partition, one that has to uncordon a Kubernetes node during the
-/// outage, and one that cordons another Kubernetes node and whose runner is killed.
-#[test]
-fn drills_survive_an_api_server_outage() {
-    let Some(cluster) = lab_cluster() else { return };
-    let [cut, closed, left] = &map_parallel(3, &[(); 3], |()| cluster.members_without_eviction())
-        .try_into()
-        .expect("three sets of members");
-    let pod = cut.get("pods/etcd-1");
-    let (kube_node, address) = (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
-    let before = cut.networks();
-    let partition = cut_off(cut);
-    let closed_machine = closed.node_of("etcd-1");
-    let elsewhere = |pod: &&str| left.node_of(pod) != closed_machine;
-    let other = ["etcd-0", "etcd-1"].into_iter().find(elsewhere).unwrap();
-    let left_machine = left.node_of(other);
-    left.scenario(&format!("  - {{at: 1s, for: 10m, inject: {{cordon: {{nodes: {other}}}}}}}\n"));
-    let mut abandoned = left.home.start_command(left.command("run s.yaml -v"));
-    abandoned.wait_for("fault 1: injected");
-    // The uncordon fails after 30 s: first the change times out, then the measurement.
-    closed.scenario(
-        "  - {at: 1s, for: 5s, inject: {cordon: {nodes: etcd-1}}}\n  - {at: 50s, for: 2s, inject: {kill: {nodes: \
-         etcd-1}}}\n",
-    );
-    let mut closing = closed.home.start_command(closed.command("run s.yaml -v"));
-    closing.wait_for("fault 1: injected");
-
-    signal_api_server("-STOP");
-    let outage = Outage(Box::new(|| signal_api_server("-CONT")));
-    abandoned.signal(Signal::KILL);
-    abandoned.end();
-    // The agents' lease (2 s) expires, and the kernel removes the partition.
-    eventually("traffic is back", || {
-        let network = cut.network_at(&kube_node, &address);
-        ensure(!network.contains("drop"), || network.clone())
-    });
-    eventually("the watchdog tried in vain", || {
-        let text = left.home.run_folder().join("watchdog.log");
-        let text = std::fs::read_to_string(text).unwrap();
-        ensure(text.contains("not restored yet"), || text.clone())
-    });
-    closing.wait_for("fault 1: healed, NOT PROVEN");
-    drop(outage);
-
-    assert!(is_held(cluster, &closed_machine), "nothing was tried again yet");
-    await_cut(cut);
-    let output = partition
-        .interrupt()
-        .expect(3, &["fault 1 partition", "until a new agent applied the faults"]);
-    assert_nothing_lost(cut, &output);
-    cut.assert_no_agents();
-    assert_eq!(cut.networks(), before);
-    cut.home.assert_nothing_left();
-    eventually("the dead runner's Kubernetes node is given back", || {
-        ensure(!is_held(cluster, &left_machine), || "it is held".into())
-    });
-    left.home.assert_nothing_left();
-    // The next change retries the failed uncordon.
-    closing.wait_for("fault 2: injected");
-    assert!(!is_held(cluster, &closed_machine));
-    closing.end().expect(3, &["the API server does not answer within", "fault 2 kill: healed"]);
-}
-
-#[test]
-fn drill_survives_a_kubelet_outage() {
-    let Some(cluster) = lab_cluster() else { return };
-    let members = cluster.members_without_eviction();
-    let kube_node = members.node_of("etcd-1");
-    let drill = cut_off(&members);
-    allow_eviction(&members);
-    let signal = |signal: &str, members: &Members| {
-        members.inside(&kube_node, &format!("pkill {signal} -f '[b]in/kubelet'"));
-    };
-    signal("-STOP", &members);
-    eventually("traffic is back", || ensure(!is_cut(&members), || "not yet".into()));
-    await_eviction(&members);
-    signal("-CONT", &members);
-    await_cut(&members);
-    let died = "etcd-1 died unexpectedly";
-    let output = drill
-        .interrupt()
-        .expect(3, &[died, "recovered before the heal: no contact with its agent"]);
-    assert_nothing_lost(&members, &output);
-    members.assert_no_agents();
-    assert!(!members.networks().iter().any(|network| network.contains("drop")));
-}
-
-#[test]
-fn rebooted_node_has_no_faults_left() {
-    let Some(cluster) = lab_cluster() else { return };
-    let members = cluster.members_without_eviction();
-    let kube_node = members.node_of("etcd-1");
-    let drill = cut_off(&members);
-    allow_eviction(&members);
-    cluster.node("kill", kube_node.trim_start_matches('n'));
-    await_eviction(&members);
-    cluster.node("start", kube_node.trim_start_matches('n'));
-    await_cut(&members);
-    let output = drill.interrupt().expect(3, &["etcd-1 died unexpectedly"]);
-    assert_nothing_lost(&members, &output);
-    members.assert_no_agents();
-    assert!(!members.networks().iter().any(|network| network.contains("drop")));
-    members.home.assert_nothing_left();
-}
-
 /// If a container's first process dies, all its other processes die, including the watchdog. So a sidecar has to
 /// restore the Kubernetes node.
 #[test]
@@ -279,5 +174,114 @@ mod long {
             let left = members.get("jobs");
             ensure(items(&left).is_empty(), || left.to_string())
         });
+    }
+
+    /// Three drills with their own members: one with a partition, one that has to uncordon a Kubernetes node during the
+    /// outage, and one that cordons another Kubernetes node and whose runner is killed.
+    #[test]
+    fn drills_survive_an_api_server_outage() {
+        let Some(cluster) = lab_cluster() else { return };
+        let [cut, closed, left] =
+            &map_parallel(3, &[(); 3], |()| cluster.members_without_eviction())
+                .try_into()
+                .expect("three sets of members");
+        let pod = cut.get("pods/etcd-1");
+        let (kube_node, address) =
+            (text_at(&pod, "/spec/nodeName"), text_at(&pod, "/status/podIP"));
+        let before = cut.networks();
+        let partition = cut_off(cut);
+        let closed_machine = closed.node_of("etcd-1");
+        let elsewhere = |pod: &&str| left.node_of(pod) != closed_machine;
+        let other = ["etcd-0", "etcd-1"].into_iter().find(elsewhere).unwrap();
+        let left_machine = left.node_of(other);
+        left.scenario(&format!(
+            "  - {{at: 1s, for: 10m, inject: {{cordon: {{nodes: {other}}}}}}}\n"
+        ));
+        let mut abandoned = left.home.start_command(left.command("run s.yaml -v"));
+        abandoned.wait_for("fault 1: injected");
+        // The uncordon fails after 30 s: first the change times out, then the measurement.
+        closed.scenario(
+            "  - {at: 1s, for: 5s, inject: {cordon: {nodes: etcd-1}}}\n  - {at: 50s, for: 2s, inject: {kill: {nodes: \
+             etcd-1}}}\n",
+        );
+        let mut closing = closed.home.start_command(closed.command("run s.yaml -v"));
+        closing.wait_for("fault 1: injected");
+
+        signal_api_server("-STOP");
+        let outage = Outage(Box::new(|| signal_api_server("-CONT")));
+        abandoned.signal(Signal::KILL);
+        abandoned.end();
+        // The agents' lease (2 s) expires, and the kernel removes the partition.
+        eventually("traffic is back", || {
+            let network = cut.network_at(&kube_node, &address);
+            ensure(!network.contains("drop"), || network.clone())
+        });
+        eventually("the watchdog tried in vain", || {
+            let text = left.home.run_folder().join("watchdog.log");
+            let text = std::fs::read_to_string(text).unwrap();
+            ensure(text.contains("not restored yet"), || text.clone())
+        });
+        closing.wait_for("fault 1: healed, NOT PROVEN");
+        drop(outage);
+
+        assert!(is_held(cluster, &closed_machine), "nothing was tried again yet");
+        await_cut(cut);
+        let output = partition
+            .interrupt()
+            .expect(3, &["fault 1 partition", "until a new agent applied the faults"]);
+        assert_nothing_lost(cut, &output);
+        cut.assert_no_agents();
+        assert_eq!(cut.networks(), before);
+        cut.home.assert_nothing_left();
+        eventually("the dead runner's Kubernetes node is given back", || {
+            ensure(!is_held(cluster, &left_machine), || "it is held".into())
+        });
+        left.home.assert_nothing_left();
+        // The next change retries the failed uncordon.
+        closing.wait_for("fault 2: injected");
+        assert!(!is_held(cluster, &closed_machine));
+        closing.end().expect(3, &["the API server does not answer within", "fault 2 kill: healed"]);
+    }
+
+    #[test]
+    fn drill_survives_a_kubelet_outage() {
+        let Some(cluster) = lab_cluster() else { return };
+        let members = cluster.members_without_eviction();
+        let kube_node = members.node_of("etcd-1");
+        let drill = cut_off(&members);
+        allow_eviction(&members);
+        let signal = |signal: &str, members: &Members| {
+            members.inside(&kube_node, &format!("pkill {signal} -f '[b]in/kubelet'"));
+        };
+        signal("-STOP", &members);
+        eventually("traffic is back", || ensure(!is_cut(&members), || "not yet".into()));
+        await_eviction(&members);
+        signal("-CONT", &members);
+        await_cut(&members);
+        let died = "etcd-1 died unexpectedly";
+        let output = drill
+            .interrupt()
+            .expect(3, &[died, "recovered before the heal: no contact with its agent"]);
+        assert_nothing_lost(&members, &output);
+        members.assert_no_agents();
+        assert!(!members.networks().iter().any(|network| network.contains("drop")));
+    }
+
+    #[test]
+    fn rebooted_node_has_no_faults_left() {
+        let Some(cluster) = lab_cluster() else { return };
+        let members = cluster.members_without_eviction();
+        let kube_node = members.node_of("etcd-1");
+        let drill = cut_off(&members);
+        allow_eviction(&members);
+        cluster.node("kill", kube_node.trim_start_matches('n'));
+        await_eviction(&members);
+        cluster.node("start", kube_node.trim_start_matches('n'));
+        await_cut(&members);
+        let output = drill.interrupt().expect(3, &["etcd-1 died unexpectedly"]);
+        assert_nothing_lost(&members, &output);
+        members.assert_no_agents();
+        assert!(!members.networks().iter().any(|network| network.contains("drop")));
+        members.home.assert_nothing_left();
     }
 }

@@ -6,16 +6,6 @@ use crate::recovery::home;
 const DISKS: &str = "fault 1 damage: disks";
 
 #[test]
-fn node_that_refuses_to_start_has_done_right() {
-    let Some(home) = home("sh") else { return };
-    let fault = "faults.0.inject={damage: {nodes: follower, files: log}}";
-    let checks = "checks=[lost-writes, convergence]";
-    run(&home, &shipped("replicas"), &[fault, "target.local.bugs=[]", checks]).expect(0, &[]);
-    assert_case(&home, DISKS, "ok", "refuses to run");
-    assert_case(&home, DISKS, "ok", "corrupt record at byte");
-}
-
-#[test]
 fn redis_serves_a_truncated_file() {
     let Some(home) = home("redis-server") else { return };
     let fault = "faults.0.inject={damage: {nodes: all, how: truncate}}";
@@ -23,12 +13,26 @@ fn redis_serves_a_truncated_file() {
     assert_case(&home, DISKS, "ok", "truncated appendonlydir/appendonly.aof.1.incr.aof from ");
 }
 
-#[test]
-fn pattern_without_a_match_is_not_proven() {
-    let Some(home) = home("redis-server") else { return };
-    let fault = "faults.0.inject={damage: {nodes: all, files: '**/*.blk'}}";
-    let drill = home.start_command(command(&home, &shipped("redis"), &[fault]));
-    drill
-        .end()
-        .expect(3, &["no file with data matches `**/*.blk`; the largest are appendonlydir/"]);
+mod long {
+    use super::*;
+
+    #[test]
+    fn node_that_refuses_to_start_has_done_right() {
+        let Some(home) = home("sh") else { return };
+        let fault = "faults.0.inject={damage: {nodes: follower, files: log}}";
+        let checks = "checks=[lost-writes, convergence]";
+        run(&home, &shipped("replicas"), &[fault, "target.local.bugs=[]", checks]).expect(0, &[]);
+        assert_case(&home, DISKS, "ok", "refuses to run");
+        assert_case(&home, DISKS, "ok", "corrupt record at byte");
+    }
+
+    #[test]
+    fn pattern_without_a_match_is_not_proven() {
+        let Some(home) = home("redis-server") else { return };
+        let fault = "faults.0.inject={damage: {nodes: all, files: '**/*.blk'}}";
+        let drill = home.start_command(command(&home, &shipped("redis"), &[fault]));
+        drill
+            .end()
+            .expect(3, &["no file with data matches `**/*.blk`; the largest are appendonlydir/"]);
+    }
 }

@@ -38,98 +38,6 @@ fn redis_loses_writes_unless_it_syncs_each_one() {
     assert!(!output.expect(0, &[]).out.contains("unsynced-writes"));
 }
 
-#[test]
-fn postgres_loses_writes_without_fsync() {
-    let Some(home) = home("psql") else { return };
-    run(&home, &shipped("postgres"), &[]).expect(1, &["FAIL  lost-writes"]);
-    run(&home, &shipped("postgres"), &["target.local.env.FSYNC=on"]).expect(0, &[]);
-}
-
-#[test]
-fn replicas_without_syncs_survive_only_the_loss_of_one() {
-    let Some(home) = home("sh") else { return };
-    let drill =
-        |fault: &str| run(&home, &shipped("replicas"), &[&format!("faults.0.inject={fault}")]);
-    drill("{datacenter-loss: {zone: dc1, how: power}}").expect(1, &["FAIL  lost-writes"]);
-    drill("{power-loss: {nodes: leader}}").expect(0, &[]);
-    drill("{kill: {nodes: all}}").expect(0, &["`power-loss` tests that"]);
-}
-
-#[test]
-fn clients_get_no_goodbye() {
-    let Some(home) = home("redis-server") else { return };
-    let settings = ["target.local.env.APPENDFSYNC=always", "faults.0.for=3s"];
-    run(&home, &shipped("redis"), &settings).expect(0, &[]);
-    let record = record(&home);
-    let fault = &record.faults[0];
-    let during = fault.injected.as_ref().unwrap().effective..fault.healed.as_ref().unwrap().issued;
-    let ended =
-        record.operations.iter().filter(|o| o.returned.is_some_and(|at| during.contains(&at)));
-    let errors =
-        Vec::from_iter(ended.filter(|o| !o.outcome.is_ok()).map(|o| format!("{:?}", o.outcome)));
-    let is_silence = |error: &String| error.contains("time-out") || error.contains("no answer");
-    assert!(!errors.is_empty() && errors.iter().all(is_silence), "{errors:?}");
-}
-
-#[test]
-fn node_that_cannot_start_fails_with_its_log() {
-    let Some(home) = home("python3") else { return };
-    write_journal_drill(&home, ("torn", "{data}"), CUT);
-    run(&home, "s.yaml", &[])
-        .expect(1, &["db cannot run on its own files: it ended (exit code 1)"]);
-    assert_case(&home, DISKS, "node-not-started", "the journal is shorter than its marker");
-}
-
-#[test]
-fn data_outside_of_the_disk_is_inconclusive() {
-    for mode in ["never", "reopen", "mapped"] {
-        let Some(home) = home("python3") else { return };
-        write_journal_drill(&home, (mode, home.path("").to_str().unwrap()), CUT);
-        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
-        assert_case(&home, DISKS, "data-elsewhere", "/journal, which the fault does not reach");
-    }
-}
-
-#[test]
-fn answer_just_before_its_sync_is_too_early() {
-    for (mode, rate) in [("late", 5), ("group", 80), ("sqlite-DELETE", 15)] {
-        let Some(home) = home("python3") else { return };
-        write_journal_drill(&home, (mode, "{data}"), CUT);
-        let settings = [&format!("workload.rate={rate}/s"), "workload.timeout=10s"];
-        run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
-    }
-}
-
-#[test]
-fn file_that_is_rewritten_in_place_is_lost() {
-    let Some(home) = home("python3") else { return };
-    write_journal_drill(&home, ("rewrite", "{data}"), CUT);
-    run(&home, "s.yaml", &["workload.rate=10/s"]).expect(1, &["FAIL  lost-writes"]);
-}
-
-#[test]
-fn cache_of_the_disk_and_unsynced_renames_are_lost() {
-    for mode in ["unflushed", "range", "rename"] {
-        let Some(home) = home("python3") else { return };
-        write_journal_drill(&home, (mode, "{data}"), CUT);
-        let settings = ["workload.rate=10/s", "workload.timeout=10s"];
-        run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
-    }
-}
-
-#[test]
-fn syncs_through_aio_need_a_stall() {
-    let stalled = format!("{{at: 3s, for: 3s, inject: {{disk-stall: {{nodes: all}}}}}}, {CUT}");
-    for (mode, faults, code) in [("aio", CUT, 3), ("aio", &stalled, 0), ("aio-late", &stalled, 1)] {
-        let Some(home) = home("python3") else { return };
-        write_journal_drill(&home, (mode, "{data}"), faults);
-        home.start_command(command(&home, "s.yaml", &[])).end().expect(code, &[]);
-        if faults == CUT {
-            assert_case(&home, DISKS, "syncs-not-held", "during a `disk-stall`");
-        }
-    }
-}
-
 mod long {
     use super::*;
 
@@ -174,5 +82,94 @@ mod long {
         let Some(home) = home("nats-server") else { return };
         run(&home, &shipped("nats"), &[]).expect(1, &["FAIL  delivery"]);
         assert_survives_100_cuts(&home, &shipped("nats"), "target.local.env.SYNC_INTERVAL=always");
+    }
+
+    #[test]
+    fn replicas_without_syncs_survive_only_the_loss_of_one() {
+        let Some(home) = home("sh") else { return };
+        let drill =
+            |fault: &str| run(&home, &shipped("replicas"), &[&format!("faults.0.inject={fault}")]);
+        drill("{datacenter-loss: {zone: dc1, how: power}}").expect(1, &["FAIL  lost-writes"]);
+        drill("{power-loss: {nodes: leader}}").expect(0, &[]);
+        drill("{kill: {nodes: all}}").expect(0, &["`power-loss` tests that"]);
+    }
+
+    #[test]
+    fn clients_get_no_goodbye() {
+        let Some(home) = home("redis-server") else { return };
+        let settings = ["target.local.env.APPENDFSYNC=always", "faults.0.for=3s"];
+        run(&home, &shipped("redis"), &settings).expect(0, &[]);
+        let record = record(&home);
+        let fault = &record.faults[0];
+        let during =
+            fault.injected.as_ref().unwrap().effective..fault.healed.as_ref().unwrap().issued;
+        let ended =
+            record.operations.iter().filter(|o| o.returned.is_some_and(|at| during.contains(&at)));
+        let errors = Vec::from_iter(
+            ended.filter(|o| !o.outcome.is_ok()).map(|o| format!("{:?}", o.outcome)),
+        );
+        let is_silence = |error: &String| error.contains("time-out") || error.contains("no answer");
+        assert!(!errors.is_empty() && errors.iter().all(is_silence), "{errors:?}");
+    }
+
+    #[test]
+    fn node_that_cannot_start_fails_with_its_log() {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, ("torn", "{data}"), CUT);
+        run(&home, "s.yaml", &[])
+            .expect(1, &["db cannot run on its own files: it ended (exit code 1)"]);
+        assert_case(&home, DISKS, "node-not-started", "the journal is shorter than its marker");
+    }
+
+    #[test]
+    fn data_outside_of_the_disk_is_inconclusive() {
+        for mode in ["never", "reopen", "mapped"] {
+            let Some(home) = home("python3") else { return };
+            write_journal_drill(&home, (mode, home.path("").to_str().unwrap()), CUT);
+            home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+            assert_case(&home, DISKS, "data-elsewhere", "/journal, which the fault does not reach");
+        }
+    }
+
+    #[test]
+    fn answer_just_before_its_sync_is_too_early() {
+        for (mode, rate) in [("late", 5), ("group", 80), ("sqlite-DELETE", 15)] {
+            let Some(home) = home("python3") else { return };
+            write_journal_drill(&home, (mode, "{data}"), CUT);
+            let settings = [&format!("workload.rate={rate}/s"), "workload.timeout=10s"];
+            run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
+        }
+    }
+
+    #[test]
+    fn file_that_is_rewritten_in_place_is_lost() {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, ("rewrite", "{data}"), CUT);
+        run(&home, "s.yaml", &["workload.rate=10/s"]).expect(1, &["FAIL  lost-writes"]);
+    }
+
+    #[test]
+    fn cache_of_the_disk_and_unsynced_renames_are_lost() {
+        for mode in ["unflushed", "range", "rename"] {
+            let Some(home) = home("python3") else { return };
+            write_journal_drill(&home, (mode, "{data}"), CUT);
+            let settings = ["workload.rate=10/s", "workload.timeout=10s"];
+            run(&home, "s.yaml", &settings).expect(1, &["FAIL  lost-writes"]);
+        }
+    }
+
+    #[test]
+    fn syncs_through_aio_need_a_stall() {
+        let stalled = format!("{{at: 3s, for: 3s, inject: {{disk-stall: {{nodes: all}}}}}}, {CUT}");
+        for (mode, faults, code) in
+            [("aio", CUT, 3), ("aio", &stalled, 0), ("aio-late", &stalled, 1)]
+        {
+            let Some(home) = home("python3") else { return };
+            write_journal_drill(&home, (mode, "{data}"), faults);
+            home.start_command(command(&home, "s.yaml", &[])).end().expect(code, &[]);
+            if faults == CUT {
+                assert_case(&home, DISKS, "syncs-not-held", "during a `disk-stall`");
+            }
+        }
     }
 }

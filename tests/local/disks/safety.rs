@@ -48,15 +48,6 @@ fn heal_removes_the_disks_of_a_cancelled_job() {
 }
 
 #[test]
-fn end_of_the_disk_agent_aborts_the_drill() {
-    let Some(home) = home("python3") else { return };
-    let drill = start_stalled(&home);
-    kill_process(home.process("agent-disks"), Signal::KILL).unwrap();
-    drill.end().expect(3, &["the agent of the nodes' disks has ended"]);
-    assert_no_disk_left(&home);
-}
-
-#[test]
 fn plan_names_the_missing_privilege() {
     let home = Home::new();
     write_journal_drill(
@@ -91,5 +82,18 @@ fn plan_refuses_data_that_the_run_has_not_created() {
             home.write("s.yaml", &text);
             home.run("plan s.yaml").expect(2, &[expected]);
         }
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn end_of_the_disk_agent_aborts_the_drill() {
+        let Some(home) = home("python3") else { return };
+        let drill = start_stalled(&home);
+        kill_process(home.process("agent-disks"), Signal::KILL).unwrap();
+        drill.end().expect(3, &["the agent of the nodes' disks has ended"]);
+        assert_no_disk_left(&home);
     }
 }

@@ -26,23 +26,6 @@ fn each_way_to_sync_is_delayed_and_survives_a_power_loss() {
 }
 
 #[test]
-fn node_that_waits_for_its_disk_can_be_killed() {
-    let Some(home) = home("python3") else { return };
-    let kill = "{at: 5s, for: 3s, inject: {kill: {nodes: all}}}";
-    write_journal_drill(&home, ("fsync", "{data}"), &format!("{}, {kill}", stall("")));
-    run(&home, "s.yaml", &[]).expect(0, &[]);
-    assert_case(&home, DISKS, "ok", "the fault met 1 sync of");
-}
-
-#[test]
-fn node_may_end_when_its_syncs_fail() {
-    let Some(home) = home("python3") else { return };
-    write_journal_drill(&home, ("fsync", "{data}"), &stall("error: true"));
-    run(&home, "s.yaml", &[]).expect(0, &[]);
-    assert_case(&home, DISKS, "ok", "the heal started it again");
-}
-
-#[test]
 fn ignored_errors_lose_writes_in_a_power_loss() {
     let Some(home) = home("python3") else { return };
     let cut = "{at: 5s, for: 3s, inject: {power-loss: {nodes: all}}}";
@@ -52,41 +35,62 @@ fn ignored_errors_lose_writes_in_a_power_loss() {
     run(&home, "s.yaml", &[]).expect(1, &["FAIL  lost-writes"]);
 }
 
-#[test]
-fn stall_without_a_sync_is_inconclusive() {
-    let Some(home) = home("python3") else { return };
-    write_journal_drill(&home, ("never", "{data}"), &stall(""));
-    home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
-    assert_case(&home, DISKS, "no-syncs", "");
-}
+mod long {
+    use super::*;
 
-#[test]
-fn node_that_starts_during_a_stall_does_not_delay_its_heal() {
-    let Some(home) = home("psql") else { return };
-    let cut = "{at: 5s, for: 500ms, inject: {power-loss: {nodes: all}}}";
-    let faults = format!("faults=[{}, {cut}]", stall("").replace("3s", "5s"));
-    let settings = [&faults, "target.local.env.FSYNC=on", "recover=6s"];
-    run(&home, &shipped("postgres"), &settings).expect(0, &[]);
-}
+    #[test]
+    fn node_that_waits_for_its_disk_can_be_killed() {
+        let Some(home) = home("python3") else { return };
+        let kill = "{at: 5s, for: 3s, inject: {kill: {nodes: all}}}";
+        write_journal_drill(&home, ("fsync", "{data}"), &format!("{}, {kill}", stall("")));
+        run(&home, "s.yaml", &[]).expect(0, &[]);
+        assert_case(&home, DISKS, "ok", "the fault met 1 sync of");
+    }
 
-#[test]
-fn heal_of_a_stall_waits_for_a_cut_that_has_begun() {
-    let Some(home) = home("python3") else { return };
-    let cut = "{at: 6900ms, for: 1s, inject: {power-loss: {nodes: all}}}";
-    write_journal_drill(&home, ("late", "{data}"), &format!("{}, {cut}", stall("")));
-    run(&home, "s.yaml", &[]).expect(1, &["FAIL  lost-writes"]);
-}
+    #[test]
+    fn node_may_end_when_its_syncs_fail() {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, ("fsync", "{data}"), &stall("error: true"));
+        run(&home, "s.yaml", &[]).expect(0, &[]);
+        assert_case(&home, DISKS, "ok", "the heal started it again");
+    }
 
-#[test]
-fn power_loss_does_not_blame_a_node_for_the_lack_of_syncfs() {
-    let Some(home) = home("python3") else { return };
-    let cut = "{at: 9s, for: 1s, inject: {power-loss: {nodes: all}}}";
-    write_journal_drill(&home, ("syncfs", "{data}"), &format!("{}, {cut}", stall("")));
-    home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
-    assert_case(
-        &home,
-        "fault 2 power-loss: injected",
-        "fault-not-proven",
-        "db syncs with `syncfs`",
-    );
+    #[test]
+    fn stall_without_a_sync_is_inconclusive() {
+        let Some(home) = home("python3") else { return };
+        write_journal_drill(&home, ("never", "{data}"), &stall(""));
+        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        assert_case(&home, DISKS, "no-syncs", "");
+    }
+
+    #[test]
+    fn node_that_starts_during_a_stall_does_not_delay_its_heal() {
+        let Some(home) = home("psql") else { return };
+        let cut = "{at: 5s, for: 500ms, inject: {power-loss: {nodes: all}}}";
+        let faults = format!("faults=[{}, {cut}]", stall("").replace("3s", "5s"));
+        let settings = [&faults, "target.local.env.FSYNC=on", "recover=6s"];
+        run(&home, &shipped("postgres"), &settings).expect(0, &[]);
+    }
+
+    #[test]
+    fn heal_of_a_stall_waits_for_a_cut_that_has_begun() {
+        let Some(home) = home("python3") else { return };
+        let cut = "{at: 6900ms, for: 1s, inject: {power-loss: {nodes: all}}}";
+        write_journal_drill(&home, ("late", "{data}"), &format!("{}, {cut}", stall("")));
+        run(&home, "s.yaml", &[]).expect(1, &["FAIL  lost-writes"]);
+    }
+
+    #[test]
+    fn power_loss_does_not_blame_a_node_for_the_lack_of_syncfs() {
+        let Some(home) = home("python3") else { return };
+        let cut = "{at: 9s, for: 1s, inject: {power-loss: {nodes: all}}}";
+        write_journal_drill(&home, ("syncfs", "{data}"), &format!("{}, {cut}", stall("")));
+        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        assert_case(
+            &home,
+            "fault 2 power-loss: injected",
+            "fault-not-proven",
+            "db syncs with `syncfs`",
+        );
+    }
 }

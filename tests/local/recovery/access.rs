@@ -18,36 +18,6 @@ fn redis_does_not_replicate_its_users() {
     assert_case(&home, "revocation", "access-lost", "refused credential");
 }
 
-#[test]
-fn postgres_keeps_its_roles_in_a_crash() {
-    let Some(home) = home("psql") else { return };
-    run(&home, "postgres-restore", &[&ROLES[..], &[RESTART]].concat())
-        .expect(0, &["ok    revocation"]);
-}
-
-#[test]
-fn restore_brings_back_a_dropped_role() {
-    let Some(home) = home("psql") else { return };
-    let settings = [
-        "target.local.env.ARCHIVE_TIMEOUT=1h",
-        "backup.at=10s",
-        "faults.0.at=30s",
-        "workload.keys=3",
-        // With some seeds, the backup has no role that is dropped later.
-        "seed=2",
-    ];
-    run(&home, "postgres-restore", &[&ROLES[..], &settings].concat()).expect(1, &[]);
-    assert_case(&home, "revocation", "revoked-access", "fault 1");
-}
-
-#[test]
-fn etcd_without_authentication_accepts_anybody() {
-    let Some(home) = home("etcdctl") else { return };
-    let workload = "workload={client: etcd, model: access, rate: 5/s, timeout: 5s}";
-    run(&home, "etcd-restore", &[workload, ROLES[1], "faults=[]", "duration=5s"]).expect(1, &[]);
-    assert_case(&home, "revocation", "anonymous-access", "without a credential");
-}
-
 mod long {
     use super::*;
 
@@ -75,8 +45,33 @@ mod long {
     }
 
     #[test]
-    fn synapse_keeps_logouts() {
-        let Some(home) = home("synapse_homeserver") else { return };
-        run(&home, "scenarios/matrix/logout.yaml", &[]).expect(0, &["ok    revocation"]);
+    fn postgres_keeps_its_roles_in_a_crash() {
+        let Some(home) = home("psql") else { return };
+        run(&home, "postgres-restore", &[&ROLES[..], &[RESTART]].concat())
+            .expect(0, &["ok    revocation"]);
+    }
+
+    #[test]
+    fn restore_brings_back_a_dropped_role() {
+        let Some(home) = home("psql") else { return };
+        let settings = [
+            "target.local.env.ARCHIVE_TIMEOUT=1h",
+            "backup.at=10s",
+            "faults.0.at=30s",
+            "workload.keys=3",
+            // With some seeds, the backup has no role that is dropped later.
+            "seed=2",
+        ];
+        run(&home, "postgres-restore", &[&ROLES[..], &settings].concat()).expect(1, &[]);
+        assert_case(&home, "revocation", "revoked-access", "fault 1");
+    }
+
+    #[test]
+    fn etcd_without_authentication_accepts_anybody() {
+        let Some(home) = home("etcdctl") else { return };
+        let workload = "workload={client: etcd, model: access, rate: 5/s, timeout: 5s}";
+        run(&home, "etcd-restore", &[workload, ROLES[1], "faults=[]", "duration=5s"])
+            .expect(1, &[]);
+        assert_case(&home, "revocation", "anonymous-access", "without a credential");
     }
 }

@@ -21,23 +21,27 @@ fn drill(model: &str, operations: &str, checks: &str) -> Home {
     home
 }
 
-#[test]
-fn each_node_is_asked_for_lost_and_erased_data() {
-    let operations = "insert: {post: '/add/{key}/{value}'}, remove: {post: '/del/{key}/{value}'}, \
-                      elements: {get: '/{key}', values: '$[*]'}";
-    let home = drill("set", operations, "{data-loss: {at_most: 2s}}, {erasure: {within: 1s}}");
-    assert_case(&home, "data-loss", "data-loss-too-high", "at the end, n3 has");
-    assert_case(&home, "erasure", "erased-data-found", "fault 1");
-}
+mod long {
+    use super::*;
 
-#[test]
-fn each_node_is_asked_for_credentials() {
-    let operations = "grant: {post: '/add/t/{password}'}, revoke: {post: '/del/t/{password}'}, \
-                      use: {get: '/t/{password}'}";
-    let home = drill("access", operations, "{revocation: {within: 1s}}");
-    assert_case(&home, "revocation", "revoked-access", "n3 accepted credential");
-    let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
-    let answers =
-        record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());
-    assert_eq!(std::collections::BTreeSet::from_iter(answers.map(|o| &o.node)).len(), 3);
+    #[test]
+    fn each_node_is_asked_for_lost_and_erased_data() {
+        let operations = "insert: {post: '/add/{key}/{value}'}, remove: {post: '/del/{key}/{value}'}, \
+                          elements: {get: '/{key}', values: '$[*]'}";
+        let home = drill("set", operations, "{data-loss: {at_most: 2s}}, {erasure: {within: 1s}}");
+        assert_case(&home, "data-loss", "data-loss-too-high", "at the end, n3 has");
+        assert_case(&home, "erasure", "erased-data-found", "fault 1");
+    }
+
+    #[test]
+    fn each_node_is_asked_for_credentials() {
+        let operations = "grant: {post: '/add/t/{password}'}, revoke: {post: '/del/t/{password}'}, \
+                          use: {get: '/t/{password}'}";
+        let home = drill("access", operations, "{revocation: {within: 1s}}");
+        assert_case(&home, "revocation", "revoked-access", "n3 accepted credential");
+        let record = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap().record;
+        let answers =
+            record.operations.iter().filter(|o| o.stage == Stage::Replica && o.outcome.is_ok());
+        assert_eq!(std::collections::BTreeSet::from_iter(answers.map(|o| &o.node)).len(), 3);
+    }
 }

@@ -57,14 +57,6 @@ fn copy_that_follows_the_source_is_not_cleaned_up() {
 }
 
 #[test]
-fn failed_restore_does_not_clean_up_what_follows_the_source() {
-    let Some(home) = home("redis-server") else { return };
-    let other = Redis::start(&home);
-    early(&home, &following(&other, "false")).end().expect(1, &["`cleanup` did not run"]);
-    assert!(!home.path("cleaned").exists());
-}
-
-#[test]
 fn killed_runner_leaves_no_copy() {
     let Some(home) = home("redis-server") else { return };
     let other = Redis::start(&home);
@@ -82,12 +74,24 @@ fn killed_runner_leaves_no_copy() {
     home.assert_nothing_left();
 }
 
-#[test]
-fn copy_is_read_again_when_its_last_erasures_are_due() {
-    let Some(home) = home("redis-server") else { return };
-    let erasure = "checks.1={erasure: {within: 6s}}";
-    let times = ["faults.0.at=7s", "backup.every=1h", "backup.at=3s", "recover=1s"];
-    run(&home, "redis-restore", &[&[&settings(LOCAL)[0], erasure], &times[..]].concat())
-        .expect(1, &[]);
-    assert_case(&home, "erasure", "erased-data-found", "in the copy");
+mod long {
+    use super::*;
+
+    #[test]
+    fn failed_restore_does_not_clean_up_what_follows_the_source() {
+        let Some(home) = home("redis-server") else { return };
+        let other = Redis::start(&home);
+        early(&home, &following(&other, "false")).end().expect(1, &["`cleanup` did not run"]);
+        assert!(!home.path("cleaned").exists());
+    }
+
+    #[test]
+    fn copy_is_read_again_when_its_last_erasures_are_due() {
+        let Some(home) = home("redis-server") else { return };
+        let erasure = "checks.1={erasure: {within: 6s}}";
+        let times = ["faults.0.at=7s", "backup.every=1h", "backup.at=3s", "recover=1s"];
+        run(&home, "redis-restore", &[&[&settings(LOCAL)[0], erasure], &times[..]].concat())
+            .expect(1, &[]);
+        assert_case(&home, "erasure", "erased-data-found", "in the copy");
+    }
 }

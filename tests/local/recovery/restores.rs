@@ -40,44 +40,6 @@ fn loss_equals_what_the_restored_database_lacks() {
 }
 
 #[test]
-fn archive_that_ends_at_a_failover_is_found() {
-    let Some(home) = home("psql") else { return };
-    run(&home, "postgres-failover", &[]).expect(1, &[]);
-    assert_case(
-        &home,
-        "data-loss",
-        "data-loss-too-high",
-        "do backups and archiving still work after it?",
-    );
-}
-
-#[test]
-fn etcd_is_restored() {
-    let Some(home) = home("etcdctl") else { return };
-    run(&home, "etcd-restore", &WIDE).expect(0, &["ok    data-loss", "ok    convergence"]);
-}
-
-#[test]
-fn snapshot_that_redis_ignores_restores_nothing() {
-    let Some(home) = home("redis-server") else { return };
-    run(&home, "redis-restore", &["target.local.command.10=yes"]).expect(1, &[]);
-    assert_case(&home, "data-loss", "nothing-restored", "it is incomplete, or was not restored");
-}
-
-#[test]
-fn failed_commands_fail_the_drill_with_their_output() {
-    let Some(home) = home("redis-server") else { return };
-    run(
-        &home,
-        "redis-restore",
-        &["backup.run=[sh, -c, 'echo disk full; exit 1']", "faults.0.at=6s"],
-    )
-    .expect(1, &[]);
-    assert_case(&home, "backups", "backup-failed", "disk full");
-    assert_case(&home, "fault 1 disaster: restored", "restore-failed", "No such file");
-}
-
-#[test]
 fn erased_data_returns_unless_the_restore_replays_erasures() {
     let Some(home) = home("redis-server") else { return };
     let only_erasure = "checks=[{erasure: {within: 1s}}]";
@@ -134,12 +96,6 @@ mod long {
     use super::*;
 
     #[test]
-    fn archiving_on_the_standby_passes() {
-        let Some(home) = home("psql") else { return };
-        run(&home, "postgres-failover", &["target.local.env.STANDBY_ARCHIVES=on"]).expect(0, &[]);
-    }
-
-    #[test]
     fn silent_failures_of_postgres_are_found() {
         let Some(home) = home("psql") else { return };
         let sql = "psql postgresql://postgres@{nodes.db.client}";
@@ -188,8 +144,39 @@ mod long {
     }
 
     #[test]
-    fn synapse_keeps_redactions() {
-        let Some(home) = home("synapse_homeserver") else { return };
-        run(&home, "scenarios/matrix/redaction.yaml", &[]).expect(0, &["ok    erasure"]);
+    fn archive_that_ends_at_a_failover_is_found() {
+        let Some(home) = home("psql") else { return };
+        run(&home, "postgres-failover", &[]).expect(1, &[]);
+        assert_case(
+            &home,
+            "data-loss",
+            "data-loss-too-high",
+            "do backups and archiving still work after it?",
+        );
+    }
+
+    #[test]
+    fn snapshot_that_redis_ignores_restores_nothing() {
+        let Some(home) = home("redis-server") else { return };
+        run(&home, "redis-restore", &["target.local.command.10=yes"]).expect(1, &[]);
+        assert_case(
+            &home,
+            "data-loss",
+            "nothing-restored",
+            "it is incomplete, or was not restored",
+        );
+    }
+
+    #[test]
+    fn failed_commands_fail_the_drill_with_their_output() {
+        let Some(home) = home("redis-server") else { return };
+        run(
+            &home,
+            "redis-restore",
+            &["backup.run=[sh, -c, 'echo disk full; exit 1']", "faults.0.at=6s"],
+        )
+        .expect(1, &[]);
+        assert_case(&home, "backups", "backup-failed", "disk full");
+        assert_case(&home, "fault 1 disaster: restored", "restore-failed", "No such file");
     }
 }

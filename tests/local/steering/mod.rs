@@ -112,14 +112,18 @@ fn steps_wait_for_their_conditions() {
     }
 }
 
-#[test]
-fn step_without_a_workload_waits_for_the_checked_probes() {
-    let home = Home::new();
-    home.write(
-        "s.yaml",
-        "name: s\ntarget: {local: {zones: {a: 1}}}\nprobes: [{name: errors, every: 200ms, command: {run: [echo, '1']}}]\nfaults: [{at: 1s, for: 1s, \
-         inject: {pause: {nodes: all}}}, {after: previous, timeout: 2s, for: 1s, inject: {pause: {nodes: all}}}]\n\
-         checks: [{probe: {name: errors, at_most: 0, within: 1m}}]\n",
-    );
-    home.run("run s.yaml").expect(3, &["fault 2 was not injected after waiting"]);
+mod long {
+    use super::*;
+
+    #[test]
+    fn step_without_a_workload_waits_for_the_checked_probes() {
+        let home = Home::new();
+        home.write(
+            "s.yaml",
+            "name: s\ntarget: {local: {zones: {a: 1}}}\nprobes: [{name: errors, every: 200ms, command: {run: [echo, '1']}}]\nfaults: [{at: 1s, for: 1s, \
+             inject: {pause: {nodes: all}}}, {after: previous, timeout: 2s, for: 1s, inject: {pause: {nodes: all}}}]\n\
+             checks: [{probe: {name: errors, at_most: 0, within: 1m}}]\n",
+        );
+        home.run("run s.yaml").expect(3, &["fault 2 was not injected after waiting"]);
+    }
 }

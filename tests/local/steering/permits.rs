@@ -100,18 +100,22 @@ fn preflight_needs_a_yes() {
     home.run("serve --scenario s.yaml --set checks=[] -- true").expect(0, &[]);
 }
 
-#[test]
-fn preflight_is_asked_again_after_a_wait() {
-    let home = home_with(
-        "  - {after: confirm, for: 1s, inject: {pause: {nodes: n1}}}\nprobes: [{name: alerts, command: {run: [cat, alerts]}}]\n\
-         preflight: [{probe: alerts, at_most: 0}]\n",
-    );
-    home.write("alerts", "0");
-    let mut drill = home.start("run s.yaml --ui");
-    let api = Api::of(&mut drill, "control");
-    drill.wait_for("fault 1 waits");
-    home.write("alerts", "1");
-    std::thread::sleep(std::time::Duration::from_secs(6));
-    api.act("inject-now", 1);
-    assert!(!drill.end().expect(3, &["preflight: probe alerts"]).err.contains("injecting"));
+mod long {
+    use super::*;
+
+    #[test]
+    fn preflight_is_asked_again_after_a_wait() {
+        let home = home_with(
+            "  - {after: confirm, for: 1s, inject: {pause: {nodes: n1}}}\nprobes: [{name: alerts, command: {run: [cat, alerts]}}]\n\
+             preflight: [{probe: alerts, at_most: 0}]\n",
+        );
+        home.write("alerts", "0");
+        let mut drill = home.start("run s.yaml --ui");
+        let api = Api::of(&mut drill, "control");
+        drill.wait_for("fault 1 waits");
+        home.write("alerts", "1");
+        std::thread::sleep(std::time::Duration::from_secs(6));
+        api.act("inject-now", 1);
+        assert!(!drill.end().expect(3, &["preflight: probe alerts"]).err.contains("injecting"));
+    }
 }

@@ -151,42 +151,47 @@ fn inject_holds_its_fault_until_a_line() {
     home.assert_nothing_left();
 }
 
-#[test]
-fn fault_that_reached_its_limit_is_reported_at_its_heal() {
-    let home = home();
-    let mut server = home.start("serve --scenario s.yaml --set max_hold=1s");
-    let api = Api::of(&mut server, "control");
-    api.call("PUT /faults/a", "pause: {nodes: n1}", 200);
-    firedrill_testkit::eventually("the fault ends", || {
-        let faults = api.call("GET /faults", "", 200);
-        (faults[0]["state"] == "healed").then_some(()).ok_or(faults.to_string())
-    });
-    assert!(api.call("DELETE /faults/a", "", 409).to_string().contains("max_hold"));
-    server.interrupt().expect(0, &[]);
-}
+mod long {
+    use super::*;
 
-#[test]
-fn checks_do_not_pass_without_a_fault_or_after_its_limit() {
-    let home = Home::new();
-    let workload = "workload: {client: store, model: register, rate: 20/s, timeout: 5s}";
-    home.write("s.yaml", &format!("name: s\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n{workload}\nsteady_state: {{window: 1s, success: 1%, rate: 1%}}\nrecover: 0s\nmax_hold: 1s\nchecks: [linearizable]\n"));
-    home.run("serve --scenario s.yaml -- true").expect(3, &["before any fault was injected"]);
-    home.write("wait.sh", "env >env; until test -e done; do sleep 0.1; done");
-    let server = home.start("serve --scenario s.yaml -- sh wait.sh");
-    let api = Api::of_command(&home);
-    api.call("PUT /faults/a", "{inject: {pause: {nodes: n1}}, for: 100ms}", 200);
-    api.call("PUT /faults/b", "{inject: {pause: {nodes: n1}}, for: 200ms}", 200);
-    api.call("PUT /faults/c", "pause: {nodes: n1}", 200);
-    eventually("the faults end", || {
-        let faults = api.call("GET /faults", "", 200);
-        (0..3).all(|n| faults[n]["state"] == "healed").then_some(()).ok_or(faults.to_string())
-    });
-    api.call("DELETE /faults/b", "", 200);
-    home.write("done", "");
-    server.end().expect(3, &[]);
-    let report = home.read(&home.runs().pop().unwrap().join("report.json").display().to_string());
-    assert_eq!(
-        ["100ms", "200ms", "1s"].map(|limit| report.contains(&format!("its limit of {limit}"))),
-        [false, true, true]
-    );
+    #[test]
+    fn fault_that_reached_its_limit_is_reported_at_its_heal() {
+        let home = home();
+        let mut server = home.start("serve --scenario s.yaml --set max_hold=1s");
+        let api = Api::of(&mut server, "control");
+        api.call("PUT /faults/a", "pause: {nodes: n1}", 200);
+        firedrill_testkit::eventually("the fault ends", || {
+            let faults = api.call("GET /faults", "", 200);
+            (faults[0]["state"] == "healed").then_some(()).ok_or(faults.to_string())
+        });
+        assert!(api.call("DELETE /faults/a", "", 409).to_string().contains("max_hold"));
+        server.interrupt().expect(0, &[]);
+    }
+
+    #[test]
+    fn checks_do_not_pass_without_a_fault_or_after_its_limit() {
+        let home = Home::new();
+        let workload = "workload: {client: store, model: register, rate: 20/s, timeout: 5s}";
+        home.write("s.yaml", &format!("name: s\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\n{workload}\nsteady_state: {{window: 1s, success: 1%, rate: 1%}}\nrecover: 0s\nmax_hold: 1s\nchecks: [linearizable]\n"));
+        home.run("serve --scenario s.yaml -- true").expect(3, &["before any fault was injected"]);
+        home.write("wait.sh", "env >env; until test -e done; do sleep 0.1; done");
+        let server = home.start("serve --scenario s.yaml -- sh wait.sh");
+        let api = Api::of_command(&home);
+        api.call("PUT /faults/a", "{inject: {pause: {nodes: n1}}, for: 100ms}", 200);
+        api.call("PUT /faults/b", "{inject: {pause: {nodes: n1}}, for: 200ms}", 200);
+        api.call("PUT /faults/c", "pause: {nodes: n1}", 200);
+        eventually("the faults end", || {
+            let faults = api.call("GET /faults", "", 200);
+            (0..3).all(|n| faults[n]["state"] == "healed").then_some(()).ok_or(faults.to_string())
+        });
+        api.call("DELETE /faults/b", "", 200);
+        home.write("done", "");
+        server.end().expect(3, &[]);
+        let report =
+            home.read(&home.runs().pop().unwrap().join("report.json").display().to_string());
+        assert_eq!(
+            ["100ms", "200ms", "1s"].map(|limit| report.contains(&format!("its limit of {limit}"))),
+            [false, true, true]
+        );
+    }
 }

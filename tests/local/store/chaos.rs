@@ -191,29 +191,29 @@ async fn three_nodes_stay_linearizable_under_random_faults() {
     assert_eq!(chaos(3, &[], seconds()).await, Vec::<String>::new());
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn random_faults_reveal_a_bug() {
-    for _ in 0..20 {
-        if !chaos(3, &["stale-reads"], 4).await.is_empty() {
-            return;
-        }
-    }
-    panic!("stale reads were not seen in twenty tries");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn nodes_with_any_bug_keep_running_and_recover() {
-    for bug in Bug::ALL {
-        println!("{bug}");
-        chaos(3, &[bug.name()], seconds() / 2).await;
-    }
-}
-
 mod long {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
     async fn five_nodes_stay_linearizable_under_random_faults() {
         assert_eq!(chaos(5, &[], seconds()).await, Vec::<String>::new());
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn random_faults_reveal_a_bug() {
+        for _ in 0..20 {
+            if !chaos(3, &["stale-reads"], 4).await.is_empty() {
+                return;
+            }
+        }
+        panic!("stale reads were not seen in twenty tries");
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn nodes_with_any_bug_keep_running_and_recover() {
+        for bug in Bug::ALL {
+            println!("{bug}");
+            chaos(3, &[bug.name()], seconds() / 2).await;
+        }
     }
 }

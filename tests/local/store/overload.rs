@@ -94,20 +94,24 @@ impl Sink for Ids {
     fn dropped(&self, _: Time) {}
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn overloaded_store_keeps_its_throughput_and_recovers() {
-    let cluster = Cluster::start();
-    // Measures the capacity with a few clients that wait for each answer.
-    let calm = cluster.load(1, 1_000.0, 8, 4).await;
-    let capacity = calm.ok as f64 / 4.0;
-    assert!(capacity > 0.0, "{calm:?}");
+mod long {
+    use super::*;
 
-    let rate = 2.0 * capacity;
-    let over = cluster.load(2, rate, (rate * TIMEOUT.as_secs_f64()).ceil() as u32, 8).await;
-    let goodput = over.ok as f64 / 8.0;
-    assert!(goodput > 0.7 * capacity, "{goodput}/s of {capacity}/s: {over:?}");
-    assert!(over.unknown < over.failed / 4, "refusals are definite: {over:?}");
+    #[tokio::test(flavor = "multi_thread")]
+    async fn overloaded_store_keeps_its_throughput_and_recovers() {
+        let cluster = Cluster::start();
+        // Measures the capacity with a few clients that wait for each answer.
+        let calm = cluster.load(1, 1_000.0, 8, 4).await;
+        let capacity = calm.ok as f64 / 4.0;
+        assert!(capacity > 0.0, "{calm:?}");
 
-    let after = cluster.load(3, capacity / 2.0, 50, 4).await;
-    assert!(after.ok * 10 > (after.started + after.dropped) * 9, "{after:?}");
+        let rate = 2.0 * capacity;
+        let over = cluster.load(2, rate, (rate * TIMEOUT.as_secs_f64()).ceil() as u32, 8).await;
+        let goodput = over.ok as f64 / 8.0;
+        assert!(goodput > 0.7 * capacity, "{goodput}/s of {capacity}/s: {over:?}");
+        assert!(over.unknown < over.failed / 4, "refusals are definite: {over:?}");
+
+        let after = cluster.load(3, capacity / 2.0, 50, 4).await;
+        assert!(after.ok * 10 > (after.started + after.dropped) * 9, "{after:?}");
+    }
 }

@@ -163,6 +163,13 @@ impl Cluster {
     /// Applies a manifest in a new namespace, and waits until three pods of `workload` (such as `statefulsets/etcd`)
     /// are ready.
     pub fn system(&'static self, manifest: &str, workload: &str) -> Members {
+        let members = self.deploy(manifest);
+        members.await_ready(workload);
+        members
+    }
+
+    /// Applies a manifest in a new namespace.
+    pub fn deploy(&'static self, manifest: &str) -> Members {
         let namespace = format!("tested-{:08x}", rand::random::<u32>());
         let new = json!({"metadata": {"name": namespace}});
         self.api.send("POST", "/api/v1/namespaces", &new).unwrap();
@@ -180,7 +187,6 @@ impl Cluster {
                 text.replace(public, lab_value)
             });
         members.apply(&manifest);
-        members.await_ready(workload);
         members
     }
 }

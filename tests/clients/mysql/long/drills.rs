@@ -7,16 +7,6 @@ use firedrill::history::{file, run};
 use firedrill_testkit::{Home, repository};
 
 #[test]
-fn shipped_scenario_passes() {
-    if Product::Mariadb.program().is_none() {
-        return;
-    }
-    let home = Home::new();
-    std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-    home.run_with_retries("run scenarios/mariadb/servers-killed.yaml").expect(0, &["PASS"]);
-}
-
-#[test]
 fn replica_that_filters_the_data_has_not_caught_up() {
     if Product::Mariadb.program().is_none() {
         return;

@@ -1,51 +1,9 @@
-//! The scenario of `scenarios/chat-api` on each target: a whole application, drilled through its API.
+//! Follows the manual's first drill on Kubernetes, with the application of `scenarios/chat-api`.
 
 mod long {
-    use std::path::Path;
-    use std::process::Command;
-
     use firedrill_testkit::lab::{Members, cluster};
     use firedrill_testkit::manual::{self, Block};
-    use firedrill_testkit::{Home, containers, repository};
-
-    const SCENARIO: &str = "scenarios/chat-api/chat-primary-lost.yaml";
-
-    fn assert_passes(home: &Home, command: impl Fn() -> Command) {
-        let expected = [
-            "ok    fault 1 kill: healed",
-            "ok    fault 2 partition: healed",
-            "ok    lost-writes: 0 of",
-            "ok    recovery",
-            "ok    redundancy",
-            "PASS  chat-primary-lost",
-        ];
-        home.run_until_conclusive(command).expect(0, &expected);
-        home.assert_nothing_left();
-    }
-
-    /// Runs the shipped file, with the command in its first lines.
-    fn assert_passes_unchanged(target: &str) {
-        let home = Home::new();
-        std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-        assert_passes(&home, || home.command(&format!("run {SCENARIO} --target {target} -v")));
-    }
-
-    #[test]
-    fn local_processes_lose_no_message() {
-        let programs = ["/usr/sbin/haproxy", "/usr/bin/patroni", "/usr/bin/etcd"];
-        if let Some(missing) = programs.iter().find(|program| !Path::new(program).exists()) {
-            assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have {missing}");
-            return println!("skipped: {missing} is not installed");
-        }
-        assert_passes_unchanged("local");
-    }
-
-    #[test]
-    fn containers_lose_no_message() {
-        if containers::engine() {
-            assert_passes_unchanged("docker");
-        }
-    }
+    use firedrill_testkit::{containers, repository};
 
     fn read(path: &str) -> String {
         std::fs::read_to_string(repository().join(path)).unwrap()
@@ -96,22 +54,6 @@ mod long {
             }
         }
         assert!(home.runs().iter().any(|run| run.join("report.json").exists()));
-        members.assert_no_agents();
-    }
-
-    #[test]
-    fn pods_lose_no_message() {
-        let Some(members) = deploy() else { return };
-        let text = read(SCENARIO)
-            .replace("namespace: default", &format!("namespace: {}", members.namespace))
-            .replace("firedrill/agent:0.1.0", &members.cluster.image);
-        members.home.write("s.yaml", &text);
-        let account = members.account("s.yaml --target kubernetes").unwrap();
-        assert_passes(&members.home, || {
-            let mut command = members.home.command("run s.yaml --target kubernetes -v");
-            command.env("KUBECONFIG", &account);
-            command
-        });
         members.assert_no_agents();
     }
 }

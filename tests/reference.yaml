@@ -1,0 +1,276 @@
+# The reference drills: each scenario in `scenarios`, with its right verdicts. docs/development.md says how to run them.
+#
+#   place        local (default), root (local processes, as root), docker or kubernetes
+#   images       those of scenarios/images that it needs
+#   manifests    its objects in the cluster; NAME=FOLDER is a ConfigMap
+#   tested_in    it is a search or needs a person, so this file runs it instead
+#   drills       by name; the default is one, `healthy`, which runs the file as it is
+#
+# A drill may have `set`, `target` and `in_cluster`, which are those flags, and `env`. With `fails`, its system has a
+# defect, and it must fail with one of these codes. Otherwise it must pass. A comment says what, other than firedrill's
+# verdict, has confirmed the defect.
+
+# Applications. The same event without firedrill has confirmed both halves of each pair.
+
+applications/bullmq/worker-killed:
+  drills:
+    healthy: {}
+    early-ack: {set: [target.local.env.DEFECT=early-ack], fails: [lost-write]}
+applications/express/database-killed:
+  drills:
+    healthy: {}
+    no-pool-handler: {set: [target.local.env.DEFECT=no-pool-handler], fails: [not-recovered]}
+applications/express/server-restarted:
+  drills:
+    healthy: {}
+    abrupt-stop: {set: [target.local.env.DEFECT=abrupt-stop], fails: [availability-too-low]}
+applications/flask/primary-killed:
+  drills:
+    healthy: {}
+    no-retries: {set: [target.local.env.RETRIES=0], fails: [availability-too-low]}
+applications/flask/primary-paused:
+  drills:
+    healthy: {}
+    repeated-writes: {set: [target.local.env.RETRIES=30], fails: [duplicate]}
+applications/grpc/server-restarted:
+  drills:
+    healthy: {}
+    abrupt-stop: {set: [target.local.env.DEFECT=abrupt-stop], fails: [availability-too-low]}
+
+# The chat API and other small servers.
+
+chat-api/chat-primary-lost:
+  place: docker
+  images: [etcd, patroni]
+  manifests: [chat=chat-api, chat-api/kubernetes]
+  drills: {healthy: {}, processes: {target: local}, pods: {target: kubernetes}}
+chat-api/dependencies:
+  place: docker
+  images: [patroni]
+  drills:                   # tests/local/dependencies.rs compares lost and repeated calls with the provider's log
+    healthy: {}
+    endless-retries: {env: {DEFECT: endless-retries}, fails: [too-many-calls]}
+    no-idempotency-key: {env: {DEFECT: no-idempotency-key}, fails: [duplicate-call]}
+    no-retry: {env: {DEFECT: no-retry}, fails: [lost-call]}
+    no-timeout: {env: {DEFECT: no-timeout}, fails: [latency-too-high]}
+chat-api/new-format:
+  place: docker
+  images: [etcd, patroni]
+  drills:                   # a second client in tests/docker/deploys.rs
+    healthy: {set: [faults.0.inject.deploy.env.FORMAT=1]}
+    new-format: {fails: [availability-too-low]}
+http-users: {}
+surge/retry-storm:
+  drills:
+    healthy: {set: [target.local.command.4=10]}
+    unbounded-queue: {fails: [not-recovered, recovery-too-slow]}
+kubernetes/web-autoscaled:
+  place: kubernetes
+  manifests: [kubernetes/manifests/web, kubernetes/manifests/web-autoscaler]
+kubernetes/web-upgraded: {place: kubernetes, manifests: [kubernetes/manifests/web], drills: {healthy: {in_cluster: true}}}
+explore/fallback: {tested_in: benches/explore.rs}
+
+# Gateways and brokers.
+
+chat/gateway-killed:
+  drills:                   # subscribers of aiohttp in tests/accuracy/delivery
+    healthy: {}
+    no-stream: {set: [target.local.groups.gateway.command.4=pubsub], fails: [missed-message, lost-message]}
+mosquitto/restart:
+  drills:                   # subscribers of aiomqtt in tests/accuracy/delivery
+    healthy: {}
+    no-persistence:
+      set: [target.local.command.3=persistence false, "faults.0.inject={kill: {nodes: broker}}"]
+      fails: [missed-message, lost-message]
+nats/leader-killed:
+  drills:                   # subscribers of nats-py in tests/accuracy/delivery
+    healthy: {}
+    no-stream: {set: [workload.client=nats, faults.0.inject.kill.nodes=one], fails: [missed-message, lost-message]}
+power-loss/nats:
+  place: root
+  drills:
+    healthy: {set: [target.local.env.SYNC_INTERVAL=always]}
+    rare-syncs: {fails: [missed-message, lost-message]}
+ntfy/killed:
+  drills:                   # `ntfy subscribe`
+    healthy: {}
+    no-cache-file: {set: [target.local.command.3=--cache-file=], fails: [missed-message, lost-message]}
+socketio/connections-reset:
+  drills:
+    healthy: {}
+    no-recovery:
+      set:
+        - target.local.command.3=plain
+        - workload.client.websocket.receive={}
+        - workload.client.websocket.replies.0.send=40
+      fails: [missed-message, lost-message]
+
+# Matrix Synapse.
+
+matrix/logout: {}
+matrix/primary-lost:
+  drills:                   # the tables of both databases in tests/accuracy/matrix.rs
+    healthy: {set: [target.local.groups.primary.command.3=synchronous]}
+    asynchronous: {fails: [lost-write]}
+matrix/pusher: {}
+matrix/redaction: {}
+matrix/sync-restart:
+  drills:                   # other subscribers in tests/accuracy/delivery
+    healthy: {}
+    long-absence: {set: ["workload.reconnect={backoff: 30s, jitter: 0%}"], fails: [too-many-gaps]}
+
+# Kafka and MongoDB. tests/docker/exec_clients.rs compares the losses with the servers' own records.
+
+exec/docker/kafka-acks-1: {place: docker, images: [kafka], drills: {acks-1: {fails: [lost-write]}}}
+exec/docker/kafka-acks-all: {place: docker, images: [kafka]}
+exec/docker/mongodb-majority: {place: docker, images: [mongodb]}
+exec/docker/mongodb-w1: {place: docker, images: [mongodb], drills: {w1: {fails: [lost-write]}}}
+
+# MariaDB.
+
+mariadb/servers-killed: {}
+power-loss/mariadb:
+  place: root
+  drills:
+    healthy: {set: [target.local.env.FLUSH_LOG=1]}
+    rare-syncs: {fails: [lost-write]}
+
+# PostgreSQL.
+
+disaster-recovery/docker/postgres: {place: docker, images: [patroni]}
+disaster-recovery/postgres-encryption:
+  drills:
+    healthy: {}
+    no-tls: {set: [target.local.env.TLS=off], fails: [plaintext-found]}
+disaster-recovery/postgres-failover:
+  drills:
+    healthy: {set: [target.local.env.STANDBY_ARCHIVES=on]}
+    no-archive: {fails: [data-loss-too-high]}
+disaster-recovery/postgres-restore:
+  drills:
+    healthy: {}
+    rare-archiving: {set: [target.local.env.ARCHIVE_TIMEOUT=1h], fails: [data-loss-too-high]}
+patroni/primary-killed-asynchronous: {place: docker, images: [etcd, patroni]}
+patroni/primary-killed-synchronous: {place: docker, images: [etcd, patroni]}
+patroni/primary-lost-with-its-tail:
+  place: docker
+  images: [etcd, patroni]
+  drills:
+    asynchronous: {fails: [lost-write]}
+power-loss/docker/postgres:
+  place: docker
+  images: [patroni]
+  drills:
+    healthy: {env: {FSYNC: "on"}}
+    no-syncs: {fails: [lost-write]}
+power-loss/postgres:
+  place: root
+  drills:
+    healthy: {set: [target.local.env.FSYNC=on]}
+    no-syncs: {fails: [lost-write]}
+
+# Redis.
+
+deploy/redis:
+  drills:                   # the log of Redis 7: "Can't handle RDB format version"
+    healthy: {set: [faults.0.inject.deploy.rollback=false]}
+    rollback: {fails: [rollback-failed]}
+disaster-recovery/docker/redis: {place: docker, images: [redis]}
+disaster-recovery/kubernetes/redis-copy:
+  place: kubernetes
+  images: [redis]
+  manifests: [disaster-recovery/kubernetes/manifest]
+disaster-recovery/redis-erasure:
+  drills:
+    healthy: {}
+    no-replay: {set: ['faults.0.inject.disaster.restore.1.run=["true"]'], fails: [erased-data-found]}
+disaster-recovery/redis-restore:
+  drills:
+    healthy: {}
+    ignored-snapshot: {set: [target.local.command.10=yes], fails: [nothing-restored]}
+disaster-recovery/redis-revocation:
+  drills:
+    local-users: {fails: [access-lost]}
+explore/redis-sentinel: {tested_in: tests/accuracy/explore.rs}
+power-loss/docker/redis:
+  place: docker
+  images: [redis]
+  drills:
+    healthy: {env: {APPENDFSYNC: always}}
+    rare-syncs: {fails: [lost-write]}
+power-loss/redis:
+  place: root
+  drills:                   # the append-only file in tests/local/disks/power.rs
+    healthy: {set: [target.local.env.APPENDFSYNC=always]}
+    rare-syncs: {fails: [lost-write]}
+redis/primary-cut-off-loses-writes:
+  place: docker
+  images: [redis]
+  drills:
+    two-primaries: {fails: [lost-write]}
+redis/primary-killed: {place: docker, images: [redis]}
+
+# etcd.
+
+deploy/etcd: {}
+disaster-recovery/docker/etcd: &containers {place: docker, images: [etcd]}
+disaster-recovery/etcd-restore: {}
+etcd-anywhere:
+  images: [etcd]
+  manifests: [kubernetes/manifests/etcd]
+  drills: {healthy: {}, containers: {target: docker}, pods: {target: kubernetes}}
+etcd-five: {}
+etcd-three: {}
+etcd/clock-skew: *containers
+etcd/disk-full: *containers
+etcd/leader-datacenter-cut: *containers
+etcd/leader-datacenter-loss: *containers
+etcd/rolling-restart: *containers
+etcd/slow-datacenter-link: *containers
+explore/etcd: {tested_in: tests/accuracy/explore.rs}
+kubernetes/dns-gone: &pods {place: kubernetes, manifests: [kubernetes/manifests/etcd]}
+kubernetes/forgetful:
+  place: kubernetes
+  manifests: [kubernetes/manifests/forgetful]
+  drills:
+    no-volume: {fails: [member-not-restored]}
+kubernetes/halves: *pods
+kubernetes/leader-crashed: *pods
+kubernetes/leader-pod-deleted: *pods
+kubernetes/leader-zone-cut: *pods
+kubernetes/machine-drained: *pods
+kubernetes/random-quarter: *pods
+kubernetes/rolling-restart: *pods
+kubernetes/rollout: *pods
+kubernetes/zone-lost-with-machines: *pods
+
+# The demo store. tests/local/store/bugs.rs shows its bugs without a drill.
+
+exec/client-in-python: {}
+explore/store: {tested_in: tests/accuracy/explore.rs}
+flapping-link: {}
+follower-paused: {}
+game-day/game-day: {tested_in: tests/local/steering/page.rs}
+kubernetes/store-leader-lost: {place: kubernetes, manifests: [kubernetes/manifests/store]}
+leader-datacenter-loss: {}
+leader-killed: {}
+majorities-ring: {}
+message-delivery:
+  drills:
+    healthy: {}
+    resume-skips: {set: ["target.local.bugs=[resume-skips]"], fails: [missed-message]}
+minority-partition:
+  drills:
+    healthy: {}
+    stale-reads: {set: ["target.local.bugs=[stale-reads]"], fails: [stale-read, not-linearizable]}
+monitoring/member-killed: {}
+one-way-partition: {}
+overlapping-faults: {}
+power-loss/replicas:
+  place: root
+  drills:
+    healthy: {set: ["target.local.bugs=[]"]}
+    no-syncs: {fails: [lost-write]}
+random-hour-in-small: {}
+rolling-restart: {}
+slow-link: {}
