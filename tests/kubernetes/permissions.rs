@@ -211,7 +211,7 @@ fn printed_cronjob_runs_a_drill() {
     // This takes the duration of the drill and of a container start.
     let is_over = || ["Complete", "Failed"].iter().any(|word| ended().contains(word));
     firedrill_testkit::wait_up_to(3 * firedrill_testkit::WAIT_TIMEOUT, "the job ends", || {
-        firedrill_testkit::lab::ensure(is_over(), || members.kubectl("logs job/now"))
+        firedrill_testkit::lab::ensure(is_over(), ended)
     });
     let log = members.kubectl("logs job/now");
     assert!(ended().contains("Complete"), "{log}");
