@@ -85,6 +85,7 @@ fn containers(system: &str) -> Inventory {
             ("api2", "dc1"),
             ("pg1", "dc1"),
             ("pg2", "dc1"),
+            ("etcd", "dc1"),
             ("users", "dc1"),
             ("push-gateway", "dc1"),
         ],
@@ -103,6 +104,7 @@ fn groups(system: &str) -> Groups {
     let all = [
         ("api", "api1 api2"),
         ("db", "pg1 pg2"),
+        ("etcd", "etcd"),
         ("users", "users"),
         ("push-gateway", "push-gateway"),
     ]
