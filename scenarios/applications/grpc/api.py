@@ -13,20 +13,21 @@ from flask import Flask
 
 options = [("grpc.lb_policy_name", "round_robin"), ("grpc.default_authority", "users")]
 channel = grpc.insecure_channel(f"ipv4:{sys.argv[2]}", options)
+get: "grpc.UnaryUnaryMultiCallable[bytes, bytes]" = channel.unary_unary("/Users/Get")
+watch: "grpc.UnaryStreamMultiCallable[bytes, bytes]" = channel.unary_stream("/Users/Watch")
 app = Flask(__name__)
 
 
 @app.get("/")
 def show_user() -> bytes:
-    user: bytes = channel.unary_unary("/Users/Get")(b"user", timeout=2)
-    return user
+    return get(b"user", timeout=2)
 
 
 def watch_users() -> None:
     while True:
         time.sleep(3)
         with contextlib.suppress(grpc.RpcError):
-            list(channel.unary_stream("/Users/Watch")(b""))
+            list(watch(b""))
 
 
 for _ in range(4):
