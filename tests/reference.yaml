@@ -8,7 +8,7 @@
 #
 # A drill may have `set`, `target` and `in_cluster`, which are those flags, and `env`. With `fails`, its system has a
 # defect, and it must fail with one of these codes. Otherwise it must pass. A comment says what, other than firedrill's
-# verdict, has confirmed the defect.
+# verdict, has confirmed the defect. Without one, the truth follows only from the system's documented behaviour.
 
 # Applications. The same event without firedrill has confirmed both halves of each pair.
 
@@ -92,7 +92,7 @@ power-loss/nats:
     healthy: {set: [target.local.env.SYNC_INTERVAL=always]}
     rare-syncs: {fails: [missed-message, lost-message]}
 ntfy/killed:
-  drills:                   # `ntfy subscribe`
+  drills:                   # ntfy's own client
     healthy: {}
     no-cache-file: {set: [target.local.command.3=--cache-file=], fails: [missed-message, lost-message]}
 socketio/connections-reset:
