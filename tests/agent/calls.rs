@@ -157,6 +157,26 @@ fn large_bodies_pass_unchanged() {
 }
 
 #[test]
+fn held_streams_of_http2_block_no_other_and_continue_after_the_heal() {
+    let bench = Bench::with_node();
+    let answer = json!({"answer": {"status": 503, "headers": {}, "body": "y".repeat(200_000)}});
+    for (action, length) in [(json!("hang"), 300_000), (json!("pass"), 300_000), (answer, 200_000)]
+    {
+        bench.set(json!({"path": "/held", "latency": "1h", "action": action}));
+        std::thread::scope(|scope| {
+            let client =
+                scope.spawn(|| bench.run("timeout 60 node $FIXTURES/held.cjs http://$TWO"));
+            let passed =
+                || std::fs::remove_file(bench.home.path("passed")).map_err(|e| e.to_string());
+            eventually("the other stream has passed", passed);
+            assert!(!client.is_finished());
+            bench.set(broken());
+            assert_eq!(client.join().unwrap(), format!("300000 {length} {length} 300000"));
+        });
+    }
+}
+
+#[test]
 fn each_protocol_feels_each_fault() {
     let bench = Bench::with_node();
     let tls =

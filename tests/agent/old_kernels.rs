@@ -1,8 +1,11 @@
 //! Tests the agent as on kernels that lack parts of the packet filter. Before Linux 5.16, there is no hook for outgoing
 //! frames. Before 5.12, tables do not disappear with their owner, and the agent injects no network fault.
 
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
 use std::process::Command;
 
+use firedrill::agent::calls::{Route, Rules};
 use firedrill::agent::network::protocol::{Direction, Order, Shaping};
 use firedrill::condition::Link;
 
@@ -32,6 +35,23 @@ fn lost_packets_are_no_error_for_the_sender() {
     let late = Link { latency: firedrill::quantity::Span::millis(10), ..Link::default() };
     let error = agent.order(Order::Hold(shaped(late).to_vec())).unwrap_err();
     assert!(error.contains("traffic shaping is not available"), "{error}");
+}
+
+#[test]
+fn open_connection_to_a_dependency_is_reset_without_destroying_its_socket() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent_with(&["--without-destroy"]);
+    let [dependency, other] = [(); 2].map(|()| lab.listener(FAR[0]));
+    let [mut old, mut spared] = [&dependency, &other].map(|to| lab.connect(to).unwrap());
+    let addresses = [dependency.local_addr().unwrap()].into();
+    let routes = vec![Route { name: "db".into(), host: None, addresses }];
+    agent.order(Order::Intercept(Rules { routes, ..Rules::default() })).unwrap();
+    old.0.write_all(b"?").unwrap();
+    assert_eq!(old.0.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert_transfers(&mut spared.0, &mut spared.1, b"?");
+    let address = dependency.local_addr().unwrap();
+    let mut new = lab.on(&lab.near, || TcpStream::connect(address)).unwrap();
+    assert_transfers(&mut new, &mut dependency.accept().unwrap().0, b"?");
 }
 
 /// Runs in the guest of [`crate::guest`] with Debian 11's kernel.

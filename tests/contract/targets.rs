@@ -75,6 +75,7 @@ pub fn process() -> TestTarget {
         binary: binary(),
         drives: Default::default(),
         hosts: Default::default(),
+        calls: Default::default(),
     };
     let victim_links = |run: &str, node: &NodeId| -> Vec<String> {
         let named = format!("--name\0{node}\0");

@@ -74,6 +74,45 @@ fn one_replica_gets_another_image_and_keeps_its_data() {
 }
 
 #[test]
+fn new_container_has_the_configs_secrets_and_hooks_of_compose() {
+    let Some(home) = redis("{at: 2s, for: 3s, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")
+    else {
+        return;
+    };
+    let compose = r#"services:
+  db:
+    image: firedrill/redis
+    entrypoint:
+      - sh
+      - -c
+      - |
+        until [ -s /tmp/hook ]; do sleep 0.1; done
+        set -- /etc/db.conf /run/secrets/token /tmp/hook
+        echo files $$(stat -c %a:%u "$$@") $$(cat "$$@")
+        exec redis-server --protected-mode no
+    configs: [{source: db, target: /etc/db.conf, mode: 0445}]
+    secrets: [token]
+    post_start: [{command: [sh, -c, 'echo $$WORD >hook; [ "$$RELEASE" != 3 ]'], user: root, working_dir: /tmp, environment: {WORD: c}}]
+    volumes: [/var/lib/redis]
+configs: {db: {content: "a$$ "}}
+secrets: {token: {environment: FROM_FILE}}
+"#;
+    home.write("compose.yaml", compose);
+    home.write(".env", "FROM_FILE=b\n");
+    let run = |release| {
+        let settings = [
+            "target.docker.groups.used=[db]",
+            &format!("faults.0.inject.deploy.env.RELEASE={release}"),
+        ];
+        home.run_until_conclusive(|| command(&home, "s.yaml", &settings))
+    };
+    run(2).expect(0, &[]);
+    let log = read(&home, "nodes/db.log");
+    assert_eq!(log.matches("files 445:0 444:0 644:0 a$ bc").count(), 3, "{log}");
+    run(3).expect(1, &["its hook `post_start` failed"]);
+}
+
+#[test]
 fn nothing_remains_after_sigkill_during_a_rollout() {
     let Some(home) =
         redis("{at: 2s, for: 10m, inject: {deploy: {env: {RELEASE: '2'}, pause: 0s}}}")

@@ -112,7 +112,7 @@ mod long {
     #[test]
     fn verdict_and_figures_do_not_depend_on_the_number_of_generators() {
         let scenario = FAILOVER
-            .replace("100/s", "400/s")
+            .replace("100/s", "400/s, keys: 200")
             .replace("partition: {isolate: leader}", "kill: {nodes: follower}");
         for count in [1, 2, 4, 8] {
             let result = run(&scenario, count, 0, &["ok    linearizable", "ok    lost-writes"]);

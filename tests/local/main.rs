@@ -19,6 +19,7 @@ mod probes_only;
 mod recovery;
 mod redundancy;
 mod runner_killed;
+mod side_effects;
 mod stalls;
 mod steering;
 mod store;

@@ -18,6 +18,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::LaunchError;
 pub use crate::error::CommandError;
+use crate::open_files::with_reserve;
 use crate::process::{self, Reaper};
 use firedrill_record::shell::shell_quote;
 
@@ -113,20 +114,23 @@ fn output_blocking(
     let start_error = |cause| CommandError::Start { command: command.clone(), cause };
     let system_error = |cause| start_error(LaunchError::System(cause));
     // A file instead of a pipe, because a daemon that the command leaves behind may keep it open forever.
-    let file = || unnamed_file().map_err(system_error);
+    let file = || with_reserve(unnamed_file).map_err(system_error);
     let (output, errors) = (file()?, file()?);
-    let copy = |file: &File| file.try_clone().map(Stdio::from).map_err(system_error);
+    let copy =
+        |file: &File| with_reserve(|| file.try_clone()).map(Stdio::from).map_err(system_error);
     let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
     let own_mark = || format!("command/{:016x}", rand::random::<u64>());
     let mark = env.run.clone().or_else(|| env.guard.as_ref().map(|_| own_mark()));
     let reaper = env.guard.as_deref().zip(mark.as_deref().filter(|mark| mark.contains('/')));
-    let reaper =
-        reaper.map(|(guard, mark)| Reaper::start(guard, mark)).transpose().map_err(system_error)?;
+    let reaper = reaper
+        .map(|(guard, mark)| with_reserve(|| Reaper::start(guard, mark)))
+        .transpose()
+        .map_err(system_error)?;
     mark.map(|mark| child.env(process::RUN, mark));
     env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
-    let mut child = child.spawn().map_err(system_error)?;
+    let mut child = with_reserve(|| child.spawn()).map_err(system_error)?;
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {

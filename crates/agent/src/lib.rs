@@ -8,6 +8,7 @@
 //! | [`calls`] | injects faults into the calls to dependencies, and records them |
 //! | [`command`] | runs the user's commands, and ends them with all their children |
 //! | [`mysql`] | ends port checks so that MySQL does not block their address |
+//! | [`open_files`] | raises the limit of open files, and keeps a reserve for heals |
 //! | [`tree`] | deletes trees of files, without following links or entering mounts |
 //! | [`disks`] | the agent that owns the nodes' data: power loss, stalled syncs, damaged files |
 //! | `conversation` | the line protocol that all agents speak, with its lease |
@@ -36,6 +37,7 @@ pub mod mysql;
 pub mod network;
 #[cfg(feature = "agents")]
 pub mod node_process;
+pub mod open_files;
 pub mod plaintext;
 pub mod process;
 pub mod proxy;

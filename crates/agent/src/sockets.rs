@@ -9,6 +9,8 @@ use rustix::net::{
     AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with,
 };
 
+use crate::open_files::with_reserve;
+
 /// `SOCK_DIAG_BY_FAMILY`, and the types of the messages that end a listing.
 const BY_FAMILY: u16 = 20;
 const ERROR: u16 = 2;
@@ -79,7 +81,8 @@ pub fn closed_connections(low: u16, high: u16) -> io::Result<Vec<Socket>> {
 
 /// The inodes of the sockets that a process holds.
 pub fn held_by(pid: i32) -> impl Iterator<Item = u64> {
-    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
+    let descriptors =
+        with_reserve(|| fs::read_dir(format!("/proc/{pid}/fd"))).into_iter().flatten().flatten();
     descriptors.filter_map(|descriptor| {
         let link = fs::read_link(descriptor.path()).ok()?;
         link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
@@ -124,7 +127,8 @@ fn list(states: u32, filter: &[u8]) -> io::Result<Vec<Socket>> {
 
 fn dump<T>(body: &[u8], parse: impl Fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
     let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
-    let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?;
+    let netlink =
+        with_reserve(|| Ok(socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG))?))?;
     let mut request = ((HEADER + body.len()) as u32).to_ne_bytes().to_vec();
     request.extend(BY_FAMILY.to_ne_bytes().into_iter().chain(DUMP_REQUEST.to_ne_bytes()));
     request.extend([0; 8].iter().chain(body));

@@ -5,6 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::compose_steps::InlineFile;
 use crate::engine::is_anonymous;
 use firedrill_core::condition::Release;
 
@@ -27,9 +28,11 @@ pub(super) struct Original {
     pub image: Value,
     /// Its service in the Compose model.
     pub service: Value,
+    /// The files that Compose has copied into it.
+    pub files: Vec<InlineFile>,
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
@@ -141,6 +144,7 @@ mod tests {
         Original {
             container,
             image,
+            files: vec![],
             service: json!({"user": "app", "environment": {"PORT": "80"}}),
         }
     }

@@ -16,18 +16,13 @@ const OUTPUT_MAX: usize = 2_000;
 pub(super) async fn execute(
     api: &Api,
     container: &str,
-    argv: &[String],
+    options: CreateExecOptions<String>,
     limit: Duration,
 ) -> Result<(), NodeError> {
-    let mut output = vec![];
+    let (mut output, argv) = (vec![], options.cmd.clone().unwrap_or_default());
     let run = async {
-        let (cmd, attach) = (Some(argv.to_vec()), Some(true));
-        let options = CreateExecOptions {
-            cmd,
-            attach_stdout: attach,
-            attach_stderr: attach,
-            ..Default::default()
-        };
+        let options =
+            CreateExecOptions { attach_stdout: Some(true), attach_stderr: Some(true), ..options };
         let id = api.create_exec(container, options).await?.id;
         if let StartExecResults::Attached { output: mut stream, .. } =
             api.start_exec(&id, None).await?
@@ -53,6 +48,6 @@ pub(super) async fn execute(
         Err(_) => None,
     };
     let (command, output) =
-        (firedrill_agent::command::quote(argv), String::from_utf8_lossy(&output));
+        (firedrill_agent::command::quote(&argv), String::from_utf8_lossy(&output));
     Err(NodeError::CommandFailed { command, code, output: output.trim().into() })
 }

@@ -30,6 +30,7 @@ mod client_agent;
 mod components;
 mod compose;
 mod compose_output;
+mod compose_steps;
 mod container_copy;
 mod container_files;
 mod crash;

@@ -1,6 +1,7 @@
 //! Creates the Docker target from a scenario.
 
 mod client_ports;
+mod engine_machine;
 mod moved_ports;
 
 use std::any::Any;
@@ -44,9 +45,8 @@ impl Provider for DockerProvider {
         let scenario::Target::Docker(spec) = &request.scenario.target.value else {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
-        let (file, binary) = (request.file, request.binary);
-        let inspection = block_on(|| inspect(spec, file, binary))??;
-        let scenario = request.scenario;
+        let (scenario, file, binary) = (request.scenario, request.file, request.binary);
+        let inspection = block_on(|| inspect(scenario, spec, file, binary))??;
         if inspection.keeps_data && (scenario.has_disaster() || scenario.has_disk_faults()) {
             let why = "firedrill destroys only data that this run created, and a service can \
              write to a folder of the host";
@@ -98,8 +98,9 @@ fn block_on<T: Send, F: Future<Output = T>>(work: impl FnOnce() -> F + Send) -> 
 }
 
 /// Finds the nodes of a scenario's containers, including those that Compose has yet to create, and warnings for the
-/// user. Only reads from Compose or the engine.
+/// user. Leaves nothing at the engine.
 async fn inspect(
+    scenario: &scenario::Scenario,
     spec: &scenario::Docker,
     file: &Path,
     binary: &Path,
@@ -111,7 +112,9 @@ async fn inspect(
     // These notes may explain why a service with a port is not a node.
     let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
     let mut keeps_data = true;
+    engine_machine::check_architecture(spec.engine.as_deref(), binary).await?;
     if let Some(compose) = &compose {
+        engine_machine::check_backups(spec.engine.as_deref(), binary, (scenario, compose)).await?;
         notes.extend(compose.notes().await?);
         keeps_data = compose.writes_to_host().await?;
     }

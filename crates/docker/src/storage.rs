@@ -33,7 +33,7 @@ use firedrill_target::provider::backups_in;
 use firedrill_target::{Storage, TargetError};
 
 /// The path of `{backups}` in containers.
-const BACKUPS: &str = "/firedrill-backups";
+pub(super) const BACKUPS: &str = "/firedrill-backups";
 
 /// A writable volume of a container.
 struct Volume {

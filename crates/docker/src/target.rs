@@ -368,7 +368,11 @@ impl Target for Docker {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let (api, container) = (&target.context.api, member.container());
-            crate::execute::execute(api, &container, argv, limit).await.map_err(|e| member.error(e))
+            let options =
+                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
+            crate::execute::execute(api, &container, options, limit)
+                .await
+                .map_err(|e| member.error(e))
         };
         Some(execution.boxed())
     }

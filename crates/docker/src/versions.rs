@@ -14,8 +14,10 @@ use bollard::query_parameters::{
 use futures::TryStreamExt;
 use serde_json::{Value, from_value, json};
 
+use crate::compose_steps::{InlineFile, post_start};
 use crate::container_copy::Original;
 use crate::error::{Error, NodeError};
+use crate::execute::execute;
 use crate::member::{Context, Member, NodeState};
 use crate::replacement::Replacement;
 use crate::running::RunningTarget;
@@ -91,13 +93,28 @@ impl RunningTarget {
         let replacement = &mut state.replacement;
         (replacement.version, replacement.is_incomplete, replacement.is_on_trial) =
             (version.clone(), false, true);
-        (replacement.recreated, state.left) = (old.clone(), None);
+        (replacement.recreated, replacement.failed_hook, state.left) = (old.clone(), None, None);
         let holders = self.hold_addresses(member, old).await.map_err(|e| member.error(e))?;
         let started = member.set_life(context, state, Life::Running).await;
         drop(holders);
         // If the engine cannot start the new program, that is a failure of the node.
         state.life = Life::Running;
-        started
+        started?;
+        for hook in state
+            .replacement
+            .original
+            .as_ref()
+            .map(|old| post_start(&old.service))
+            .unwrap_or_default()
+        {
+            let result = execute(&context.api, &new, hook, context.options.ready_timeout).await;
+            // If the new program has ended, its own log has the cause.
+            if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {
+                state.replacement.failed_hook = result.as_ref().err().map(ToString::to_string);
+                return result.map_err(|e| member.error(e));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the ID of the new container.
@@ -124,12 +141,11 @@ impl RunningTarget {
                     .transpose()?;
                 let service = model
                     .zip(member.service.as_ref())
-                    .map(|(model, name)| model["services"][name].clone());
-                Arc::new(Original {
-                    container,
-                    image: json!(image.config),
-                    service: service.unwrap_or_default(),
-                })
+                    .map(|(model, name)| model["services"][name].clone())
+                    .unwrap_or_default();
+                let files =
+                    InlineFile::of(&context.api, model.unwrap_or_default(), &service, &old).await?;
+                Arc::new(Original { container, image: json!(image.config), service, files })
             }
         };
         state.replacement.original = Some(original.clone());
@@ -141,6 +157,9 @@ impl RunningTarget {
         for (network, endpoint) in original.networks().into_iter().skip(1) {
             let request = from_value(json!({"Container": new, "EndpointConfig": endpoint}));
             context.api.connect_network(&network, request.map_err(Error::ContainerCopy)?).await?;
+        }
+        for file in &original.files {
+            file.copy_to(&context.api, &new).await?;
         }
         Ok(new)
     }
@@ -258,6 +277,9 @@ impl RunningTarget {
 
     pub(super) async fn failure(&self, member: &Member) -> Option<String> {
         let (context, mut state) = (&self.context, member.state.lock().await);
+        if let Some(error) = &state.replacement.failed_hook {
+            return Some(format!("its hook `post_start` failed: {error}"));
+        }
         member.refresh(context, &mut state).await.ok()?;
         let is_unhealthy = state.observed.running
             && state.observed.healthy == Some(false)

@@ -15,7 +15,7 @@ use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
 use super::saturation::{MISSED_START, Saturation, without_bursts};
 use super::validity::overload;
-use super::{Code, Finding, Verdict, actions, evidence};
+use super::{Code, Finding, Verdict, actions, evidence, proxy_errors};
 use firedrill_record::history::{Record, Time};
 
 /// Judges a drill by one check.
@@ -71,7 +71,7 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
 }
 
 /// Why bad service may say nothing about the system: no fault was injected, the machine was overloaded, or the check
-/// might not have failed with a faster runner or client.
+/// might not have failed with a faster runner or client, or without the errors of firedrill's proxies.
 fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<Doubt> {
     let whole = &drill.run.record;
     let (runner, clients) = (Saturation::from_record(whole), ClientDelays::from_record(whole));
@@ -88,7 +88,9 @@ fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<
         } else if helps(with_fast_clients()) {
             (Code::RunnerBusy, text::CLIENT_SLOW)
         } else {
-            return None;
+            let errors = drill.run.calls.proxy_errors();
+            let is_explained = helps(proxy_errors::best_case(&errors, drill.record));
+            return is_explained.then(|| (Code::RunnerBusy, text::proxy_failed(&errors)));
         };
     Some((code, reason.into()))
 }

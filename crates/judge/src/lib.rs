@@ -60,6 +60,7 @@ mod node_deaths;
 pub mod not_tested;
 mod probe;
 pub mod protection;
+mod proxy_errors;
 mod recovery;
 mod redundancy;
 #[cfg(test)]

@@ -217,6 +217,7 @@ objects! {
     }
     NodeInfo {
         kernel_version: String,
+        architecture: Option<String>,
     }
     /// Has all fields of the API, because a patch writes back all taints of a Kubernetes node.
     #[derive(Eq)]

@@ -138,15 +138,18 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
         return Err(refused.diagnose(scenario));
     }
     let upcoming = plan.upcoming();
-    let on_old_kernels = match upcoming.values().any(is_networked) {
-        true => runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_old_kernels()),
-        false => BTreeSet::new(),
+    let has_agent =
+        |c: &Condition| is_networked(c) || crate::needs_process_agent(c) || crate::prefers_agent(c);
+    let [on_old_kernels, on_other_architectures] = match upcoming.values().any(has_agent) {
+        true => runtime().map_err(|r| r.diagnose(scenario))?.block_on(survey.on_unusual_machines()),
+        false => Default::default(),
     };
     let needs_test = |node: &NodeId, condition: &Condition| {
         is_shaped(condition) || is_networked(condition) && on_old_kernels.contains(node)
     };
     let shaped = upcoming.into_iter().filter(|(node, condition)| needs_test(node, condition));
-    let shaped: BTreeSet<NodeId> = shaped.map(|(node, _)| node).collect();
+    let shaped: BTreeSet<NodeId> =
+        shaped.map(|(node, _)| node).chain(on_other_architectures).collect();
     if shaped.is_empty() {
         return Ok(());
     }

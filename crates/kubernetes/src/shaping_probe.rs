@@ -34,6 +34,9 @@ const JOB_TTL_SECS: u64 = 60;
 /// The name of the test's container, and the file for its answer, which the cluster includes in the pod's status.
 const CONTAINER: &str = "agent";
 const RESULT_FILE: &str = "/dev/termination-log";
+/// What the kernel, containerd and CRI-O say of an image for another architecture.
+const WRONG_ARCHITECTURE: [&str; 3] =
+    ["exec format error", "no match for platform", "for architecture"];
 
 /// Tests how an agent can shape traffic on this Kubernetes node, in a pod with this sandbox.
 pub(super) async fn shaping(
@@ -71,6 +74,7 @@ fn job(name: &str, machine: &str, sandbox: &Sandbox, image: &AgentImage) -> serd
     let mut container = spec.container(CONTAINER.to_string());
     container["command"] = json!(["/firedrill", "agent-shaping", RESULT_FILE]);
     container["resources"] = PodResources::for_drill(&[], &[]).small().json();
+    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     for input in ["stdin", "stdinOnce"] {
         container[input] = json!(false);
     }
@@ -135,6 +139,11 @@ fn read_result(pod: &Pod) -> Option<Result<Shaping, ShapingError>> {
         status.container_statuses.iter().flatten().find(|status| status.name == CONTAINER);
     let state = container.and_then(|container| container.state.as_ref());
     let status_reason = || StatusReason::from_state(state?);
+    let message =
+        status_reason().map(|reason| reason.to_string().to_lowercase()).unwrap_or_default();
+    if WRONG_ARCHITECTURE.iter().any(|text| message.contains(text)) {
+        return Some(Err(ShapingError::Architecture));
+    }
     if let Some(ended) = state.and_then(|state| state.terminated.as_ref()) {
         let result = ended.message.as_deref().and_then(|result| serde_json::from_str(result).ok());
         return result.map(Ok).or_else(|| Some(Err(ShapingError::Exited(status_reason()?))));
@@ -182,6 +191,9 @@ mod tests {
         );
         let Some(Err(ShapingError::NoImage(reason))) = waiting else { panic!("{waiting:?}") };
         assert_eq!(reason.to_string(), "waits: ErrImagePull: not found");
+        let ended = json!({"exitCode": 255, "message": "exec /firedrill: exec format error"});
+        let ended = result_for_state(json!({"terminated": ended}));
+        assert!(matches!(ended, Some(Err(ShapingError::Architecture))), "{ended:?}");
         let full = result_for_status(json!({"phase": "Failed", "message": "too many pods"}));
         assert_eq!(full.unwrap().unwrap_err().to_string(), "too many pods");
     }

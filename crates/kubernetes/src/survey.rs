@@ -349,14 +349,15 @@ impl Survey {
         Some(refused.to_string())
     }
 
-    /// The nodes on Kubernetes nodes whose kernels may not support all network faults. Empty without permission to list
-    /// the Kubernetes nodes.
-    pub async fn on_old_kernels(&self) -> BTreeSet<NodeId> {
-        let Ok(cluster) = cluster::connect(&self.which).await else { return BTreeSet::new() };
+    /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another architecture
+    /// than firedrill's. Empty without permission to list the Kubernetes nodes.
+    pub async fn on_unusual_machines(&self) -> [BTreeSet<NodeId>; 2] {
+        let Ok(cluster) = cluster::connect(&self.which).await else { return Default::default() };
         let machines = cluster.machines().list(&ListParams::default()).await;
-        let old = old_machines(machines.map(|listed| listed.items).unwrap_or_default());
-        let found = self.found.iter().filter(|found| old.contains(&found.state.machine));
-        found.map(|found| found.node.clone()).collect()
+        unusual_machines(&machines.map(|listed| listed.items).unwrap_or_default()).map(|names| {
+            let found = self.found.iter().filter(|found| names.contains(&found.state.machine));
+            found.map(|found| found.node.clone()).collect()
+        })
     }
 
     /// Finds out how an agent can shape the traffic of each node, with a short-lived pod on the node's Kubernetes node.
@@ -381,6 +382,10 @@ impl Survey {
                     let (machine, image) = (machine.into(), image.name.clone());
                     return Err(SetupError::AgentImageMissing { machine, image, reason });
                 }
+                Err(ShapingError::Architecture) => {
+                    let (machine, image) = (machine.into(), image.name.clone());
+                    return Err(SetupError::AgentArchitecture { machine, image });
+                }
                 Err(e) => Err(e.to_string()),
                 Ok(shaping) => Ok(shaping),
             };
@@ -394,13 +399,19 @@ impl Survey {
     }
 }
 
-/// The names of the Kubernetes nodes whose kernels may not support all network faults.
-fn old_machines(machines: Vec<Node>) -> BTreeSet<String> {
-    let is_old = |machine: &Node| {
-        let info = machine.status.as_ref().and_then(|status| status.node_info.as_ref());
-        info.is_some_and(|info| is_old_kernel(&info.kernel_version))
-    };
-    machines.into_iter().filter(is_old).filter_map(|machine| machine.metadata.name).collect()
+/// The names of the Kubernetes nodes with an old kernel, and of those with another architecture.
+fn unusual_machines(machines: &[Node]) -> [BTreeSet<String>; 2] {
+    let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    let [mut old, mut foreign] = <[BTreeSet<String>; 2]>::default();
+    for Node { metadata, status, .. } in machines {
+        let Some(info) = status.as_ref().and_then(|status| status.node_info.as_ref()) else {
+            continue;
+        };
+        let is_foreign = info.architecture.as_ref().is_some_and(|found| found != own);
+        old.extend(metadata.name.clone().filter(|_| is_old_kernel(&info.kernel_version)));
+        foreign.extend(metadata.name.clone().filter(|_| is_foreign));
+    }
+    [old, foreign]
 }
 
 /// A plan's message about the container that faults affect, if pods have several.
@@ -462,9 +473,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn machines_with_old_kernels_are_found() {
+    fn unusual_machines_are_found() {
         let machine = |name: &str, kernel: &str| {
-            let status = json!({"nodeInfo": {"kernelVersion": kernel, "osImage": "Linux"}});
+            let status = json!({"nodeInfo": {"kernelVersion": kernel, "architecture": (name == "n2").then_some("s390x")}});
             serde_json::from_value(json!({"metadata": {"name": name}, "status": status})).unwrap()
         };
         let silent = serde_json::from_value(json!({"metadata": {"name": "n0"}})).unwrap();
@@ -474,6 +485,6 @@ mod tests {
             machine("n2", "6.1.0-50-amd64"),
             machine("n3", "5.15.0-1078-azure"),
         ];
-        assert_eq!(old_machines(machines), ["n1", "n3"].map(String::from).into());
+        assert_eq!(unusual_machines(&machines).map(Vec::from_iter), [vec!["n1", "n3"], vec!["n2"]]);
     }
 }

@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use super::{Group, Options};
 use crate::error::Error;
-use firedrill_agent::proxy::{Front, Fronts, Listening};
+use firedrill_agent::proxy::{Front, Fronts, Listener};
 use firedrill_record::inventory::NodeId;
 
 /// The maximum number of nodes.
@@ -72,7 +72,7 @@ fn draw(options: &Options) -> Addresses {
 }
 
 /// Binds every proxy address, and tests whether every node address is free.
-fn bind_all(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listening>, Error> {
+fn bind_all(addresses: &Addresses, fronts: &Fronts) -> Result<Vec<Listener>, Error> {
     let mut listening = Vec::new();
     for (node, ports) in addresses {
         for port in ports.values() {
@@ -95,12 +95,13 @@ mod tests {
 
     use super::*;
     use firedrill_agent::process::Roster;
-    use firedrill_agent::proxy::{Dialers, Switchboard};
+    use firedrill_agent::proxy::Switchboard;
 
     fn options() -> Options {
         Options {
             drives: Default::default(),
             hosts: Default::default(),
+            calls: Default::default(),
             run: "none".into(),
             folder: "/nowhere".into(),
             data: "/nowhere".into(),
@@ -122,8 +123,7 @@ mod tests {
     #[tokio::test]
     async fn occupied_address_is_refused_and_the_others_are_released() {
         let board = Arc::new(Switchboard::new(&["n1".into(), "n2".into()]));
-        let dialers = Arc::new(Dialers::new(Arc::new(Roster::new("none", &[]))));
-        let fronts = Fronts::new(board, dialers);
+        let fronts = Fronts::new(board, Arc::new(Roster::new("none", &[]))).unwrap();
         let addresses = draw(&options());
         let Port { listen, peer, client } = addresses["n2"]["peer"];
         for taken in [listen, peer, client] {

@@ -31,8 +31,8 @@ pub(crate) enum Error {
     UnresolvedSecret(String),
     #[error("the nodes are already started")]
     AlreadyStarted,
-    #[error("cannot start the thread that starts nodes: {0}")]
-    Spawner(io::Error),
+    #[error("cannot start a thread: {0}")]
+    Thread(io::Error),
     #[error(
         "found no free loopback addresses after {attempts} attempts: {last}; check that \
          127.0.0.0/8 is available, and that the limit of open files is high enough (`ulimit -n`)"
@@ -58,8 +58,6 @@ impl From<Error> for TargetError {
 pub(crate) enum NodeError {
     #[error("cannot create its folder {}: {source}", path.display())]
     Folder { path: PathBuf, source: io::Error },
-    #[error("no ready port is defined")]
-    NoReadyPort,
     #[error(
         "cannot find `{0}`, the program of its new version; paths are relative to the current \
          folder"
@@ -90,7 +88,7 @@ pub(crate) enum NotReady {
     InBackground(ProcessExit),
     #[error(
         "is running, but did not accept a connection on its port `{port}` ({address}) within \
-         {timeout:?}; configure it to listen on {{listen.{port}}}{}",
+         {timeout:?}; configure it to listen on {{listen.{port}}}, or write `ports: []` if it has none{}",
         firedrill_core::wait::advice(.timeout)
     )]
     Timeout { port: String, address: SocketAddr, timeout: Duration },

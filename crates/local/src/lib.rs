@@ -35,8 +35,8 @@ use tokio_util::sync::CancellationToken;
 use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
-use firedrill_agent::proxy::{Dialers, Fronts, Meter, Survey, Switchboard};
-use firedrill_core::condition::{Condition, Drive, Life, Link, Links, Peer, Replaced};
+use firedrill_agent::proxy::{Fronts, Listeners, Meter, Survey, Switchboard};
+use firedrill_core::condition::{Calls, Condition, Drive, Life, Link, Links, Peer, Replaced};
 use firedrill_core::secret::files;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
@@ -67,6 +67,8 @@ pub struct Options {
     pub drives: BTreeMap<NodeId, Drive>,
     /// The host and the port of each dependency that is no node.
     pub hosts: BTreeMap<String, (String, u16)>,
+    /// The dependencies whose calls pass a proxy from the start, so that no connection must be reset later.
+    pub calls: BTreeMap<NodeId, Calls>,
 }
 
 /// Nodes that run the same program.
@@ -84,7 +86,7 @@ pub struct Group {
     pub ports: Vec<String>,
     /// The text for each node, including the node itself, in `{peers}`. The texts are joined with commas.
     pub peers: Template,
-    /// The name of the port that accepts connections once the node is ready.
+    /// The name of the port that accepts connections once the node is ready, if it has ports.
     pub ready_port: String,
     /// How long a node may take to become ready.
     pub ready_timeout: Duration,
@@ -117,7 +119,6 @@ struct RunningTarget {
     /// The fronts of the dependencies that are no nodes.
     hosts: BTreeMap<String, SocketAddr>,
     switchboard: Arc<Switchboard>,
-    dialers: Arc<Dialers>,
     fronts: Fronts,
     survey: Arc<Mutex<Survey>>,
     nodes: BTreeMap<NodeId, LocalNode>,
@@ -155,6 +156,9 @@ impl Local {
                 }
             }
         }
+        for (node, calls) in &self.options.calls {
+            target.set_calls(node, calls, &self.options);
+        }
         self.handle.begin(target.clone());
         // Start all nodes concurrently, because some become ready only after others.
         let starts = target.nodes.values().map(|node| node.set_life(Life::Running, true));
@@ -172,11 +176,10 @@ impl Local {
     fn allocate(&self) -> Result<RunningTarget, TargetError> {
         let options = &self.options;
         let ids: Vec<NodeId> = options.nodes().map(|(id, ..)| id.clone()).collect();
-        let spawner = Spawner::start().map_err(Error::Spawner)?;
+        let spawner = Spawner::start().map_err(Error::Thread)?;
         let roster = Arc::new(Roster::new(&options.run, &ids));
         let switchboard = Arc::new(Switchboard::new(&ids));
-        let dialers = Arc::new(Dialers::new(roster.clone()));
-        let fronts = Fronts::new(switchboard.clone(), dialers.clone());
+        let fronts = Fronts::new(switchboard.clone(), roster.clone()).map_err(Error::Thread)?;
         let addresses = address::allocate(options, &fronts)?;
         let (ending, meter) = (CancellationToken::new(), &switchboard.meter);
         let ports = addresses.values().flat_map(BTreeMap::values);
@@ -191,7 +194,14 @@ impl Local {
             .collect();
         let survey = Survey::new(meter.clone(), roster.clone(), ids.into_iter().collect(), proxies);
         let node = |id, group| {
-            self.node(id, group, (&addresses, &hosts), &spawner, (&roster, meter), &ending)
+            self.node(
+                id,
+                group,
+                (&addresses, &hosts),
+                &spawner,
+                (&roster, meter, fronts.listeners()),
+                &ending,
+            )
         };
         let nodes = options.nodes().map(|(id, _, group)| Ok((id.clone(), node(id, group)?)));
         let nodes = nodes.collect::<Result<BTreeMap<_, _>, TargetError>>()?;
@@ -199,7 +209,6 @@ impl Local {
             addresses,
             hosts,
             switchboard,
-            dialers,
             fronts,
             survey: Arc::new(survey.into()),
             nodes,
@@ -218,7 +227,7 @@ impl Local {
         group: &Group,
         (addresses, hosts): (&Addresses, &BTreeMap<String, SocketAddr>),
         spawner: &Spawner,
-        (roster, meter): (&Arc<Roster>, &Arc<Meter>),
+        (roster, meter, listeners): (&Arc<Roster>, &Arc<Meter>, &Arc<Listeners>),
         ending: &CancellationToken,
     ) -> Result<LocalNode, TargetError> {
         let options = &self.options;
@@ -245,13 +254,13 @@ impl Local {
                 env: env.collect::<Result<_, TargetError>>()?,
                 log: logs.join(format!("{id}.log")),
             },
-            ready: ready.ok_or_else(|| failed(NodeError::NoReadyPort))?.listen,
-            ready_port: group.ready_port.clone(),
+            ready: ready.map(|port| (group.ready_port.clone(), port.listen)),
             ready_timeout: group.ready_timeout,
             stop_timeout: group.stop_timeout,
             spawner: spawner.clone(),
             roster: roster.clone(),
             meter: meter.clone(),
+            listeners: listeners.clone(),
             notices: self.handle.notices.clone(),
             ending: ending.clone(),
             state: Default::default(),
@@ -469,7 +478,7 @@ fn check_group(group: &Group) -> Result<(), Error> {
         Err(Error::InvalidPorts { limit: PORTS_MAX })
     } else if group.command.is_empty() {
         Err(Error::EmptyCommand)
-    } else if !ports.contains(&group.ready_port) {
+    } else if !ports.is_empty() && !ports.contains(&group.ready_port) {
         Err(Error::UnknownReadyPort { port: group.ready_port.clone(), ports: group.ports.clone() })
     } else {
         Ok(())

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::{IN_BACKGROUND, NodeError, NotReady};
 use firedrill_agent::AgentError;
 use firedrill_agent::process::{self, Launch, Member, Process, Roster, Spawner};
-use firedrill_agent::proxy::Meter;
+use firedrill_agent::proxy::{Listeners, Meter, Phase};
 use firedrill_core::condition::{Life, Version};
 use firedrill_core::runtime;
 use firedrill_core::wait;
@@ -33,21 +33,22 @@ const LOG_LINES: usize = 8;
 const REAP_LIMIT: Duration = Duration::from_secs(5);
 /// The timeout for a node with a fault on its links or its disk, which may prevent it from becoming ready.
 const READY_WITH_FAULTS: Duration = Duration::from_secs(1);
+/// How long a node without a port must run until it is ready, so that a wrong command is reported with its log.
+const READY_WITHOUT_PORT: Duration = Duration::from_millis(250);
 
 /// One node of the run.
 #[derive(Debug)]
 pub(super) struct LocalNode {
     /// How its original version starts.
     pub launch: Launch,
-    /// The address that accepts connections when the node is ready.
-    pub ready: SocketAddr,
-    /// The name of that port.
-    pub ready_port: String,
+    /// The name and the address of the port that accepts connections when the node is ready. `None`: it has no port.
+    pub ready: Option<(String, SocketAddr)>,
     pub ready_timeout: Duration,
     pub stop_timeout: Duration,
     pub spawner: Spawner,
     pub roster: Arc<Roster>,
     pub meter: Arc<Meter>,
+    pub listeners: Arc<Listeners>,
     pub notices: mpsc::UnboundedSender<Notice>,
     /// Cancelled when the run ends. After that, no process is started or waited for.
     pub ending: CancellationToken,
@@ -177,7 +178,8 @@ impl LocalNode {
         state.log_from = fs::metadata(&self.launch.log).map_or(0, |m| m.len());
         let process =
             self.spawner.launch(self.launch_of(state).clone()).await.map_err(|e| self.failed(e))?;
-        self.roster.add(process.pid, process.started, &self.launch.node);
+        self.roster.add(process.pid, &self.launch.node);
+        self.listeners.set_phase(&self.launch.node, Phase::Starting);
         self.notice(NodeEventKind::Started);
         self.watch(process.clone(), state.is_exit_expected.clone());
         state.process = Some(process);
@@ -187,13 +189,14 @@ impl LocalNode {
     /// Reports the end of the process when it happens.
     fn watch(&self, mut process: Process, is_exit_expected: Arc<AtomicBool>) {
         let (notices, node) = (self.notices.clone(), self.launch.node.clone());
-        let roster = self.roster.clone();
+        let (roster, listeners) = (self.roster.clone(), self.listeners.clone());
         runtime::spawn(async move {
             let exit = process.wait().await;
+            listeners.update(&node);
             let cause = exit.to_string();
             let (kind, exit) = match is_exit_expected.load(Ordering::Acquire) {
                 true => (NodeEventKind::Ended(cause), None),
-                false if is_in_background(&roster, &node, &exit) => {
+                false if is_in_background(&roster, &node, &exit).await => {
                     (NodeEventKind::Died(format!("{cause}: {IN_BACKGROUND}")), None)
                 }
                 false => (NodeEventKind::Died(cause), code_or_signal(&exit)),
@@ -204,8 +207,11 @@ impl LocalNode {
     }
 
     async fn await_ready(&self, state: &mut State, can_start: bool) -> Result<(), TargetError> {
-        let subject =
-            format!("port `{}` of node {} at {}", self.ready_port, self.launch.node, self.ready);
+        let node = &self.launch.node;
+        let subject = match &self.ready {
+            Some((port, address)) => format!("port `{port}` of node {node} at {address}"),
+            None => format!("node {node}"),
+        };
         wait::announce(subject, self.poll_ready(state, can_start)).await
     }
 
@@ -217,23 +223,29 @@ impl LocalNode {
         loop {
             self.check_not_ending()?;
             if let Some(exit) = state.process.as_ref().and_then(Process::ended) {
-                return Err(match is_in_background(&self.roster, &self.launch.node, &exit) {
+                return Err(match is_in_background(&self.roster, &self.launch.node, &exit).await {
                     true => self.not_ready(state, NotReady::InBackground(exit)),
                     false => self.not_ready(state, NotReady::Exited(exit)),
                 });
             }
             let left = limit.saturating_sub(started_at.elapsed());
-            let attempt = timeout(left, self.meter.connect(self.ready)).await;
-            if attempt.is_ok_and(|result| result.map_err(wait::report).is_ok()) {
+            let is_ready = match &self.ready {
+                Some((_, address)) => {
+                    let attempt = timeout(left, self.meter.probe(*address)).await;
+                    attempt.is_ok_and(|result| result.map_err(wait::report).is_ok())
+                }
+                None => started_at.elapsed() >= READY_WITHOUT_PORT.min(limit),
+            };
+            if is_ready {
                 state.ready = true;
+                self.listeners.set_phase(&self.launch.node, Phase::Running);
                 self.notice(NodeEventKind::Ready);
                 return Ok(());
             }
             if left.is_zero() && !can_start {
                 return Ok(()); // the proof measures whether it is ready
             }
-            if left.is_zero() {
-                let (port, address) = (self.ready_port.clone(), self.ready);
+            if let Some((port, address)) = self.ready.clone().filter(|_| left.is_zero()) {
                 return Err(
                     self.not_ready(state, NotReady::Timeout { port, address, timeout: limit })
                 );
@@ -246,14 +258,19 @@ impl LocalNode {
     async fn terminate(&self, state: &mut State, life: Life) -> Result<(), TargetError> {
         state.is_exit_expected.store(true, Ordering::Release);
         let (roster, node, root) = (&self.roster, &self.launch.node, state.root());
-        state.ended = roster.members_of(node);
+        state.ended = roster.with_members_of(node, |all| all).await;
         match life {
             Life::Evicted | Life::Stopped => {
+                self.listeners.set_phase(node, Phase::Stopping);
                 process::stop(roster, node, root, self.stop_timeout).await
             }
-            _ => process::kill(roster, node, root).await,
+            _ => {
+                self.listeners.set_phase(node, Phase::Killing);
+                process::kill(roster, node, root).await
+            }
         }
         .map_err(|e| self.failed(e))?;
+        self.listeners.set_phase(node, Phase::Down);
         // Also wait until the process is reaped. Only then is its exit status known and its PID free.
         match state.process.as_mut() {
             Some(process) => timeout(REAP_LIMIT, process.wait())
@@ -296,16 +313,19 @@ fn code_or_signal(exit: &process::ProcessExit) -> Option<Exit> {
 }
 
 /// Whether a process that ended left children behind, as a daemon does.
-fn is_in_background(roster: &Roster, node: &NodeId, exit: &process::ProcessExit) -> bool {
-    exit.is_success() && !roster.members_of(node).is_empty()
+async fn is_in_background(
+    roster: &Arc<Roster>,
+    node: &NodeId,
+    exit: &process::ProcessExit,
+) -> bool {
+    exit.is_success() && roster.with_members_of(node, |all| !all.is_empty()).await
 }
 
 /// Waits until the parents of these processes have reaped them. Until then their PIDs are in use, and a server that
 /// finds its old PID in a lock file (PostgreSQL's postmaster.pid) assumes that it is already running.
 async fn await_reaped(ended: &[Member]) {
     let until = Instant::now() + REAP_LIMIT;
-    let exists = |m: &Member| process::stat(m.pid).is_some_and(|stat| stat.started == m.started);
-    while ended.iter().any(exists) && Instant::now() < until {
+    while ended.iter().any(Member::exists) && Instant::now() < until {
         sleep(Duration::from_millis(10)).await;
     }
 }
@@ -314,7 +334,7 @@ async fn await_reaped(ended: &[Member]) {
 fn log_end(log: &Path, from: u64) -> String {
     const BYTES_MAX: u64 = 4096;
     let mut bytes = Vec::new();
-    if let Ok(mut file) = fs::File::open(log) {
+    if let Ok(mut file) = firedrill_agent::open_files::with_reserve(|| fs::File::open(log)) {
         let length = file.metadata().map_or(0, |m| m.len());
         let start = from.max(length.saturating_sub(BYTES_MAX));
         // A log that cannot be read is shown as empty.

@@ -1,20 +1,14 @@
 //! Measures one link in both directions. The probe uses the same proxy, buffers and live link state as the nodes' own
-//! traffic. It holds both ends of a connection: one end claims to come from the peer, and the proxy connects the
-//! other end to the probe instead of the node.
-//!
-//! The proxy does not delay a probe's new connection as it does for others, so a one-way cut can be measured in each
-//! direction.
+//! traffic. It holds both ends of a connection, so it needs no node, and can measure a one-way cut in each direction.
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout};
 
-use firedrill_agent::proxy::{Claim, Dialers};
+use firedrill_agent::proxy::Fronts;
 use firedrill_core::condition::finding::Finding;
 use firedrill_core::condition::{Delivery, Link, Peer};
 use firedrill_record::quantity::Bandwidth;
@@ -23,8 +17,6 @@ use firedrill_record::quantity::Bandwidth;
 const SILENCE: Duration = Duration::from_millis(60);
 /// How much later than requested a byte may arrive, because the machine may be busy.
 const TOLERANCE: Duration = Duration::from_millis(1_000);
-/// How long the probe's connection may take. It proves nothing, and a reconnect storm after a heal can delay it.
-const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// The duration of a bandwidth measurement.
 const BURST: Duration = Duration::from_millis(150);
 
@@ -42,40 +34,20 @@ impl LinkRequest {
     }
 }
 
-/// Measures the link to the node behind `front`, and the link back.
+/// Measures a link, and the link back.
 pub(super) async fn measure(
-    dialers: &Arc<Dialers>,
-    front: SocketAddr,
+    fronts: &Fronts,
     forward: &LinkRequest,
     reverse: &LinkRequest,
 ) -> Vec<Finding> {
-    let broken =
-        |e: std::io::Error| vec![forward.finding(false, format!("cannot be measured: {e}"))];
-    let resets = [forward, reverse].iter().any(|a| a.link.delivery == Delivery::Reset);
-    let (dialing, listener) = match ends(dialers, forward).await {
-        Ok(ends) => ends,
-        Err(e) => return broken(e),
-    };
-    let Dialing { socket, claimed: _claimed } = dialing;
     let started_at = Instant::now();
-    let near = match timeout(CONNECT_LIMIT, socket.connect(front)).await {
-        Ok(Ok(near)) => near,
-        Ok(Err(e)) if resets => return vec![reset_finding(forward, reverse, &e, started_at)],
-        Ok(Err(e)) => return broken(e),
-        Err(_) => {
-            return vec![forward.finding(false, format!("no connection within {CONNECT_LIMIT:?}"))];
-        }
+    let [near, far] = match fronts.probe(&forward.from, &forward.to) {
+        Ok(ends) => ends,
+        Err(e) => return vec![forward.finding(false, format!("cannot be measured: {e}"))],
     };
-    if resets {
+    if [forward, reverse].iter().any(|request| request.link.delivery == Delivery::Reset) {
         return vec![await_reset(near, forward, reverse, started_at).await];
     }
-    let far = match timeout(CONNECT_LIMIT, listener.accept()).await {
-        Ok(Ok((far, _))) => far,
-        Ok(Err(e)) => return broken(e),
-        Err(_) => {
-            return vec![forward.finding(false, format!("no connection within {CONNECT_LIMIT:?}"))];
-        }
-    };
     for end in [&near, &far] {
         // Avoid lingering sockets after the close. An error here does not matter.
         let _ = (end.set_nodelay(true), end.set_zero_linger());
@@ -84,23 +56,6 @@ pub(super) async fn measure(
     let (a, b) =
         tokio::join!(one_way(forward, near_out, far_in), one_way(reverse, far_out, near_in));
     vec![a, b]
-}
-
-struct Dialing {
-    socket: TcpSocket,
-    claimed: firedrill_agent::proxy::Claimed,
-}
-
-async fn ends(
-    dialers: &Arc<Dialers>,
-    forward: &LinkRequest,
-) -> std::io::Result<(Dialing, TcpListener)> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
-    let socket = TcpSocket::new_v4()?;
-    socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
-    let claim = Claim { peer: forward.from.clone(), backend: listener.local_addr()? };
-    let claimed = dialers.claim(socket.local_addr()?, claim);
-    Ok((Dialing { socket, claimed }, listener))
 }
 
 async fn await_reset(

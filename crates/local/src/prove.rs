@@ -5,7 +5,7 @@
 //! measures one healthy link, to show that the measurement itself works.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -29,6 +29,9 @@ impl RunningTarget {
     /// Sets the links in a node's condition. The next proof also measures the previous ones.
     pub(super) fn set_links(&self, id: &NodeId, links: &Links) {
         let previous = self.switchboard.set(id, links);
+        if previous != *links {
+            self.fronts.listeners().update_all();
+        }
         self.replaced().entry(id.clone()).or_default().record(&previous, links);
     }
 
@@ -67,40 +70,43 @@ impl RunningTarget {
             self.peers().filter(|p| *p != this).map(|p| (request(&p, &this), request(&this, &p)));
         let (mut idle, mut due): (Vec<_>, Vec<_>) = pairs.partition(is_unchanged);
         due.extend(idle.pop().filter(|_| control));
-        let measured = due.iter().filter_map(|(forward, reverse)| {
-            let front = self.front(id, &forward.from)?;
-            Some(async move { probe::measure(&self.dialers, front, forward, reverse).await })
-        });
+        let measured =
+            due.iter().map(|(forward, reverse)| probe::measure(&self.fronts, forward, reverse));
         let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
         if findings.iter().all(|f| f.is_confirmed) {
             self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
         }
         findings
     }
-
-    /// Returns the proxy address at which `peer` connects to the node.
-    fn front(&self, id: &NodeId, peer: &Peer) -> Option<SocketAddr> {
-        let port = self.addresses.get(id)?.values().next()?;
-        Some(if *peer == Peer::Clients { port.client } else { port.peer })
-    }
 }
 
 async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Finding> {
     // Use a copy, so that a measurement does not delay the next change.
     let state = node.state.lock().await.clone();
-    let members = node.roster.members_of(&node.launch.node);
-    match state.life {
-        None => vec![refuted("it was never started".into())],
-        Some(Life::Running) => {
-            let (port, is_open) = port_open(node, can_start).await;
-            let process = [alive(&state, &members, is_open), port];
-            process.into_iter().chain(super::versions::prove(&state)).collect()
+    let (port, is_open) = match (state.life, &node.ready) {
+        (None | Some(Life::Paused), _) | (_, None) => (None, false),
+        (Some(Life::Running), Some(port)) => {
+            let (finding, is_open) = port_open(node, port, can_start).await;
+            (Some(finding), is_open)
         }
-        Some(Life::Paused) => vec![alive(&state, &members, false), paused(&members)],
-        Some(Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed) => {
-            vec![gone(&members), port_closed(node).await]
-        }
-    }
+        (_, Some((_, address))) => (Some(port_closed(node, *address).await), false),
+    };
+    let read = move |members: Vec<Member>| -> io::Result<Vec<Finding>> {
+        Ok(match state.life {
+            None => vec![refuted("it was never started".into())],
+            Some(Life::Running) => {
+                let process = [alive(&state, &members, is_open)?];
+                process.into_iter().chain(port).chain(super::versions::prove(&state)).collect()
+            }
+            Some(Life::Paused) => vec![alive(&state, &members, false)?, paused(&members)?],
+            Some(Life::Crashed | Life::Evicted | Life::Stopped | Life::Killed) => {
+                [gone(&members)].into_iter().chain(port).collect()
+            }
+        })
+    };
+    let findings = node.roster.with_members_of(&node.launch.node, read).await;
+    findings
+        .unwrap_or_else(|e| vec![refuted(format!("cannot read the state of its processes: {e}"))])
 }
 
 fn pids(members: &[Member]) -> String {
@@ -110,11 +116,11 @@ fn pids(members: &[Member]) -> String {
 
 /// `is_open`: the node's port accepts connections. If its own process has ended, a user's command may have started
 /// another one.
-fn alive(state: &State, members: &[Member], is_open: bool) -> Finding {
-    let Some(process) = &state.process else { return refuted("it has no process".into()) };
+fn alive(state: &State, members: &[Member], is_open: bool) -> io::Result<Finding> {
+    let Some(process) = &state.process else { return Ok(refuted("it has no process".into())) };
     let pid = process.pid.as_raw_nonzero();
-    let stopped = stopped_threads(process.pid).0;
-    match process.ended() {
+    let stopped = stopped_threads(process.pid)?.0;
+    Ok(match process.ended() {
         Some(exit) if is_open => {
             confirmed(format!("process {pid} ended ({exit}), and another one runs"))
         }
@@ -126,15 +132,16 @@ fn alive(state: &State, members: &[Member], is_open: bool) -> Finding {
             refuted(format!("process {pid} is alive, but {stopped} of its threads are stopped"))
         }
         None => confirmed(format!("process {pid} is alive")),
-    }
+    })
 }
 
-fn paused(members: &[Member]) -> Finding {
-    let threads = members.iter().map(|m| stopped_threads(m.pid));
-    let (stopped, all) = threads.fold((0, 0), |(s, a), (stopped, all)| (s + stopped, a + all));
+fn paused(members: &[Member]) -> io::Result<Finding> {
+    let threads = members.iter().map(|m| stopped_threads(m.pid)).collect::<io::Result<Vec<_>>>()?;
+    let (stopped, all) =
+        threads.iter().fold((0, 0), |(s, a), (stopped, all)| (s + stopped, a + all));
     let text =
         format!("{stopped} of {all} threads in {} processes are stopped (state T)", members.len());
-    Finding { text, is_confirmed: stopped == all && all > 0 }
+    Ok(Finding { text, is_confirmed: stopped == all && all > 0 })
 }
 
 fn gone(members: &[Member]) -> Finding {
@@ -145,34 +152,37 @@ fn gone(members: &[Member]) -> Finding {
 }
 
 /// Also returns whether the port accepts connections.
-async fn port_open(node: &LocalNode, can_start: bool) -> (Finding, bool) {
+async fn port_open(
+    node: &LocalNode,
+    (name, address): &(String, SocketAddr),
+    can_start: bool,
+) -> (Finding, bool) {
     let started_at = Instant::now();
-    let answer = timeout(CONNECT, node.meter.connect(node.ready)).await;
-    let (took, is_open) = (ms(started_at.elapsed()), matches!(answer, Ok(Ok(_))));
+    let answer = timeout(CONNECT, node.meter.probe(*address)).await;
+    let (took, is_open) = (ms(started_at.elapsed()), !matches!(answer, Ok(Err(_))));
     let finding = match answer {
         Ok(Ok(_)) => confirmed(format!("connection accepted after {took}")),
         Ok(Err(e)) if !can_start => {
             confirmed(format!("{e}: not ready, because it has other faults"))
         }
-        Ok(Err(e)) => refuted(format!("port `{}` at {}: {e}", node.ready_port, node.ready)),
-        Err(_) => refuted(format!("port `{}` at {}: no answer", node.ready_port, node.ready)),
+        Ok(Err(e)) => refuted(format!("port `{name}` at {address}: {e}")),
+        // Without a listener, the kernel would have refused. The checks judge whether the node serves.
+        Err(_) => confirmed(format!("port `{name}` listens, and its backlog is full")),
     };
     (finding, is_open)
 }
 
-async fn port_closed(node: &LocalNode) -> Finding {
+async fn port_closed(node: &LocalNode, address: SocketAddr) -> Finding {
     let started_at = Instant::now();
-    let answer = timeout(CONNECT, node.meter.connect(node.ready)).await;
+    let answer = timeout(CONNECT, node.meter.probe(address)).await;
     let took = ms(started_at.elapsed());
     match answer {
         Ok(Err(e)) if e.kind() == ErrorKind::ConnectionRefused => {
             confirmed(format!("connection refused after {took}"))
         }
-        Ok(Err(e)) => refuted(format!("connection to {} failed unexpectedly: {e}", node.ready)),
-        Ok(Ok(_)) => {
-            refuted(format!("{} still accepts connections, expected a refusal", node.ready))
-        }
-        Err(_) => refuted(format!("connection to {} timed out, expected a refusal", node.ready)),
+        Ok(Err(e)) => refuted(format!("connection to {address} failed unexpectedly: {e}")),
+        Ok(Ok(_)) => refuted(format!("{address} still accepts connections, expected a refusal")),
+        Err(_) => refuted(format!("connection to {address} timed out, expected a refusal")),
     }
 }
 
@@ -203,6 +213,7 @@ mod tests {
             binary: "/nowhere".into(),
             drives: BTreeMap::new(),
             hosts: BTreeMap::new(),
+            calls: BTreeMap::new(),
         };
         Local::new(options).unwrap().allocate().unwrap()
     }

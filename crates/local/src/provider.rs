@@ -69,6 +69,12 @@ impl Platform for Machine {
             groups: groups.collect::<Result<_, _>>()?,
             binary: paths.binary.clone(),
             hosts: prepared.scenario.dependency_hosts(),
+            calls: prepared
+                .plan
+                .watched
+                .iter()
+                .map(|(node, c)| (node.clone(), c.calls.without_rules()))
+                .collect(),
             drives: prepared.scenario.drives(&prepared.plan),
         })?))
     }

@@ -82,6 +82,7 @@ impl Watchdog {
     pub fn start(binary: &Path, folder: &Path, lease: Duration) -> std::io::Result<Watchdog> {
         let log = files::create(&folder.join("watchdog.log"))?;
         let mut command = Command::new(binary);
+        firedrill_agent::open_files::pass_on(&mut command);
         command.arg("watchdog").arg(folder).arg("--lease-ms").arg(lease.as_millis().to_string());
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).process_group(0);
         JOB_VARIABLES.iter().for_each(|name| _ = command.env_remove(name));

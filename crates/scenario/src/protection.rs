@@ -171,6 +171,13 @@ impl Scenario {
             || used.any(|variable| variable == Variable::Backups)
     }
 
+    /// Whether a command that runs in nodes names `{backups}`.
+    pub fn has_backups_in_nodes(&self) -> bool {
+        let commands = [self.initialize.clone(), self.recovery_commands()].concat();
+        let inside = commands.iter().filter(|command| command.nodes.is_some());
+        inside.flat_map(|command| placeholders_in(&command.run)).any(|v| v == Variable::Backups)
+    }
+
     /// A scenario that only connects the workload's client to a target.
     #[must_use]
     pub fn without_drill(&self, target: At<Target>) -> Scenario {

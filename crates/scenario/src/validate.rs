@@ -194,7 +194,9 @@ impl Rules<'_> {
     }
 
     fn ports(&mut self, local: &Local) {
-        if !local.ports.contains(&local.ready.port.value) {
+        let needs_port =
+            !local.ports.is_empty() || local.command.is_none() || local.ready.port.place.is_known();
+        if needs_port && !local.ports.contains(&local.ready.port.value) {
             let (port, known) = (local.ready.port.value.clone(), local.ports.value.clone());
             let place = local.ready.port.place.or(local.ports.place);
             self.refuse(place, RuleError::UnknownLocalPort { port, known });

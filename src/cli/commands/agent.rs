@@ -88,6 +88,9 @@ struct Agent {
     /// Inject network faults as on a kernel before 5.16, without the hook for outgoing frames
     #[arg(long)]
     without_egress: bool,
+    /// Intercept calls as on a kernel that cannot destroy sockets
+    #[arg(long)]
+    without_destroy: bool,
 }
 
 impl Agent {
@@ -100,7 +103,10 @@ impl Agent {
 /// process.
 fn agent(args: Vec<OsString>) -> Result<Exit, CliError> {
     let options = Agent::parse_from(with_name("firedrill agent", args));
-    serve(options.lease, agent::network::serve(options.options(), !options.without_egress))
+    serve(
+        options.lease,
+        agent::network::serve(options.options(), !options.without_egress, !options.without_destroy),
+    )
 }
 
 /// Runs the agent that measures links from the clients' side until its input ends or its lease expires.

@@ -151,6 +151,7 @@ pub fn options(count: usize) -> (Options, tempfile::TempDir) {
         binary: env!("CARGO_BIN_EXE_firedrill").into(),
         drives: Default::default(),
         hosts: Default::default(),
+        calls: Default::default(),
     };
     (options, folder)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use firedrill::agent::process::Roster;
-use firedrill::agent::proxy::{Dialers, Front, Fronts, Switchboard};
+use firedrill::agent::proxy::{Front, Fronts, Switchboard};
 use firedrill::condition::{Link, Links, Peer};
 use firedrill::inventory::NodeId;
 use firedrill::quantity::{Bandwidth, Span};
@@ -21,8 +21,7 @@ use super::node_program::SOON;
 pub async fn front() -> (Arc<Switchboard>, Fronts, SocketAddr, TcpListener) {
     let node = NodeId::new("n1");
     let board = Arc::new(Switchboard::new(std::slice::from_ref(&node)));
-    let dialers = Arc::new(Dialers::new(Arc::new(Roster::new("streams", &[]))));
-    let fronts = Fronts::new(board.clone(), dialers);
+    let fronts = Fronts::new(board.clone(), Arc::new(Roster::new("streams", &[]))).unwrap();
     let backend = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let backend_address = backend.local_addr().unwrap();
     let free = ports::address();
@@ -184,4 +183,25 @@ async fn new_connection_over_a_slow_link_waits_and_keeps_its_data() {
     timeout(SOON, node.read_to_end(&mut received)).await.unwrap().unwrap();
     assert_eq!(received, b"all at once");
     assert!(started_at.elapsed() >= Duration::from_millis(120), "{:?}", started_at.elapsed());
+}
+
+#[tokio::test]
+async fn front_refuses_with_its_node_unless_it_is_cut_off_and_keeps_its_address() {
+    let (board, fronts, address, backend) = front().await;
+    let connect = async || {
+        fronts.listeners().update_all();
+        TcpStream::connect(address).await.map_err(|error| error.kind())
+    };
+    let _open = (connect().await.unwrap(), backend.accept().await.unwrap());
+    let own = backend.local_addr().unwrap();
+    drop(backend);
+    assert_eq!(connect().await.err(), Some(std::io::ErrorKind::ConnectionRefused));
+    assert_eq!(TcpListener::bind(address).await.unwrap_err().kind(), std::io::ErrorKind::AddrInUse);
+    set(&board, Link::CUT, Link::default());
+    let mut waiting = connect().await.unwrap();
+    assert!(timeout(Duration::from_millis(100), waiting.read_u8()).await.is_err());
+    let backend = TcpListener::bind(own).await.unwrap();
+    board.heal();
+    backend.accept().await.unwrap().0.write_u8(7).await.unwrap();
+    assert_eq!(waiting.read_u8().await.unwrap(), 7);
 }

@@ -99,6 +99,11 @@ impl<'c> Call<'c> {
         self.note(|notes| notes.call.acceptance = Acceptance::Unknown);
     }
 
+    /// Notes that the dependency has not begun to process it.
+    pub fn note_refused(&self) {
+        self.note(|notes| notes.call.acceptance = Acceptance::No);
+    }
+
     /// Notes the answer of the dependency.
     pub fn note_result(&self, answer: Answer) {
         let acceptance = if answer.is_success() { Acceptance::Yes } else { Acceptance::No };

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::ends::{BUFFER_MAX, Connect, Context, REST_TIMEOUT, Reader, Side, Upstream};
 use super::stream::Stream;
 use super::{Interceptor, http1, http2, tls};
-use firedrill_record::history::calls::Protocol;
+use firedrill_record::history::calls::{Protocol, ProxyError};
 
 /// The protocol of a connection.
 enum Kind {
@@ -74,7 +74,7 @@ impl Interceptor {
     /// Serves a connection of the node to this address, until it ends.
     pub async fn serve(&self, caller: TcpStream, address: SocketAddr, connect: Connect) {
         let (mut caller, context) = (Side::new(caller), Context { interceptor: self, address });
-        let mut upstream = Upstream { connect: Some(connect), side: None };
+        let mut upstream = Upstream { connect: Some(connect), side: None, error: None };
         let serve = async {
             let (protocol, host) = match identify(&mut caller.reader, &mut upstream).await? {
                 Kind::Http1 => return http1::serve(context, &mut caller, &mut upstream).await,
@@ -88,9 +88,24 @@ impl Interceptor {
             };
             Stream::new(context, protocol, host, None).serve(&mut caller, &mut upstream).await
         };
-        if serve.await.is_err() {
+        if let Err(error) = serve.await {
+            let error = upstream.error.unwrap_or(error);
+            match error.kind() {
+                io::ErrorKind::InvalidData => self.note_error(ProxyError::Unreadable),
+                io::ErrorKind::ConnectionRefused if self.has_other_server(address) => {
+                    self.note_error(ProxyError::LateRefusal);
+                }
+                _ => self.note_if_exhausted(&error),
+            }
             upstream.side.into_iter().chain([caller]).for_each(Side::reset);
         }
+    }
+
+    /// Whether a caller could have gone elsewhere after a refusal at this address.
+    fn has_other_server(&self, address: SocketAddr) -> bool {
+        let table = self.table.borrow();
+        let mut all = table.rules.routes.iter().map(|route| &route.addresses);
+        all.any(|addresses| addresses.contains(&address) && addresses.len() > 1)
     }
 
     /// The host of a dependency that has this address now, and did not have it before.

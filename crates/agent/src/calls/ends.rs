@@ -82,13 +82,15 @@ impl Side {
 pub(super) struct Upstream {
     pub connect: Option<Connect>,
     pub side: Option<Side>,
+    /// Why it did not open.
+    pub error: Option<io::Error>,
 }
 
 impl Upstream {
     /// Waits until it is open. Cancel-safe.
     pub async fn get(&mut self) -> io::Result<&mut Side> {
         if let Some(connect) = &mut self.connect {
-            self.side = connect.await.ok().map(Side::new);
+            self.side = connect.await.map_err(|error| self.error = Some(error)).ok().map(Side::new);
             self.connect = None;
         }
         self.side.as_mut().ok_or(io::ErrorKind::ConnectionRefused.into())

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::call::Notes;
 use firedrill_record::history::Time;
-use firedrill_record::history::calls::{CallFact, DependencyCall};
+use firedrill_record::history::calls::{CallFact, DependencyCall, ProxyError};
 use firedrill_record::inventory::NodeId;
 
 /// How many facts may wait for the runner. Further ones become a gap.
@@ -72,6 +72,13 @@ impl Log {
     pub fn note_resets(&self, to: &str, count: u32) {
         let fact = CallFact::Reset { to: to.into(), at: self.now(), count };
         self.state.lock().facts.extend((count > 0).then_some(fact));
+    }
+
+    pub fn note_error(&self, error: ProxyError) {
+        let facts = &mut self.state.lock().facts;
+        facts.extend(
+            (facts.len() < FACTS_MAX).then(|| CallFact::ProxyError { at: self.now(), error }),
+        );
     }
 
     pub fn note_gap(&self) {

@@ -7,8 +7,8 @@
 //! | `log`, `call`, `content` | the facts for the record, one call, and what is kept of its content |
 //! | `connection`, `tls`, `ends` | find out the protocol of a connection, and hold its ends |
 //! | `http1`, `body` | HTTP/1. It forwards the bytes as they are |
-//! | `http2` | HTTP/2 and gRPC. It ends the connection and opens another, because headers depend on earlier ones |
-//! | `stream` | all other protocols |
+//! | `http2` | HTTP/2 and gRPC. It forwards each frame |
+//! | `stream`, `lost_answers` | all other protocols, and which of their answers a fault drops |
 //!
 //! Invariant: it decrypts nothing, and no content leaves it. No fault outlasts its rule, except that a connection whose
 //! answer was dropped is reset.
@@ -21,16 +21,18 @@ mod ends;
 mod http1;
 mod http2;
 mod log;
+mod lost_answers;
 mod rules;
 mod stream;
 mod tls;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use tokio::sync::watch;
 
 pub use ends::Connect;
+use firedrill_record::history::calls::ProxyError;
 use log::Log;
 pub use log::{Batch, Report};
 use rules::Table;
@@ -75,6 +77,22 @@ impl Interceptor {
     /// Records that calls before this time may be missing.
     pub fn note_gap(&self) {
         self.log.note_gap();
+    }
+
+    /// Records an error that the proxy has caused.
+    pub fn note_error(&self, error: ProxyError) {
+        self.log.note_error(error);
+    }
+
+    /// Records this error if it is a lack of files.
+    pub fn note_if_exhausted(&self, error: &std::io::Error) {
+        static WARNING: Once = Once::new();
+        if crate::open_files::is_exhausted(error) {
+            WARNING.call_once(|| {
+                tracing::warn!("a proxy has run out of open files: raise `ulimit -Hn`")
+            });
+            self.note_error(ProxyError::NoFiles);
+        }
     }
 
     /// Records that connections to a dependency were reset.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,8 @@ pub(super) struct Table {
     /// The faults with their IDs.
     pub faults: Vec<(u32, CallFault)>,
     pub watches: Vec<(Watch, Marks)>,
+    /// How many connections have chosen an answer to lose.
+    pub turn: AtomicU32,
 }
 
 impl Table {
@@ -111,7 +114,7 @@ impl Table {
         let faults = rules.calls.faults.iter().map(|fault| (fault.id(), fault.clone())).collect();
         let watches =
             rules.calls.watches.iter().map(|w| (w.clone(), Marks::new(w.mark.clone()))).collect();
-        Table { rules, faults, watches }
+        Table { rules, faults, watches, turn: AtomicU32::new(0) }
     }
 
     /// The names of the dependencies at an address, for a request that names this host.

@@ -15,8 +15,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::ends::{BUFFER_MAX, Context, Reader, Side, Upstream};
+use super::lost_answers::LostAnswers;
 use super::rules::{Effect, Request, Table};
-use super::tls::Records;
+use super::tls::{self, Records};
 use firedrill_core::condition::{CallAction, CallFault};
 use firedrill_record::history::calls::{DependencyCall, Protocol};
 
@@ -46,6 +47,8 @@ struct State {
     is_answered: bool,
     /// Whether a request was forwarded.
     has_request: bool,
+    /// `None`: it carries HTTP, which has no login, so it loses its next answer.
+    lost_answers: Option<LostAnswers>,
     /// The rules under which the connection was recorded as unreadable.
     unreadable_in: Option<Arc<Table>>,
 }
@@ -71,10 +74,38 @@ impl<'a> Stream<'a> {
                 return Err(error);
             }
         };
+        if self.upgraded.is_none() && !self.is_https(&caller.reader.buffer) {
+            self.state.lock().lost_answers = Some(LostAnswers::default());
+        }
         tokio::select! {
             biased;
             result = self.send(&mut caller.reader, &mut server.writer) => result,
             result = self.receive(&mut server.reader, &mut caller.writer) => result,
+        }
+    }
+
+    /// `start`: the first bytes of the caller.
+    fn is_https(&self, start: &[u8]) -> bool {
+        let table = self.context.interceptor.table.borrow().clone();
+        let names = table.dependencies(self.context.address, self.host.as_deref());
+        // Local nodes call a host at another port than its own.
+        let named =
+            table.rules.calls.dependencies().into_iter().filter(|to| names.contains(&&*to.name));
+        let mut ports =
+            named.filter_map(|to| to.port_number()).chain([self.context.address.port()]);
+        self.protocol == Protocol::Tls
+            && (ports.any(|port| matches!(port, 443 | 8443))
+                || tls::client_hello(start).is_some_and(|hello| tls::offers_http(&hello)))
+    }
+
+    /// Notes data of the dependency, and returns whether to drop it.
+    fn note_answer(&self, data: &[u8], effect: &Effect) -> bool {
+        let state = &mut *self.state.lock();
+        let fault = state.table.as_deref().filter(|_| effect.action == CallAction::LoseAnswer);
+        state.is_answered = true;
+        match &mut state.lost_answers {
+            Some(choice) => choice.note_answer(data, fault),
+            None => fault.is_some() && state.has_request,
         }
     }
 
@@ -179,6 +210,7 @@ impl<'a> Stream<'a> {
                 }
             }
             self.state.lock().has_request |= handshake.is_none();
+            self.state.lock().lost_answers.iter_mut().for_each(LostAnswers::note_request);
             server.write_all_buf(&mut caller.buffer).await?;
         }
         let _ = server.shutdown().await; // the other direction reports a lost connection
@@ -191,12 +223,11 @@ impl<'a> Stream<'a> {
         let (mut waiting, mut size, mut is_open) =
             (VecDeque::<(Instant, BytesMut)>::new(), 0, true);
         let mut changes = self.context.interceptor.table.subscribe();
+        let mut end = Ok(false);
         while is_open || !waiting.is_empty() || !server.buffer.is_empty() {
             let effect = self.effect();
             if !server.buffer.is_empty() {
-                self.state.lock().is_answered = true;
-                let is_lost =
-                    effect.action == CallAction::LoseAnswer && self.state.lock().has_request;
+                let is_lost = self.note_answer(&server.buffer, &effect);
                 if is_lost || effect.action >= CallAction::Reset || effect.latency.is_some() {
                     self.note_affected(&effect);
                 }
@@ -226,12 +257,13 @@ impl<'a> Stream<'a> {
             tokio::select! {
                 biased;
                 has_data = server.fill(), if is_open && size < BUFFER_MAX => {
-                    is_open = has_data.unwrap_or(false);
+                    (is_open, end) = (matches!(has_data, Ok(true)), has_data);
                 }
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 _ = changes.changed() => {}
             }
         }
+        end?; // a reset stays one
         caller.shutdown().await?;
         self.is_closed.cancelled().await;
         Ok(())

@@ -33,14 +33,24 @@ pub(super) fn client_hello(mut bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// The server name in that message.
 pub(super) fn server_name(hello: &[u8]) -> Option<String> {
+    String::from_utf8(field(&mut extension(hello, 0)?.get(3..)?, 2)?.into()).ok()
+}
+
+/// Whether that message offers HTTP (RFC 7301).
+pub(super) fn offers_http(hello: &[u8]) -> bool {
+    let mut names = extension(hello, 16).and_then(|list| list.get(2..)).unwrap_or_default();
+    std::iter::from_fn(|| field(&mut names, 1)).any(|name| matches!(name, b"h2" | b"http/1.1"))
+}
+
+fn extension(hello: &[u8], number: u8) -> Option<&[u8]> {
     // The version and the random bytes; then the session, the ciphers and the compressions.
     let mut rest = hello.get(34..)?;
     [1, 2, 1].into_iter().try_for_each(|width| field(&mut rest, width).map(drop))?;
     let mut extensions = field(&mut rest, 2)?;
     loop {
         let (kind, data) = (extensions.split_off(..2)?, field(&mut extensions, 2)?);
-        if kind == [0, 0] {
-            return String::from_utf8(field(&mut data.get(3..)?, 2)?.into()).ok();
+        if kind == [0, number] {
+            return Some(data);
         }
     }
 }

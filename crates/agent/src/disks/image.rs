@@ -15,7 +15,7 @@ use rustix::fs::{SeekFrom, major, minor, seek};
 use rustix::io::Errno;
 
 use super::mounts::{IMAGE_PREFIX, lower_device};
-use super::requirements::find_program;
+use super::requirements::{check_loop_files, find_program};
 use crate::error::DriveError;
 
 /// The size of each file system. Its file is sparse.
@@ -71,6 +71,7 @@ impl Image {
 
     /// Mounts it, which replays its journal.
     pub fn mount(self, folder: &Path) -> Result<Device, DriveError> {
+        check_loop_files().map_err(io::Error::other)?;
         let mut command = Command::new("/bin/sh");
         command.args(["-c", MOUNT_SCRIPT]).arg(locate("losetup", "util-linux")?).arg(&self.path);
         command.arg(locate("mount", "util-linux")?);

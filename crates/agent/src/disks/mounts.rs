@@ -46,6 +46,12 @@ pub(super) fn lower_device(upper: &str) -> io::Result<PathBuf> {
     Ok(Path::new("/sys/class/block").join(name))
 }
 
+/// Whether `/dev` is an ordinary file system in memory, which the kernel does not update.
+pub(super) fn is_copy_of_dev() -> bool {
+    let dev = Path::new("/dev");
+    below(dev).iter().rfind(|mount| mount.path == dev).is_some_and(|mount| mount.kind == "tmpfs")
+}
+
 /// Decodes the octal escapes of white space and backslashes.
 fn unescape(field: &[u8]) -> PathBuf {
     let mut parts = field.split(|byte| *byte == b'\\');

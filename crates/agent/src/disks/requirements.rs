@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustix::thread::{CapabilitySet, LinkNameSpaceType, capabilities, move_into_link_name_space};
 
@@ -20,7 +20,8 @@ pub fn missing() -> Missing {
         check_device("/dev/loop-control", "loop")?;
         find_program("mkfs.ext4", "e2fsprogs")?;
         find_program("losetup", "util-linux")?;
-        find_program("mount", "util-linux").map(drop)
+        find_program("mount", "util-linux")?;
+        check_loop_files()
     };
     let stall = check_root().and_then(|()| check_device("/dev/fuse", "fuse"));
     let describe = |result: Result<(), MissingRequirement>| result.err().map(|e| e.to_string());
@@ -47,8 +48,24 @@ pub(super) fn find_program(
 ) -> Result<PathBuf, MissingRequirement> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders = std::env::split_paths(&path).chain(std::env::split_paths(SYSTEM_PATH));
-    let found = folders.map(|folder| folder.join(program)).find(|path| path.is_file());
-    found.ok_or(MissingRequirement::Program { program, package })
+    let all =
+        Vec::from_iter(folders.map(|folder| folder.join(program)).filter(|path| path.is_file()));
+    let is_busybox = |path: &PathBuf| path.canonicalize().is_ok_and(|to| to.ends_with("busybox"));
+    match all.iter().find(|path| !is_busybox(path)) {
+        Some(path) => Ok(path.clone()),
+        None if all.is_empty() => Err(MissingRequirement::Program { program, package }),
+        None => Err(MissingRequirement::BusyBox { program, package }),
+    }
+}
+
+/// A disk takes two loop devices. The kernel creates their files only in a `devtmpfs`; a container has a copy of `/dev`.
+pub(super) fn check_loop_files() -> Result<(), MissingRequirement> {
+    let is_free = |number: &u32| !Path::new(&format!("/sys/block/loop{number}/loop")).exists();
+    let has_file = |number| Path::new(&format!("/dev/loop{number}")).exists();
+    match super::mounts::is_copy_of_dev() && !(0..).filter(is_free).take(2).all(has_file) {
+        true => Err(MissingRequirement::LoopFiles),
+        false => Ok(()),
+    }
 }
 
 /// Enters the mount namespace of the parent process. For a container in the host's PID namespace, that is where the

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::disk::Disk;
 use super::protocol::{Done, Order};
@@ -25,9 +24,6 @@ const LAST_ORDER_LIMIT: Duration = Duration::from_secs(5);
 
 /// Runs the agent until its input ends. It then removes its mounts.
 pub async fn serve(options: SessionOptions) -> Result<ExitReason, AgentError> {
-    // The FUSE layer keeps each known file open.
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     let mut agent = Agent::default();
     let result = run_session(options, &env!("CARGO_PKG_VERSION"), &mut agent).await;
     // No later order may mount anything.

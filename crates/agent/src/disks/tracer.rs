@@ -60,10 +60,10 @@ pub(super) fn members(node: &NodeId, processes: &Processes) -> Vec<Member> {
                 let groups = fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
                 // Podman's monitor has the ID in the name of its group, too.
                 let is_inside = id.len() >= 12 && groups.contains(id) && !groups.contains("conmon");
-                let found = is_inside.then(|| stat(pid))??;
+                let found = is_inside.then(|| stat(pid).ok())???;
                 Some(Member { pid, started: found.started, node: node.clone() })
             };
-            pids().filter_map(member).collect()
+            pids().into_iter().flatten().filter_map(member).collect()
         }
     }
 }
@@ -233,7 +233,8 @@ impl State {
         loop {
             while self.handle_event() {}
             let processes = self.processes.iter().filter_map(|pid| Pid::from_raw(*pid));
-            let running = processes.flat_map(thread_states).filter(|state| *state != 't').count();
+            let running =
+                processes.flat_map(thread_states).flatten().filter(|state| *state != 't').count();
             // Further threads may wait for those.
             let limit = if waiting() > 0 { STOP_TIMEOUT / 20 } else { STOP_TIMEOUT };
             if running <= waiting() || since.elapsed() >= limit {

@@ -57,4 +57,14 @@ pub(crate) enum MissingRequirement {
     Device { path: &'static str, module: &'static str, cause: io::Error },
     #[error("it needs the program `{program}` on the nodes' machine; install {package}")]
     Program { program: &'static str, package: &'static str },
+    #[error(
+        "the nodes' machine has only BusyBox's `{program}`; install {package} there, in \
+         `docker:dind` with `apk add {package}`"
+    )]
+    BusyBox { program: &'static str, package: &'static str },
+    #[error(
+        "/dev on the nodes' machine has no files for new loop devices; if that is a container, \
+         such as `docker:dind`, start it with `--volume /dev:/dev`"
+    )]
+    LoopFiles,
 }

@@ -3,13 +3,13 @@
 //! The kernel redirects only new connections, so those that are open at the start are reset. After the heal, new
 //! connections take their normal way, and those in the proxy stay there until they end.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::sleep;
@@ -18,7 +18,7 @@ use super::conntrack::may_have_called;
 use super::netfilter::Netfilter;
 use super::netfilter::traffic::{PROBE_MARK, PROXY_MARK};
 use super::reset;
-use crate::calls::{Batch, Interceptor, Rules};
+use crate::calls::{Batch, Interceptor, Route, Rules};
 use crate::error::NetworkError;
 use firedrill_core::runtime;
 
@@ -35,9 +35,18 @@ pub(super) struct Interception {
     interceptor: Arc<Interceptor>,
     /// Its address for each IP version.
     listeners: Vec<SocketAddr>,
+    /// Whether the kernel cannot destroy sockets, as that of Docker Desktop.
+    lacks_destroy: bool,
+    /// The connections that the packet filter then resets.
+    filtered: BTreeSet<(u16, SocketAddr)>,
 }
 
 impl Interception {
+    /// With `lacks_destroy`, it does not try to destroy sockets.
+    pub(super) fn new(lacks_destroy: bool) -> Interception {
+        Interception { lacks_destroy, ..Interception::default() }
+    }
+
     /// Replaces the rules. Idempotent.
     pub(super) fn set(&mut self, rules: Rules, filter: &mut Netfilter) -> Result<(), NetworkError> {
         let mut is_late = false;
@@ -52,11 +61,7 @@ impl Interception {
         let routes = rules.routes.clone();
         self.interceptor.set(rules);
         filter.intercept(&routes, &self.listeners).map_err(NetworkError::Intercept)?;
-        for route in &routes {
-            let count = self.reset_others(|to| route.addresses.contains(&to));
-            self.interceptor
-                .note_resets(&route.name, count.map_err(NetworkError::ResetConnections)?);
-        }
+        self.reset_others(&routes, filter).map_err(NetworkError::ResetConnections)?;
         if is_late {
             self.interceptor.note_gap();
         }
@@ -69,8 +74,6 @@ impl Interception {
     }
 
     fn listen(&mut self) -> io::Result<()> {
-        let maximum = getrlimit(Resource::Nofile).maximum;
-        let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
         let bind = |address: IpAddr| {
             let socket = new_socket(address)?;
             socket.bind((address, 0).into())?;
@@ -86,8 +89,30 @@ impl Interception {
         Ok(())
     }
 
-    /// Resets the node's connections to these addresses that do not pass the proxy. Returns how many there were.
-    fn reset_others(&self, matches: impl Fn(SocketAddr) -> bool) -> io::Result<u32> {
+    /// Resets the node's connections to these dependencies that do not pass the proxy.
+    fn reset_others(&mut self, routes: &[Route], filter: &mut Netfilter) -> io::Result<()> {
+        let before = std::mem::take(&mut self.filtered);
+        for route in routes {
+            let open = self.find_others(|to| route.addresses.contains(&to))?;
+            let unsupported = || Err(rustix::io::Errno::OPNOTSUPP.into());
+            let count = match if self.lacks_destroy { unsupported() } else { reset::destroy(&open) }
+            {
+                Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+                    let all = open.iter().map(|one| (one.local.port(), one.remote));
+                    self.filtered.extend(all.clone());
+                    all.filter(|one| !before.contains(one)).count() as u32
+                }
+                count => count?,
+            };
+            self.interceptor.note_resets(&route.name, count);
+        }
+        if self.filtered == before { Ok(()) } else { filter.reset(&self.filtered) }
+    }
+
+    fn find_others(
+        &self,
+        matches: impl Fn(SocketAddr) -> bool,
+    ) -> io::Result<Vec<reset::Connection>> {
         let mut open = reset::connections()?;
         let is_own = |mark| [PROBE_MARK, PROXY_MARK].contains(&mark);
         open.retain(|one| {
@@ -101,7 +126,7 @@ impl Interception {
             reset::connections()?.into_iter().filter(|end| self.listeners.contains(&end.local));
         let redirected = std::collections::HashSet::<_>::from_iter(accepted.map(|end| end.remote));
         open.retain(|one| !redirected.contains(&one.local));
-        reset::destroy(&open)
+        Ok(open)
     }
 }
 
@@ -123,7 +148,9 @@ fn is_redirected(port: u16) -> bool {
 
 async fn accept(listener: TcpListener, interceptor: Arc<Interceptor>) {
     loop {
-        let Ok((caller, _)) = listener.accept().await else {
+        let Ok((caller, _)) =
+            listener.accept().await.inspect_err(|e| interceptor.note_if_exhausted(e))
+        else {
             sleep(ERROR_BACKOFF).await;
             continue;
         };

@@ -25,8 +25,13 @@ use crate::{AgentError, KernelOperation};
 use firedrill_core::runtime;
 
 /// Serves until the input ends, the lease expires or SIGTERM arrives. The caller must then exit: the end of the
-/// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16.
-pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, AgentError> {
+/// process reverts the faults. Without `egress`, the agent works as on a kernel before 5.16. Without `destroy`, it
+/// intercepts calls as on one that cannot destroy sockets.
+pub async fn serve(
+    options: SessionOptions,
+    egress: bool,
+    destroy: bool,
+) -> Result<ExitReason, AgentError> {
     let prober = Prober::bind().map_err(|e| KernelOperation::ListenForProbes.error(e))?;
     let connect_port =
         connect::accept_all().await.map_err(|e| KernelOperation::ListenForConnects.error(e))?;
@@ -37,7 +42,7 @@ pub async fn serve(options: SessionOptions, egress: bool) -> Result<ExitReason, 
         }
         claimed => Ok(claimed?),
     };
-    let (capture, meter, interception) = Default::default();
+    let ((capture, meter), interception) = (Default::default(), Interception::new(!destroy));
     let mut agent = NetworkAgent { faults, prober, connect_port, capture, meter, interception };
     let hello = agent.hello()?;
     run_session(options, &hello, &mut agent).await

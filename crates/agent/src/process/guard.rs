@@ -19,7 +19,7 @@ use std::process::Command;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal, setsid};
 
 use super::{GENERATOR_TOKEN, NODE, RUN, RUNNER, mark};
-use crate::LaunchError;
+use crate::{LaunchError, open_files};
 
 /// The variable that makes the guard stay in the runner's session.
 const KEEPS_TERMINAL: &str = "FIREDRILL_GUARD_KEEPS_TERMINAL";
@@ -30,7 +30,7 @@ pub fn guarded(binary: &Path, argv: &[String]) -> Result<Command, LaunchError> {
     find_program(argv.first().map(String::as_str).unwrap_or_default())?;
     let mut command = Command::new(binary);
     command.args(["guard", "--"]).args(argv).env(RUNNER, std::process::id().to_string());
-    command.env_remove(GENERATOR_TOKEN);
+    open_files::pass_on(command.env_remove(GENERATOR_TOKEN));
     Ok(command)
 }
 
@@ -68,8 +68,12 @@ pub fn guard(args: Vec<OsString>) -> io::Error {
     let Some((program, rest)) = args.split_first() else {
         return io::Error::new(io::ErrorKind::InvalidInput, "no command to run");
     };
-    let cause =
-        Command::new(program).args(rest).env_remove(RUNNER).env_remove(KEEPS_TERMINAL).exec();
+    open_files::restore();
+    let mut command = Command::new(program);
+    for name in [RUNNER, KEEPS_TERMINAL, open_files::USER_LIMIT_VARIABLE] {
+        command.env_remove(name);
+    }
+    let cause = command.args(rest).exec();
     io::Error::new(cause.kind(), format!("cannot run `{}`: {cause}", program.to_string_lossy()))
 }
 

@@ -5,10 +5,9 @@
 //! titles), starts a session, or gets a new parent. The hard limit is a hash of the run ID, the soft limit a hash of
 //! the node name, so the names alone are enough to find the processes.
 
-use std::fs;
 use std::io;
 
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sha2::{Digest, Sha256};
 
 /// Maximum number of bits after the leading one.
@@ -34,12 +33,8 @@ impl Mark {
         self.run.checked_ilog2().filter(|bits| (BITS_MIN..=BITS_MAX).contains(bits))
     }
 
-    /// Reads the mark of a process; `None` if it has no such limit, or no longer exists.
-    pub fn read(pid: Pid) -> Option<Mark> {
-        Mark::parse(&fs::read_to_string(format!("/proc/{}/limits", pid.as_raw_nonzero())).ok()?)
-    }
-
-    fn parse(limits: &str) -> Option<Mark> {
+    /// Finds the mark in `/proc/PID/limits`; `None` if the process has no such limit.
+    pub fn parse(limits: &str) -> Option<Mark> {
         let locks = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
         let mut numbers = locks.split_ascii_whitespace().map(str::parse);
         let (node, run) = (numbers.next()?, numbers.next()?.ok()?);

@@ -13,15 +13,17 @@
 
 mod guard;
 mod mark;
+mod procfs;
 mod reaper;
 mod roster;
 mod signals;
 mod spawner;
 
 pub use guard::{guard, guarded, guarded_in_terminal};
+pub use procfs::{Stat, pids, stat, stopped_threads, thread_states};
 pub use reaper::{Reaper, reap_at_end_of_input};
-pub use roster::{Member, Roster, Stat, marked, pids, reap, stat};
-pub use signals::{kill, pause, resume, stop, stopped_threads, thread_states};
+pub use roster::{Member, Roster, marked, reap};
+pub use signals::{kill, pause, resume, stop};
 pub use spawner::{Launch, Process, ProcessExit, Spawner};
 
 /// The environment variable with the run ID.

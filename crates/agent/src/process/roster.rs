@@ -3,57 +3,27 @@
 //! A process belongs to a node if its environment or its limits ([`super::mark`]) say so, or if its parent or its
 //! session leader belongs to the node. Only the limits are reliable: a server that daemonizes starts a new session,
 //! gets a new parent, and often overwrites its environment with its title.
+//!
+//! Only the first search reads all processes. The kernel assigns IDs in ascending order, and a process inherits its
+//! node, so later searches read only the members and the new IDs.
 
 use std::collections::HashMap;
-use std::fs;
+use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 use super::mark::Mark;
+use super::procfs::{self, Stat, stat};
 use super::{NODE, RUN};
 use firedrill_record::inventory::NodeId;
 
-/// Fields of `/proc/PID/stat` for a process or thread.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stat {
-    /// State: `R` running, `S` sleeping, `T` stopped by a signal, `Z` zombie, and so on.
-    pub state: char,
-    /// Process ID of the parent.
-    pub parent: i32,
-    /// Process ID of the session leader.
-    pub session: i32,
-    /// Number of threads, including a dead leader of living threads.
-    pub threads: u32,
-    /// Start time in clock ticks since boot. Together with the process ID it identifies a process uniquely.
-    pub started: u64,
-}
-
-impl Stat {
-    pub(super) fn parse(text: &str) -> Option<Stat> {
-        // The command name is in parentheses and may contain parentheses itself, so search for the last one.
-        let (_, rest) = text.rsplit_once(") ")?;
-        let fields: Vec<&str> = rest.split_ascii_whitespace().collect();
-        Some(Stat {
-            state: fields.first()?.chars().next()?,
-            parent: fields.get(1)?.parse().ok()?,
-            session: fields.get(3)?.parse().ok()?,
-            threads: fields.get(17)?.parse().ok()?,
-            started: fields.get(19)?.parse().ok()?,
-        })
-    }
-    /// Returns true if all threads are dead, reaped or not. Sockets stay open until the last thread ends.
-    pub fn is_dead(&self) -> bool {
-        matches!(self.state, 'Z' | 'X' | 'x') && self.threads <= 1
-    }
-}
-
-/// Reads `/proc/PID/stat`; `None` if the process no longer exists.
-pub fn stat(pid: Pid) -> Option<Stat> {
-    let raw = pid.as_raw_nonzero();
-    Stat::parse(&fs::read_to_string(format!("/proc/{raw}/stat")).ok()?)
-}
+/// How long a new process may take to appear in `/proc` after it got its ID, on a busy machine.
+const FORK_TIME: Duration = Duration::from_millis(500);
+/// After this time, the IDs of processes may have come full circle: 32,768 of them at 3,000 a second.
+const WRAP_TIME: Duration = Duration::from_secs(10);
 
 /// A live process of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,9 +37,17 @@ pub struct Member {
 }
 
 impl Member {
+    /// Whether it still has its ID, even if it has ended.
+    pub fn exists(&self) -> bool {
+        match stat(self.pid) {
+            Ok(found) => found.is_some_and(|stat| stat.started == self.started),
+            Err(_) => test_kill_process(self.pid).is_ok(),
+        }
+    }
+
     /// Sends a signal, unless another process has reused the process ID.
     pub fn signal(&self, signal: Signal) {
-        if stat(self.pid).is_some_and(|s| s.started == self.started) {
+        if self.exists() {
             // The process may have ended since the check.
             let _ = kill_process(self.pid, signal);
         }
@@ -82,37 +60,145 @@ pub struct Roster {
     run: String,
     /// The nodes whose marks are recognized. A process can connect to a peer before [`Roster::add`] registers it.
     nodes: Vec<NodeId>,
-    /// Processes that firedrill started itself. They are found even if they overwrote their environment.
-    roots: Mutex<HashMap<Pid, (u64, NodeId)>>,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    members: Vec<Member>,
+    /// The IDs that the next search must read, each with the time at which it was new.
+    undecided: HashMap<Pid, Instant>,
+    /// The newest ID at the last search, and the time of that search.
+    newest: Option<(i32, Instant)>,
+}
+
+impl Known {
+    fn add_new_ids(&mut self) -> io::Result<()> {
+        let (newest, now) = (procfs::newest_id(), Instant::now());
+        let ids = match self.newest.zip(newest) {
+            Some(((last, at), newest)) if last <= newest && now - at < WRAP_TIME => {
+                (last + 1..=newest).filter_map(Pid::from_raw).collect()
+            }
+            _ => procfs::pids()?,
+        };
+        self.undecided.extend(ids.into_iter().map(|pid| (pid, now)));
+        self.newest = newest.zip(Some(now));
+        Ok(())
+    }
+
+    /// Adds the processes whose parent or session leader is a member.
+    fn adopt(&mut self, mut others: Vec<(Pid, Stat)>) {
+        loop {
+            let before = others.len();
+            others.retain(|&(pid, Stat { parent, session, started, .. })| {
+                let find = |id| self.members.iter().find(|member| member.pid.as_raw_pid() == id);
+                let Some(owner) = find(parent).or_else(|| find(session)) else { return true };
+                self.members.push(Member { pid, started, node: owner.node.clone() });
+                false
+            });
+            if others.len() == before {
+                return;
+            }
+        }
+    }
 }
 
 impl Roster {
     /// Creates a roster for these nodes of a run.
     pub fn new(run: impl Into<String>, nodes: &[NodeId]) -> Roster {
-        Roster { run: run.into(), nodes: nodes.to_vec(), roots: Mutex::default() }
+        Roster { run: run.into(), nodes: nodes.to_vec(), known: Mutex::default() }
     }
-    /// Registers a process that was started for a node.
-    pub fn add(&self, pid: Pid, started: u64, node: &NodeId) {
-        let mut roots = self.roots.lock();
-        roots.retain(|_, (_, owner)| owner != node);
-        roots.insert(pid, (started, node.clone()));
+
+    /// Registers a process that was started for a node. It is found even without a mark.
+    pub fn add(&self, pid: Pid, node: &NodeId) {
+        if let Ok(Some(Stat { started, .. })) = stat(pid) {
+            let members = &mut self.known.lock().members;
+            members.retain(|member| member.pid != pid);
+            members.push(Member { pid, started, node: node.clone() });
+        }
     }
-    /// Returns the live processes of all nodes.
+
+    /// Returns the live processes of all nodes. If `/proc` cannot be read, they are those that were known. Blocks.
     pub fn members(&self) -> Vec<Member> {
-        let roots = self.roots.lock().clone();
-        find_members(&self.run, &self.nodes, &roots)
+        let known = &mut *self.known.lock();
+        known.members.retain(|member| match stat(member.pid) {
+            Ok(found) => found.is_some_and(|s| s.started == member.started && !s.is_dead()),
+            Err(_) => member.exists(),
+        });
+        if let Err(error) = self.find_new(known) {
+            tracing::warn!("cannot search for the processes of the run: {error}");
+        }
+        known.members.clone()
     }
-    /// Returns the live processes of one node.
+
+    /// Returns the live processes of one node. Blocks.
     pub fn members_of(&self, node: &NodeId) -> Vec<Member> {
         let mut members = self.members();
         members.retain(|m| m.node == *node);
         members
     }
+
+    /// Calls `work` with the live processes of one node, on a thread that may block.
+    pub async fn with_members_of<T: Send + 'static>(
+        self: &Arc<Self>,
+        node: &NodeId,
+        work: impl FnOnce(Vec<Member>) -> T + Send + 'static,
+    ) -> T {
+        let (roster, node) = (self.clone(), node.clone());
+        let result = tokio::task::spawn_blocking(move || work(roster.members_of(&node))).await;
+        match result.map_err(tokio::task::JoinError::try_into_panic) {
+            Ok(result) => result,
+            Err(Ok(panic)) => std::panic::resume_unwind(panic),
+            Err(Err(_)) => std::future::pending().await, // the runtime is ending
+        }
+    }
+
+    fn find_new(&self, known: &mut Known) -> io::Result<()> {
+        known.add_new_ids()?;
+        let (runner, mut undecided, mut others) = (getpid(), HashMap::new(), vec![]);
+        for pid in known.members.iter().map(|member| &member.pid).chain([&runner]) {
+            known.undecided.remove(pid);
+        }
+        for (&pid, &since) in &known.undecided {
+            let is_young = since.elapsed() < FORK_TIME;
+            let is_undecided = match stat(pid)? {
+                None => is_young,
+                Some(stat) if stat.is_thread || stat.is_dead() => false,
+                Some(stat) => {
+                    match self.node_of(pid)? {
+                        Some(node) => {
+                            known.members.push(Member { pid, started: stat.started, node })
+                        }
+                        None => others.push((pid, stat)),
+                    }
+                    // A child of the runner gets its mark only when it starts its program.
+                    stat.parent == runner.as_raw_pid()
+                }
+            };
+            undecided.extend(is_undecided.then_some((pid, since)));
+        }
+        known.undecided = undecided;
+        known.adopt(others);
+        known.members.sort_by_key(|member| (member.started, member.pid.as_raw_pid()));
+        Ok(())
+    }
+
+    /// The node that the environment or the limits of a process name.
+    fn node_of(&self, pid: Pid) -> io::Result<Option<NodeId>> {
+        if let Some(node) = parse_environment(&procfs::read(pid, "environ")?, &self.run) {
+            return Ok(Some(node));
+        }
+        let mark = Mark::parse(&procfs::read(pid, "limits")?);
+        Ok(mark.filter(|mark| mark.matches_run(&self.run)).map(|mark| {
+            let node = self.nodes.iter().find(|node| mark.matches(&self.run, node.as_str()));
+            node.cloned().unwrap_or_else(|| NodeId::new(""))
+        }))
+    }
 }
 
 /// Returns all processes on this machine that belong to the run, except the caller.
 pub fn marked(run: &str) -> Vec<Pid> {
-    find_members(run, &[], &HashMap::new()).into_iter().map(|m| m.pid).collect()
+    Roster::new(run, &[]).members().into_iter().map(|m| m.pid).collect()
 }
 
 /// Kills all processes of the run, except the caller, until none is left or the time limit is reached. Returns the
@@ -120,7 +206,7 @@ pub fn marked(run: &str) -> Vec<Pid> {
 pub fn reap(run: &str, timeout: Duration) -> Vec<Pid> {
     let end = Instant::now() + timeout;
     loop {
-        let members = find_members(run, &[], &HashMap::new());
+        let members = Roster::new(run, &[]).members();
         if members.is_empty() || Instant::now() >= end {
             return members.into_iter().map(|m| m.pid).collect();
         }
@@ -129,61 +215,10 @@ pub fn reap(run: &str, timeout: Duration) -> Vec<Pid> {
     }
 }
 
-fn find_members(run: &str, nodes: &[NodeId], roots: &HashMap<Pid, (u64, NodeId)>) -> Vec<Member> {
-    let self_pid = rustix::process::getpid();
-    let mut owners: HashMap<i32, NodeId> = HashMap::new();
-    let mut others: Vec<(Pid, Stat)> = Vec::new();
-    let mut members = Vec::new();
-    for pid in pids().filter(|pid| *pid != self_pid) {
-        let Some(stat) = stat(pid).filter(|s| !s.is_dead()) else { continue };
-        let root = roots.get(&pid).filter(|(started, _)| *started == stat.started);
-        let node = root.map(|(_, node)| node.clone()).or_else(|| node_from_environment(pid, run));
-        let node = node.or_else(|| {
-            let mark = Mark::read(pid).filter(|mark| mark.matches_run(run))?;
-            let node = nodes.iter().find(|node| mark.matches(run, node.as_str()));
-            Some(node.cloned().unwrap_or_else(|| NodeId::new("")))
-        });
-        match node {
-            Some(node) => {
-                owners.insert(pid.as_raw_nonzero().get(), node.clone());
-                members.push(Member { pid, started: stat.started, node });
-            }
-            None => others.push((pid, stat)),
-        }
-    }
-    // Children and session members inherit the node. Repeat until no new process is found.
-    loop {
-        let before = members.len();
-        others.retain(|(pid, stat)| {
-            let owner = owners.get(&stat.parent).or_else(|| owners.get(&stat.session)).cloned();
-            let Some(node) = owner else { return true };
-            owners.insert(pid.as_raw_nonzero().get(), node.clone());
-            members.push(Member { pid: *pid, started: stat.started, node });
-            false
-        });
-        if members.len() == before {
-            return members;
-        }
-    }
-}
-
-/// Lists all processes of this machine.
-pub fn pids() -> impl Iterator<Item = Pid> {
-    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|e| Pid::from_raw(e.file_name().to_str()?.parse().ok()?))
-}
-
-/// Returns the node in a process's environment, if the environment also names this run.
-fn node_from_environment(pid: Pid, run: &str) -> Option<NodeId> {
-    let environment = fs::read(format!("/proc/{}/environ", pid.as_raw_nonzero())).ok()?;
-    parse_environment(&environment, run)
-}
-
-fn parse_environment(environment: &[u8], run: &str) -> Option<NodeId> {
+/// Returns the node in an environment, if that also names this run.
+fn parse_environment(environment: &str, run: &str) -> Option<NodeId> {
     let value = |name: &str| {
-        environment.split(|b| *b == 0).find_map(|entry| {
-            std::str::from_utf8(entry).ok()?.strip_prefix(name)?.strip_prefix('=')
-        })
+        environment.split('\0').find_map(|entry| entry.strip_prefix(name)?.strip_prefix('='))
     };
     (value(RUN)? == run).then(|| NodeId::new(value(NODE).unwrap_or_default()))
 }
@@ -193,23 +228,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn command_name_may_contain_parentheses() {
-        let text = "7 (a) b (c)) T 3 7 5 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 4711 1 1";
-        let stat = Stat::parse(text).unwrap();
-        assert_eq!(stat, Stat { state: 'T', parent: 3, session: 5, threads: 1, started: 4711 });
-        assert_eq!(Stat::parse("7 (cut"), None);
-    }
-
-    #[test]
-    fn dead_leader_with_live_threads_is_not_dead() {
-        let stat = Stat { state: 'Z', parent: 1, session: 1, threads: 2, started: 1 };
-        assert!(!stat.is_dead());
-        assert!(Stat { threads: 1, ..stat }.is_dead());
-    }
-
-    #[test]
     fn marks_of_other_runs_are_ignored() {
-        let node = |env: &str| parse_environment(env.replace(' ', "\0").as_bytes(), "r1");
+        let node = |env: &str| parse_environment(&env.replace(' ', "\0"), "r1");
         assert_eq!(node("A=1 FIREDRILL_RUN=r1 FIREDRILL_NODE=n2"), Some(NodeId::new("n2")));
         assert_eq!(node("FIREDRILL_RUN=r12 FIREDRILL_NODE=n2"), None);
         assert_eq!(node("XFIREDRILL_RUN=r1 FIREDRILL_NODE=n2"), None);
@@ -217,9 +237,31 @@ mod tests {
     }
 
     #[test]
+    fn later_search_finds_a_daemon_and_skips_old_processes() {
+        let run = format!("roster-{}", getpid());
+        let roster = Roster::new(&run, &[]);
+        assert_eq!(roster.members(), []);
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", "setsid sh -c 'echo; exec >&- 2>&-; kill -STOP $$' &"]);
+        shell.env(RUN, &run).env(NODE, "n1").output().unwrap();
+        let is_incremental = {
+            let mut known = roster.known.lock();
+            let before = known.newest.map(|(id, _)| (id, Instant::now()));
+            known.newest = before;
+            known.add_new_ids().unwrap();
+            let ascends = before.zip(known.newest).is_some_and(|(old, new)| old.0 <= new.0);
+            !ascends || !known.undecided.contains_key(&Pid::INIT)
+        };
+        let found = roster.members_of(&"n1".into());
+        assert_eq!(reap(&run, Duration::from_secs(60)), []);
+        assert!(is_incremental && found.len() == 1, "{found:?}");
+        assert_eq!(roster.members(), []);
+    }
+
+    #[test]
     fn caller_has_stat_but_no_mark() {
         let self_pid = rustix::process::getpid();
-        assert!(!stat(self_pid).unwrap().is_dead());
+        assert!(!stat(self_pid).unwrap().unwrap().is_dead());
         assert!(!marked("no such run").contains(&self_pid));
     }
 }

@@ -3,12 +3,13 @@
 //! Each operation is idempotent, and checks again after each round, because a process may fork between the check and
 //! the signal.
 
-use std::fs;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use super::roster::{Member, Roster, Stat};
+use super::procfs::stopped_threads;
+use super::roster::{Member, Roster};
 use crate::{AgentError, StuckState};
 use firedrill_record::inventory::NodeId;
 
@@ -16,7 +17,11 @@ use firedrill_record::inventory::NodeId;
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Kills all processes of a node (SIGKILL). Returns when none is left.
-pub async fn kill(roster: &Roster, node: &NodeId, root: Option<Pid>) -> Result<(), AgentError> {
+pub async fn kill(
+    roster: &Arc<Roster>,
+    node: &NodeId,
+    root: Option<Pid>,
+) -> Result<(), AgentError> {
     if let Some(root) = root {
         // Kill the whole process group at once; the check below finds processes that left it.
         let _ = kill_process_group(root, Signal::KILL);
@@ -30,15 +35,16 @@ pub async fn kill(roster: &Roster, node: &NodeId, root: Option<Pid>) -> Result<(
 
 /// Sends SIGTERM to all processes of a node, and kills the remaining ones after `grace_period`.
 pub async fn stop(
-    roster: &Roster,
+    roster: &Arc<Roster>,
     node: &NodeId,
     root: Option<Pid>,
     grace_period: Duration,
 ) -> Result<(), AgentError> {
-    for member in roster.members_of(node) {
+    let terminate = |member: &Member| {
         member.signal(Signal::TERM);
         member.signal(Signal::CONT); // a stopped process handles SIGTERM only after SIGCONT
-    }
+    };
+    roster.with_members_of(node, move |all| all.iter().for_each(terminate)).await;
     match poll_until_settled(roster, node, grace_period, StuckState::Alive, |_| false).await {
         Ok(()) => Ok(()),
         Err(_) => kill(roster, node, root).await,
@@ -46,58 +52,42 @@ pub async fn stop(
 }
 
 /// Stops all threads of a node's processes (SIGSTOP). Returns when all are stopped.
-pub async fn pause(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
+pub async fn pause(roster: &Arc<Roster>, node: &NodeId) -> Result<(), AgentError> {
     let settle = |m: &Member| {
-        let (stopped, all) = stopped_threads(m.pid);
-        if stopped < all {
+        let is_stopped = stopped_threads(m.pid).is_ok_and(|(stopped, all)| stopped == all);
+        if !is_stopped {
             m.signal(Signal::STOP);
         }
-        stopped == all
+        is_stopped
     };
     poll_until_settled(roster, node, SIGNAL_TIMEOUT, StuckState::Running, settle).await
 }
 
 /// Resumes a node's processes (SIGCONT). Returns when none is stopped.
-pub async fn resume(roster: &Roster, node: &NodeId) -> Result<(), AgentError> {
+pub async fn resume(roster: &Arc<Roster>, node: &NodeId) -> Result<(), AgentError> {
     let settle = |m: &Member| {
-        let (stopped, _) = stopped_threads(m.pid);
-        if stopped > 0 {
+        let is_running = stopped_threads(m.pid).is_ok_and(|(stopped, _)| stopped == 0);
+        if !is_running {
             m.signal(Signal::CONT);
         }
-        stopped == 0
+        is_running
     };
     poll_until_settled(roster, node, SIGNAL_TIMEOUT, StuckState::Stopped, settle).await
 }
 
-/// Returns how many threads of a process are stopped by a signal, and how many there are.
-pub fn stopped_threads(pid: Pid) -> (usize, usize) {
-    let states = thread_states(pid);
-    (states.iter().filter(|state| **state == 'T').count(), states.len())
-}
-
-/// Returns the states of a process's live threads, as in [`Stat`].
-pub fn thread_states(pid: Pid) -> Vec<char> {
-    let tasks = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero()));
-    let all = tasks.into_iter().flatten().flatten().filter_map(|task| {
-        let text = fs::read_to_string(task.path().join("stat")).ok()?;
-        Stat::parse(&text)
-    });
-    all.filter(|stat| !stat.is_dead()).map(|stat| stat.state).collect()
-}
-
 /// Calls `settled` for each process of the node until it returns true for all, or the time limit is reached.
 async fn poll_until_settled(
-    roster: &Roster,
+    roster: &Arc<Roster>,
     node: &NodeId,
     timeout: Duration,
     state: StuckState,
-    settled: impl Fn(&Member) -> bool,
+    settled: fn(&Member) -> bool,
 ) -> Result<(), AgentError> {
     let deadline = Instant::now() + timeout;
     let mut wait = Duration::from_micros(500);
     loop {
-        let unsettled: Vec<Member> =
-            roster.members_of(node).into_iter().filter(|m| !settled(m)).collect();
+        let settle = move |all: Vec<_>| Vec::from_iter(all.into_iter().filter(|m| !settled(m)));
+        let unsettled = roster.with_members_of(node, settle).await;
         if unsettled.is_empty() {
             return Ok(());
         }

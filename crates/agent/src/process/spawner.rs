@@ -13,7 +13,8 @@ use std::thread;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::{oneshot, watch};
 
-use super::{NODE, RUN, guard::guarded, stat};
+use super::{NODE, RUN, guard::guarded};
+use crate::open_files::with_reserve;
 use crate::{AgentError, LaunchError};
 use firedrill_core::secret::files;
 use firedrill_record::inventory::NodeId;
@@ -40,8 +41,6 @@ pub struct Launch {
 pub struct Process {
     /// Process ID, which is also the ID of its session and process group.
     pub pid: Pid,
-    /// Start time, as in [`super::Stat`].
-    pub started: u64,
     exit: watch::Receiver<Option<ProcessExit>>,
 }
 
@@ -131,18 +130,19 @@ fn spawn(launch: &Launch) -> Result<Process, AgentError> {
     let program = launch.argv.first().map(String::as_str).unwrap_or_default();
     let failed = |cause| AgentError::Launch { command: program.to_string(), cause };
     let mut command = guarded(&launch.guard, &launch.argv).map_err(failed)?;
-    let log = files::options().create(true).append(true).open(&launch.log);
+    let log = with_reserve(|| files::options().create(true).append(true).open(&launch.log));
     let log =
         log.map_err(|cause| failed(LaunchError::OpenLog { path: launch.log.clone(), cause }))?;
-    let error_log = log.try_clone().map_err(|e| failed(LaunchError::DuplicateLog(e)))?;
-    let child = command
+    let error_log =
+        with_reserve(|| log.try_clone()).map_err(|e| failed(LaunchError::DuplicateLog(e)))?;
+    command
         .envs(&launch.env)
         .env(RUN, &launch.run)
         .env(NODE, launch.node.as_str())
         .stdin(Stdio::null())
         .stdout(log)
-        .stderr(error_log)
-        .spawn()
+        .stderr(error_log);
+    let child = with_reserve(|| command.spawn())
         .map_err(|cause| failed(LaunchError::Guard { path: launch.guard.clone(), cause }))?;
     reap_in_background(child, &launch.node).map_err(|e| failed(LaunchError::WaitThread(e)))
 }
@@ -152,12 +152,11 @@ fn spawn(launch: &Launch) -> Result<Process, AgentError> {
 fn reap_in_background(mut child: Child, node: &NodeId) -> io::Result<Process> {
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
     let pid = pid.ok_or_else(|| io::Error::other("its process ID is out of range"))?;
-    let started = stat(pid).map_or(0, |s| s.started);
     let (sender, exit) = watch::channel(None);
     let wait = move || {
         let unknown = |e| ProcessExit::Unknown(Some(Arc::new(e)));
         sender.send_replace(Some(child.wait().map_or_else(unknown, ProcessExit::Status)));
     };
     thread::Builder::new().name(format!("wait {node}")).stack_size(128 << 10).spawn(wait)?;
-    Ok(Process { pid, started, exit })
+    Ok(Process { pid, exit })
 }

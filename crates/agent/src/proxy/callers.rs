@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{self, Ipv4Addr};
 
 use parking_lot::Mutex;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
 use crate::calls::{Interceptor, Report, Rules};
 use firedrill_core::condition::Peer;
@@ -56,14 +56,16 @@ impl Callers {
     }
 }
 
-/// The two ends of a new connection within this process.
-pub(super) async fn connected_pair() -> io::Result<(TcpStream, TcpStream)> {
-    let listener = TcpListener::bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).await?;
-    let outer = TcpStream::connect(listener.local_addr()?).await?;
+/// The two ends of a new connection within this process. The kernel opens it at once, so this does not block.
+pub(super) fn connected_pair() -> io::Result<(TcpStream, TcpStream)> {
+    let listener = net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let outer = net::TcpStream::connect(listener.local_addr()?)?;
+    let register =
+        |end: net::TcpStream| end.set_nonblocking(true).and_then(|()| TcpStream::from_std(end));
     loop {
-        let (inner, from) = listener.accept().await?;
+        let (inner, from) = listener.accept()?;
         if from == outer.local_addr()? {
-            return Ok((outer, inner));
+            return Ok((register(outer)?, register(inner)?));
         }
     }
 }

@@ -1,9 +1,11 @@
 //! One proxied connection: it waits at the gate, then copies data in both directions until either side ends.
 
+use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::meter::{Counter, Meter};
@@ -11,6 +13,9 @@ use super::pump::{StreamEnd, pump};
 use super::switchboard::LiveLink;
 use firedrill_core::condition::{Delivery, Link};
 use firedrill_record::history::traffic::Volume;
+
+/// How long a client that has closed its side may still wait for its node. Linux repeats a dropped SYN after 1 s.
+const CONNECT_TIME: Duration = Duration::from_millis(1_500);
 
 /// The live links of a connection, from the client's point of view.
 #[derive(Debug, Clone)]
@@ -26,6 +31,9 @@ pub(super) struct Path {
 impl Path {
     fn links(&mut self) -> (Link, Link) {
         (*self.forward.link.borrow_and_update(), *self.backward.link.borrow_and_update())
+    }
+    pub fn is_healthy(&mut self) -> bool {
+        self.links() == Default::default()
     }
     fn resets(&mut self) -> bool {
         let (forward, backward) = self.links();
@@ -48,33 +56,45 @@ impl Path {
     }
 }
 
-/// Serves an accepted connection until it ends. If `gated`, the connection first waits until a TCP handshake could
-/// complete over the link.
+/// Serves an accepted connection until it ends. It first waits until a TCP handshake could complete over the link.
+/// `on_error` learns why the node could not be reached, before the client does.
 pub(super) async fn serve(
-    mut dialer: TcpStream,
+    dialer: TcpStream,
     node: SocketAddr,
     path: Path,
-    gated: bool,
     meter: &Meter,
+    on_error: impl FnOnce(&io::Error),
 ) {
-    // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only
-    // slower.
-    let _ = dialer.set_nodelay(true);
-    if gated && !await_handshake(&dialer, path.clone()).await {
+    if !await_handshake(&dialer, path.clone()).await {
         return reset(&[&dialer]);
     }
-    let mut node = tokio::select! {
-        connected = meter.connect(node) => match connected {
-            Ok(node) => node,
-            Err(_) => {
-                // The refusal must also travel back over the link.
-                await_handshake(&dialer, path).await;
-                return reset(&[&dialer]);
-            }
-        },
-        () = path.clone().reset() => return reset(&[&dialer]),
+    // If the node's backlog is full, the client would still be connecting. Its request must not arrive after it has
+    // given up.
+    let gives_up = async {
+        tokio::time::sleep(CONNECT_TIME).await;
+        closed(&dialer).await;
     };
-    let _ = node.set_nodelay(true);
+    let connected = tokio::select! {
+        biased;
+        connected = meter.connect(node) => connected,
+        () = path.clone().reset() => return reset(&[&dialer]),
+        () = gives_up => return reset(&[&dialer]),
+    };
+    match connected {
+        Ok(node) => relay(dialer, node, path).await,
+        Err(error) => {
+            on_error(&error);
+            // The refusal must also travel back over the link.
+            await_handshake(&dialer, path).await;
+            reset(&[&dialer]);
+        }
+    }
+}
+
+/// Forwards the data of an open connection until it ends.
+pub(super) async fn relay(mut dialer: TcpStream, mut node: TcpStream, path: Path) {
+    // Nagle's algorithm would add a delay to each round trip. If it cannot be disabled, the connection is only slower.
+    let _ = (dialer.set_nodelay(true), node.set_nodelay(true));
     let (forward, backward) = (path.forward.clone(), path.backward.clone());
     let counter = path.counter.clone();
     let clean = tokio::select! {
@@ -142,16 +162,8 @@ async fn await_handshake(dialer: &TcpStream, mut path: Path) -> bool {
 
 /// Returns when the peer has closed or reset the connection, even if unread data remains.
 async fn closed(stream: &TcpStream) {
-    let interest = tokio::io::Interest::READABLE;
-    loop {
-        match stream.ready(interest).await {
-            Ok(ready) if !ready.is_read_closed() => {
-                // The socket stays readable while data is buffered, so poll.
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
-            _ => return,
-        }
-    }
+    // Unlike `READABLE`, this interest includes the end of the stream, but not its data.
+    while stream.ready(Interest::PRIORITY).await.is_ok_and(|ready| !ready.is_read_closed()) {}
 }
 
 /// Makes the streams close with a reset when they are dropped (`SO_LINGER` of zero), so that the peer notices

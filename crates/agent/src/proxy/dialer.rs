@@ -3,95 +3,66 @@
 //! The steps: from the connection's addresses to the inode of the socket ([`super::socket`]), to the process that has
 //! it open (`/proc/PID/fd`), to the node (the roster). All must be in one network namespace. If the process belongs
 //! to no node, it is a workload client.
-//!
-//! A prober inside the runner belongs to no node, so it claims its socket for a node in advance.
 
-use std::collections::HashMap;
-use std::fs;
+use std::collections::HashSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
-use rustix::process::Pid;
+use tokio::sync::Mutex;
 
-use super::socket::inode;
-use crate::process::{Member, Roster, stat};
+use super::socket::Lookup;
+use crate::process::{Member, Roster};
+use crate::sockets::held_by;
 use firedrill_core::condition::Peer;
+use firedrill_record::inventory::NodeId;
 
-/// Assigns one of the runner's sockets to a peer.
-#[derive(Debug, Clone)]
-pub struct Claim {
-    /// The peer that the socket represents.
-    pub peer: Peer,
-    /// Where to connect, instead of the node behind the front.
-    pub backend: SocketAddr,
-}
-
-/// Identifies the clients of connections.
+/// Identifies the clients of connections, one at a time, so that one reading of a process serves a whole burst.
 #[derive(Debug)]
-pub struct Dialers {
+pub(super) struct Dialers(Arc<Mutex<Search>>);
+
+#[derive(Debug)]
+struct Search {
     roster: Arc<Roster>,
-    claims: Mutex<HashMap<SocketAddr, Claim>>,
-    /// Recently identified processes: most clients connect repeatedly.
-    recent: Mutex<Vec<Member>>,
-}
-
-/// A claim that is valid until this value is dropped.
-#[derive(Debug)]
-pub struct Claimed {
-    dialers: Arc<Dialers>,
-    socket: SocketAddr,
-}
-
-impl Drop for Claimed {
-    fn drop(&mut self) {
-        let mut claims = self.dialers.claims.lock();
-        claims.remove(&self.socket);
-    }
+    lookup: Lookup,
+    /// The processes with the sockets that they had at their last reading. The latest caller is the first.
+    processes: Vec<(Member, HashSet<u64>)>,
 }
 
 impl Dialers {
-    /// Creates the lookup for the processes of this roster.
     pub fn new(roster: Arc<Roster>) -> Dialers {
-        Dialers { roster, claims: Mutex::default(), recent: Mutex::default() }
+        Dialers(Arc::new(Search { roster, lookup: Lookup::new(), processes: vec![] }.into()))
     }
 
-    /// Assigns the connections from this socket to the peer in `claim`.
-    pub fn claim(self: &Arc<Self>, socket: SocketAddr, claim: Claim) -> Claimed {
-        self.claims.lock().insert(socket, claim);
-        Claimed { dialers: self.clone(), socket }
-    }
-
-    pub(super) fn claimed(&self, dialer: SocketAddr) -> Option<Claim> {
-        self.claims.lock().get(&dialer).cloned()
-    }
-
-    /// Returns the peer that holds the socket `dialer`, which is connected to `front`. Blocks for less than a
-    /// millisecond if the process connected before, and for a few milliseconds if all processes must be searched.
-    pub(super) fn identify(&self, dialer: SocketAddr, front: SocketAddr) -> Peer {
-        match inode(dialer, front).and_then(|inode| self.holder(inode)) {
-            Some(member) => Peer::Node(member.node),
-            None => Peer::Clients,
-        }
-    }
-
-    fn holder(&self, inode: u64) -> Option<Member> {
-        let link = format!("socket:[{inode}]");
-        let recent = self.recent.lock().clone();
-        let same = |m: &Member| stat(m.pid).is_some_and(|s| s.started == m.started);
-        if let Some(member) = recent.iter().find(|m| has_open(m.pid, &link) && same(m)) {
-            return Some(member.clone());
-        }
-        let members = self.roster.members();
-        let mut fresh = members.iter().filter(|m| !recent.contains(m));
-        let holder = fresh.find(|m| has_open(m.pid, &link)).cloned();
-        *self.recent.lock() = members;
-        holder
+    /// Returns the peer that holds the socket `dialer`, which is connected to `front`.
+    pub async fn identify(&self, dialer: SocketAddr, front: SocketAddr) -> Peer {
+        let mut search = self.0.clone().lock_owned().await;
+        let holder = tokio::task::spawn_blocking(move || search.holder(dialer, front)).await;
+        holder.ok().flatten().map_or(Peer::Clients, Peer::Node)
     }
 }
 
-pub(super) fn has_open(pid: Pid, link: &str) -> bool {
-    let entries = fs::read_dir(format!("/proc/{}/fd", pid.as_raw_nonzero()));
-    let mut open = entries.into_iter().flatten().flatten();
-    open.any(|fd| fs::read_link(fd.path()).is_ok_and(|to| to.as_os_str() == link))
+impl Search {
+    fn holder(&mut self, dialer: SocketAddr, front: SocketAddr) -> Option<NodeId> {
+        let inode = self.lookup.inode(dialer, front)?;
+        let known = self.processes.iter().position(|(_, sockets)| sockets.contains(&inode));
+        let index = known.or_else(|| self.read(0, inode)).or_else(|| {
+            let mut members = self.roster.members();
+            self.processes.retain(|(member, _)| members.contains(member));
+            members.retain(|member| self.processes.iter().all(|(known, _)| known != member));
+            let first_new = self.processes.len();
+            self.processes.extend(members.into_iter().rev().map(|new| (new, HashSet::new())));
+            self.read(first_new, inode)
+        })?;
+        self.processes[..=index].rotate_right(1);
+        Some(self.processes[0].0.node.clone())
+    }
+
+    /// Reads the processes after the first `skipped` ones, until one has this socket. Returns its index.
+    fn read(&mut self, skipped: usize, inode: u64) -> Option<usize> {
+        (skipped..self.processes.len()).find(|index| {
+            let (member, sockets) = &mut self.processes[*index];
+            *sockets = held_by(member.pid.as_raw_pid()).collect();
+            sockets.contains(&inode) && member.exists()
+        })
+    }
 }

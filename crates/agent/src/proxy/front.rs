@@ -3,194 +3,202 @@
 //! The other nodes know a node by its peer front, which identifies the client before it forwards any data. The
 //! workload knows a node by its client front, where every connection counts as a workload client.
 
-use std::net::SocketAddr;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use futures::future::BoxFuture;
+use socket2::Socket;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::callers::connected_pair;
-use super::connection::{Path, serve};
+use super::connection::{Path, relay, serve};
 use super::dialer::Dialers;
+use super::listeners::{Front, Listener, Listeners, listen};
 use super::meter::Counter;
 use super::switchboard::Switchboard;
 use crate::AgentError;
+use crate::open_files::{has_room, is_exhausted, with_reserve};
+use crate::process::Roster;
 use firedrill_core::condition::Peer;
+use firedrill_record::history::calls::ProxyError;
 use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::inventory::NodeId;
 
-/// Length of the accept queue. If it overflows, a client retries only after a second, and the delay would be
-/// attributed to the node.
-const BACKLOG: u32 = 4096;
-
-/// The destination of a front.
-#[derive(Debug, Clone, Copy)]
-struct Backend {
-    /// Address of the node.
-    address: SocketAddr,
-    /// Whether a new connection waits until a TCP handshake could complete over the link.
-    gated: bool,
-}
-
-/// A front.
-#[derive(Debug, Clone)]
-pub struct Front {
-    /// Address where it listens.
-    pub address: SocketAddr,
-    /// The node behind it.
-    pub node: NodeId,
-    /// Address of the node.
-    pub backend: SocketAddr,
-    /// True for a client front, which does not identify clients.
-    pub for_clients: bool,
-}
+/// The delay before the next `accept` after an error.
+const ERROR_BACKOFF: Duration = Duration::from_millis(20);
 
 /// All fronts of a run and their connections. Dropping this closes them.
 #[derive(Debug)]
-pub struct Fronts {
+pub struct Fronts(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
     board: Arc<Switchboard>,
-    dialers: Arc<Dialers>,
-    open: CancellationToken,
+    dialers: Dialers,
+    listeners: Arc<Listeners>,
+    closing: CancellationToken,
     tasks: TaskTracker,
 }
 
 impl Drop for Fronts {
     fn drop(&mut self) {
-        self.open.cancel();
+        self.0.closing.cancel();
     }
 }
 
 impl Fronts {
-    /// Creates an empty set of fronts.
-    pub fn new(board: Arc<Switchboard>, dialers: Arc<Dialers>) -> Fronts {
-        Fronts { board, dialers, open: CancellationToken::new(), tasks: TaskTracker::new() }
+    /// Creates an empty set of fronts for the processes of this roster. Fails if it cannot start a thread.
+    pub fn new(board: Arc<Switchboard>, roster: Arc<Roster>) -> io::Result<Fronts> {
+        let (dialers, listeners) = (Dialers::new(roster), Listeners::start(board.clone())?);
+        let (closing, tasks) = Default::default();
+        Ok(Fronts(Arc::new(Shared { board, dialers, listeners, closing, tasks })))
     }
 
-    /// Listens on a front's address. Must be called in a tokio runtime.
-    pub fn listen(&self, front: &Front) -> Result<Listening, AgentError> {
-        let failed = |cause| AgentError::Listen { address: front.address, cause };
-        let listener = bind(front.address).map_err(failed)?;
-        Ok(Listening { listener, front: front.clone() })
+    /// Their sockets, which must learn of changes of the nodes and the links.
+    pub fn listeners(&self) -> &Arc<Listeners> {
+        &self.0.listeners
     }
 
-    /// Serves a front until [`Fronts::close`].
-    pub fn serve(&self, listening: Listening) {
-        let Listening { listener, front } = listening;
-        let context = FrontContext {
-            front: Arc::new(front),
-            board: self.board.clone(),
-            dialers: self.dialers.clone(),
-        };
-        self.accept(listener, move |stream, from| context.clone().connection(stream, from));
+    /// Takes a front's address.
+    pub fn listen(&self, front: &Front) -> Result<Listener, AgentError> {
+        Listener::bind(front.clone())
+            .map_err(|cause| AgentError::Listen { address: front.address, cause })
+    }
+
+    /// Serves a front until [`Fronts::close`]. Must be called in a tokio runtime.
+    pub fn serve(&self, listener: Listener) {
+        let (shared, listener) = (self.0.clone(), Arc::new(listener));
+        shared.listeners.add(listener.clone());
+        self.0.spawn(Box::pin(async move {
+            let mut changes = listener.is_open.subscribe();
+            let serve =
+                |stream, from| shared.clone().connection(listener.clone(), stream, from).boxed();
+            // tokio takes a socket that was shut down for closed, so each opening registers it again.
+            loop {
+                let is_open = *changes.borrow_and_update();
+                tokio::select! {
+                    biased;
+                    _ = changes.changed() => {}
+                    () = shared.accept(&listener.socket, &serve), if is_open => {}
+                }
+            }
+        }));
     }
 
     /// Serves a front for a dependency that is no node, until [`Fronts::close`]. Returns its address.
     pub fn serve_host(&self, host: (String, u16)) -> Result<SocketAddr, AgentError> {
-        let any = SocketAddr::from((std::net::Ipv4Addr::LOCALHOST, 0));
-        let listener = bind(any).and_then(|listener| Ok((listener.local_addr()?, listener)));
-        let (address, listener) =
-            listener.map_err(|cause| AgentError::Listen { address: any, cause })?;
-        let (board, dialers) = (self.board.clone(), self.dialers.clone());
-        self.accept(listener, move |stream, from| {
-            let (board, dialers, host) = (board.clone(), dialers.clone(), host.clone());
-            async move {
-                let caller = identify(dialers, from, address).await;
-                board
-                    .callers
-                    .of(&caller)
-                    .serve(stream, address, TcpStream::connect(host).boxed())
-                    .await;
-            }
-        });
+        let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let failed = |cause| AgentError::Listen { address: any, cause };
+        let (socket, shared) = (listen(any).map_err(failed)?, self.0.clone());
+        let address = socket.local_addr().map_err(failed)?.as_socket().unwrap_or(any);
+        self.0.spawn(Box::pin(async move {
+            let serve = |stream, from| {
+                let (shared, connect) = (shared.clone(), TcpStream::connect(host.clone()).boxed());
+                async move {
+                    let caller = shared.dialers.identify(from, address).await;
+                    shared.board.callers.of(&caller).serve(stream, address, connect).await;
+                }
+                .boxed()
+            };
+            shared.accept(&socket, &serve).await;
+        }));
         Ok(address)
     }
 
-    fn accept<F>(
-        &self,
-        listener: TcpListener,
-        serve: impl Fn(TcpStream, SocketAddr) -> F + Send + 'static,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
-        let (open, tasks) = (self.open.clone(), self.tasks.clone());
-        let accept = async move {
-            loop {
-                match listener.accept().await {
-                    Ok((dialer, from)) => {
-                        tasks.spawn(open.clone().run_until_cancelled_owned(serve(dialer, from)));
-                    }
-                    Err(e) => {
-                        // For example, if the process is out of file descriptors. Waiting connections are accepted
-                        // once some are free.
-                        tracing::warn!(front = ?listener.local_addr().ok(), "cannot accept: {e}");
-                        tokio::time::sleep(Duration::from_millis(10)).await;
-                    }
-                }
-            }
-        };
-        let open = self.open.clone();
-        self.tasks.spawn(async move { open.run_until_cancelled(accept).await });
+    /// Returns both ends of a connection over the link from `caller` to `node`, for a measurement. It is open at once,
+    /// also over a cut, and its traffic is not counted.
+    pub fn probe(&self, caller: &Peer, node: &Peer) -> io::Result<[TcpStream; 2]> {
+        let ((near, from), (to, far)) =
+            (with_reserve(connected_pair)?, with_reserve(connected_pair)?);
+        self.0.spawn(relay(from, to, self.0.path(caller, node, Counter::default())).boxed());
+        Ok([near, far])
     }
 
     /// Closes all fronts and connections, and waits until they are closed.
     pub async fn close(&self) {
-        self.open.cancel();
-        self.tasks.close();
-        self.tasks.wait().await;
+        self.0.closing.cancel();
+        self.0.tasks.close();
+        self.0.tasks.wait().await;
+        self.0.listeners.clear();
     }
 }
 
-fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
-}
+impl Shared {
+    fn spawn(&self, task: BoxFuture<'static, ()>) {
+        self.tasks.spawn(self.closing.clone().run_until_cancelled_owned(task));
+    }
 
-async fn identify(dialers: Arc<Dialers>, from: SocketAddr, front: SocketAddr) -> Peer {
-    let peer = tokio::task::spawn_blocking(move || dialers.identify(from, front)).await;
-    peer.unwrap_or(Peer::Clients)
-}
+    fn path(&self, caller: &Peer, node: &Peer, counter: Counter) -> Path {
+        let link = |from, to| self.board.live_link(from, to);
+        Path { counter, forward: link(caller, node), backward: link(node, caller) }
+    }
 
-/// A front that listens but does not accept connections yet.
-#[derive(Debug)]
-pub struct Listening {
-    listener: TcpListener,
-    front: Front,
-}
+    /// Serves the connections of a listening socket. Never returns.
+    async fn accept(
+        &self,
+        socket: &Socket,
+        serve: &(dyn Fn(TcpStream, SocketAddr) -> BoxFuture<'static, ()> + Sync),
+    ) {
+        let accept_all = || async {
+            let listener = TcpListener::from_std(socket.try_clone()?.into())?;
+            loop {
+                let (stream, from) = listener.accept().await?;
+                self.spawn(serve(stream, from));
+            }
+        };
+        loop {
+            let Err::<std::convert::Infallible, io::Error>(error) = accept_all().await;
+            tracing::debug!("cannot accept: {error}");
+            loop {
+                self.board.callers.of(&Peer::Clients).note_if_exhausted(&error);
+                sleep(ERROR_BACKOFF).await;
+                if !is_exhausted(&error) || has_room() {
+                    break;
+                }
+            }
+        }
+    }
 
-#[derive(Debug, Clone)]
-struct FrontContext {
-    front: Arc<Front>,
-    board: Arc<Switchboard>,
-    dialers: Arc<Dialers>,
-}
-
-impl FrontContext {
-    async fn connection(self, stream: TcpStream, from: SocketAddr) {
-        let (peer, backend) = self.identify(from).await;
-        let node = Peer::Node(self.front.node.clone());
-        let caller = match &peer {
+    fn counter(&self, caller: &Peer, node: &NodeId, port: u16) -> Option<Counter> {
+        let caller = match caller {
+            Peer::Node(id) if id == node => return None,
             Peer::Node(id) => Party::Node(id.clone()),
             Peer::Clients | Peer::Outside(_) => Party::Clients,
         };
-        let route =
-            Route::new(caller, Party::Node(self.front.node.clone()), backend.address.port());
-        // Only firedrill's own probes are not gated.
-        let counts = backend.gated && route.caller != route.server;
-        let path = Path {
-            counter: if counts { self.board.meter.open(route) } else { Counter::default() },
-            forward: self.board.live_link(&peer, &node),
-            backward: self.board.live_link(&node, &peer),
+        Some(self.board.meter.open(Route::new(caller, Party::Node(node.clone()), port)))
+    }
+
+    async fn connection(
+        self: Arc<Self>,
+        listener: Arc<Listener>,
+        stream: TcpStream,
+        from: SocketAddr,
+    ) {
+        let Front { address, ref node, backend, for_clients } = listener.front;
+        let peer =
+            if for_clients { Peer::Clients } else { self.dialers.identify(from, address).await };
+        tracing::debug!(%peer, %node, front = %address, "connection");
+        let (counter, proxy) =
+            (self.counter(&peer, node, backend.port()), self.board.callers.of(&peer));
+        let may_be_call = counter.is_some() && !for_clients;
+        let mut path = self.path(&peer, &Peer::Node(node.clone()), counter.unwrap_or_default());
+        let is_direct = path.is_healthy();
+        let forward = |stream| {
+            serve(stream, backend, path, &self.board.meter, |error| {
+                proxy.note_if_exhausted(error);
+                let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
+                if is_refused && self.listeners.has_closed_late(&listener) && is_direct {
+                    proxy.note_error(ProxyError::LateRefusal);
+                }
+            })
         };
-        tracing::debug!(%peer, %node, front = %self.front.address, "connection");
-        let forward =
-            |stream| serve(stream, backend.address, path, backend.gated, &self.board.meter);
-        let (proxy, address) = (self.board.callers.of(&peer), self.front.address);
-        if !counts || self.front.for_clients {
+        if !may_be_call {
             forward(stream).await;
         } else if proxy.dependency_at(address).is_none() {
             tokio::select! {
@@ -198,22 +206,12 @@ impl FrontContext {
                 name = proxy.await_dependency_at(address) => proxy.note_resets(&name, 1),
                 () = forward(stream) => {}
             }
-        } else if let Ok((outer, inner)) = connected_pair().await {
+        } else if let Ok((outer, inner)) =
+            connected_pair().inspect_err(|e| proxy.note_if_exhausted(e))
+        {
             let connect = std::future::ready(Ok(outer)).boxed();
             let intercept = Box::pin(proxy.serve(stream, address, connect));
             tokio::join!(biased; intercept, Box::pin(forward(inner)));
         }
-    }
-
-    async fn identify(&self, from: SocketAddr) -> (Peer, Backend) {
-        if let Some(claim) = self.dialers.claimed(from) {
-            let backend = Backend { address: claim.backend, gated: false };
-            return (claim.peer, backend);
-        }
-        let backend = Backend { address: self.front.backend, gated: true };
-        if self.front.for_clients {
-            return (Peer::Clients, backend);
-        }
-        (identify(self.dialers.clone(), from, self.front.address).await, backend)
     }
 }

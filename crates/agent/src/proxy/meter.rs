@@ -11,6 +11,7 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, connect, socket_with};
 use tokio::net::TcpStream;
 
+use crate::open_files::with_reserve;
 use firedrill_record::history::traffic::{Route, Volume};
 
 /// The traffic of a route since it was last taken.
@@ -41,11 +42,20 @@ impl Meter {
     }
 
     /// Connects to a node's own address, so that the connection is not taken for one that bypasses the proxies.
-    pub async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
-        let family = if to.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-        let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let socket = socket_with(family, SocketType::STREAM, flags, None)?;
-        let stream = std::net::TcpStream::from(socket);
+    pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<TcpStream> {
+        self.connect_with(new_socket(to)?, to).await
+    }
+
+    /// The same for a proof, which must also work if the load has used up all files.
+    pub async fn probe(&self, to: SocketAddr) -> io::Result<TcpStream> {
+        self.connect_with(with_reserve(|| new_socket(to))?, to).await
+    }
+
+    async fn connect_with(
+        &self,
+        stream: std::net::TcpStream,
+        to: SocketAddr,
+    ) -> io::Result<TcpStream> {
         {
             // The connection must be known as soon as a listing of the sockets can have it.
             let mut own = self.own.lock();
@@ -69,4 +79,10 @@ impl Meter {
     pub(super) fn forget(&self, listed_at: Instant, is_listed: impl Fn(&[SocketAddr; 2]) -> bool) {
         self.own.lock().retain(|ends, opened_at| *opened_at >= listed_at || is_listed(ends));
     }
+}
+
+fn new_socket(to: SocketAddr) -> io::Result<std::net::TcpStream> {
+    let family = if to.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
+    Ok(socket_with(family, SocketType::STREAM, flags, None)?.into())
 }

@@ -11,7 +11,8 @@
 //!   the configured latency. However, the client's connect succeeds immediately and is followed by silence; on a cut
 //!   wire the connect itself would hang. If the client gives up and closes meanwhile, its data is not delivered after
 //!   the heal.
-//! - If a node is down, the proxy accepts the connection and then resets it.
+//! - A front refuses connections while its node does (`listeners`). It learns the caller only after it has accepted.
+//!   So while a node that is down is cut off from one peer, its other peers get a reset.
 //! - The proxy buffers at most 1 MiB per direction, in addition to the kernel's socket buffers. After that the sender
 //!   is throttled. Latency therefore limits the throughput of a connection to 1 MiB per delay.
 //! - Timers are those of tokio: a delay is up to one millisecond longer than configured, never shorter.
@@ -33,6 +34,7 @@ mod connection;
 mod delay;
 mod dialer;
 mod front;
+mod listeners;
 mod meter;
 mod pump;
 mod socket;
@@ -40,8 +42,8 @@ mod survey;
 mod switchboard;
 
 pub use callers::Callers;
-pub use dialer::{Claim, Claimed, Dialers};
-pub use front::{Front, Fronts, Listening};
+pub use front::Fronts;
+pub use listeners::{Front, Listener, Listeners, Phase};
 pub use meter::Meter;
 pub use survey::Survey;
 pub use switchboard::Switchboard;

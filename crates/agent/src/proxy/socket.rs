@@ -6,21 +6,49 @@
 //! machine.
 
 use std::fs;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
 
 use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
 use rustix::net::{
     AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, recv, sendto, socket_with,
 };
 
-/// Returns the inode of the socket at `local` that is connected to `remote`, if a process still holds it.
-pub(super) fn inode(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
-    match query_kernel(local, remote) {
-        Some(inode) => (inode != 0).then_some(inode),
-        None => search_table(local, remote),
+/// Finds single sockets.
+#[derive(Debug)]
+pub(super) struct Lookup {
+    /// `None`: the kernel does not answer such requests.
+    netlink: Option<OwnedFd>,
+}
+
+impl Lookup {
+    pub fn new() -> Lookup {
+        let (family, flags) = (AddressFamily::NETLINK, SocketFlags::CLOEXEC);
+        let netlink = socket_with(family, SocketType::DGRAM, flags, Some(SOCK_DIAG)).ok();
+        // A kernel without the module answers as if the socket did not exist.
+        let find_own = |netlink: &OwnedFd| {
+            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).ok()?;
+            query_kernel(netlink, listener.local_addr().ok()?, NO_PEER)
+        };
+        Lookup { netlink: netlink.filter(|netlink| find_own(netlink).is_some()) }
+    }
+
+    /// Returns the inode of the socket at `local` that is connected to `remote`, if a process still holds it.
+    pub fn inode(&mut self, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+        match &self.netlink {
+            Some(netlink) => query_kernel(netlink, local, remote).filter(|inode| *inode != 0),
+            None => search_table(local, remote),
+        }
+    }
+
+    /// Whether a socket listens at this address. `None`: the kernel does not say.
+    pub fn is_listening(&mut self, address: SocketAddr) -> Option<bool> {
+        Some(query_kernel(self.netlink.as_ref()?, address, NO_PEER).is_some())
     }
 }
 
+/// The remote address of a listener.
+const NO_PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
 /// `SOCK_DIAG_BY_FAMILY`, the message type.
 const BY_FAMILY: u16 = 20;
 const REQUEST: u16 = 1;
@@ -31,15 +59,12 @@ const PORTS_AT: usize = 16 + 4;
 const INODE_AT: usize = 16 + 68;
 
 /// Asks the kernel. Returns `None` if it does not support the request, or does not find the socket.
-fn query_kernel(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
+fn query_kernel(netlink: &OwnedFd, local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     let request = request(local, remote)?;
-    let flags = SocketFlags::CLOEXEC;
-    let netlink =
-        socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, Some(SOCK_DIAG)).ok()?;
-    sendto(&netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0)).ok()?;
+    sendto(netlink, &request, SendFlags::empty(), &SocketAddrNetlink::new(0, 0)).ok()?;
     let mut answer = [0; 512];
     // The kernel answers synchronously, so there is nothing to wait for.
-    let (read, _) = recv(&netlink, &mut answer[..], RecvFlags::DONTWAIT).ok()?;
+    let (read, _) = recv(netlink, &mut answer[..], RecvFlags::DONTWAIT).ok()?;
     read_answer(answer.get(..read)?, local, remote)
 }
 
@@ -77,7 +102,7 @@ fn read_answer(answer: &[u8], local: SocketAddr, remote: SocketAddr) -> Option<u
 fn search_table(local: SocketAddr, remote: SocketAddr) -> Option<u64> {
     let (IpAddr::V4(from), IpAddr::V4(to)) = (local.ip(), remote.ip()) else { return None };
     ["/proc/self/net/tcp", "/proc/self/net/tcp6"].iter().find_map(|table| {
-        let text = fs::read_to_string(table).ok()?;
+        let text = crate::open_files::with_reserve(|| fs::read_to_string(table)).ok()?;
         let is_ipv6 = table.ends_with('6');
         find(
             &text,
@@ -109,7 +134,6 @@ fn table_address(ip: Ipv4Addr, port: u16, is_ipv6: bool) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::dialer::has_open;
     use super::*;
 
     const TABLE: &str = "\
@@ -135,11 +159,13 @@ mod tests {
             let at = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
             let (local, remote) = (at(stream.local_addr().unwrap().port()), at(dial.port()));
             let found = search_table(local, remote).unwrap();
-            assert!(has_open(rustix::process::getpid(), &format!("socket:[{found}]")), "{bind}");
-            // Some kernels lack the module; then only the table is available.
-            if let Some(queried) = query_kernel(local, remote) {
-                assert_eq!(queried, found, "{bind}");
-            }
+            assert!(
+                crate::sockets::held_by(std::process::id().cast_signed()).any(|held| held == found),
+                "{bind}"
+            );
+            assert_eq!(Lookup::new().inode(local, remote), Some(found), "{bind}");
+            assert_ne!(Lookup::new().is_listening(remote), Some(false), "{bind}");
+            assert_ne!(Lookup::new().is_listening(local), Some(true), "{bind}");
         }
     }
 
@@ -147,6 +173,6 @@ mod tests {
     fn missing_and_listening_sockets_have_no_inode() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let remote = SocketAddr::from(([127, 0, 0, 1], 9));
-        assert_eq!(inode(listener.local_addr().unwrap(), remote), None);
+        assert_eq!(Lookup::new().inode(listener.local_addr().unwrap(), remote), None);
     }
 }

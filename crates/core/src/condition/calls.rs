@@ -19,6 +19,10 @@ pub struct Calls {
     /// The dependencies whose calls are all recorded. That is no fault.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub watches: BTreeSet<Watch>,
+    /// The dependencies whose calls pass the proxy unchanged, so that a later fault finds their connections there.
+    /// Agents get them as routes.
+    #[serde(skip)]
+    pub proxied: BTreeSet<Dependency>,
 }
 
 /// A service that nodes call.
@@ -106,13 +110,19 @@ pub struct Watch {
 impl Calls {
     /// Returns true if there is no rule.
     pub fn is_empty(&self) -> bool {
-        self.faults.is_empty() && self.watches.is_empty()
+        self.faults.is_empty() && self.watches.is_empty() && self.proxied.is_empty()
     }
 
     /// The dependencies of its rules.
     pub fn dependencies(&self) -> BTreeSet<&Dependency> {
         let watched = self.watches.iter().map(|watch| &watch.to);
-        self.faults.iter().map(|fault| &fault.to).chain(watched).collect()
+        self.faults.iter().map(|fault| &fault.to).chain(watched).chain(&self.proxied).collect()
+    }
+
+    /// The same dependencies in the proxy, which neither changes nor records their calls.
+    #[must_use]
+    pub fn without_rules(&self) -> Calls {
+        Calls { proxied: self.dependencies().into_iter().cloned().collect(), ..Calls::default() }
     }
 
     /// Why a target whose ports have fixed numbers cannot apply them.
@@ -126,6 +136,7 @@ impl Calls {
     pub fn join(mut self, mut other: Calls) -> Calls {
         self.faults.append(&mut other.faults);
         self.watches.append(&mut other.watches);
+        self.proxied.append(&mut other.proxied);
         self
     }
 }

@@ -171,7 +171,7 @@ impl Condition {
     }
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {
-        let calls = Calls { watches: self.calls.watches.clone(), ..Calls::default() };
+        let calls = Calls { faults: [].into(), ..self.calls.clone() };
         *self == Condition { calls, ..Condition::default() }
     }
 }

@@ -170,8 +170,9 @@ fn calls() -> impl Strategy<Value = Calls> {
         key: None,
         paths: [].into(),
     });
-    (prop::collection::btree_set(fault, 0..2), prop::collection::btree_set(watch, 0..2))
-        .prop_map(|(faults, watches)| Calls { faults, watches })
+    let proxied = prop::collection::btree_set("[ab]".prop_map(move |name| to(&name)), 0..2);
+    (prop::collection::btree_set(fault, 0..2), prop::collection::btree_set(watch, 0..2), proxied)
+        .prop_map(|(faults, watches, proxied)| Calls { faults, watches, proxied })
 }
 
 fn machine() -> impl Strategy<Value = Machine> {
@@ -222,6 +223,7 @@ fn is_at_most(a: &Condition, b: &Condition) -> bool {
         && links(&a.links.from, &b.links.from)
         && links(&a.links.to, &b.links.to)
         && a.calls.faults.is_subset(&b.calls.faults)
+        && a.calls.proxied.is_subset(&b.calls.proxied)
         && a.calls.watches.is_subset(&b.calls.watches)
         && a.commands.is_subset(&b.commands)
         && a.machine.closed <= b.machine.closed

@@ -151,6 +151,14 @@ pub enum Error {
     EncodeLimits(serde_json::Error),
     #[error("cannot copy the settings of its container: {0}")]
     ContainerCopy(serde_json::Error),
+    /// A config or a secret without a file.
+    #[error("cannot copy {} to the new container: {source}", path.display())]
+    InlineFile {
+        /// Its path in the container.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
     #[error("cannot find image {image} for the deploy; build it, or correct its name: {reason}")]
     NoImage { image: String, reason: String },
 

@@ -100,7 +100,7 @@ pub fn unmatched(to: &str, others: usize) -> String {
     match others {
         0 => format!(
             "it matched no call to {to}; check the host or group, the port, `from`, `path` and \
-             `method`, or make it longer"
+             `method`, or make it longer; outside HTTP, only kept connections can lose an answer"
         ),
         _ => format!(
             "it matched none of {} to {to}; check `from`, `path`, `method` and `share`",

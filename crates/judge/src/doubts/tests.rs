@@ -6,6 +6,7 @@ use super::*;
 use crate::fixtures::ms;
 use crate::judge_tests::passing_record;
 use crate::{Budget, RunCheck};
+use firedrill_record::history::calls::{CallFact, ProxyError};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Outcome};
 
@@ -53,4 +54,18 @@ fn late_heal_prevents_a_verdict_unless_the_stall_is_tolerated() {
     assert_eq!(code(&run, check), Code::RunnerBusy);
     run.tolerated_stall = Duration::from_secs(1);
     assert_eq!(code(&run, check), Code::Ok);
+}
+
+#[test]
+fn error_of_a_proxy_excuses_only_the_operations_that_it_can_have_cost() {
+    let code = |errors, error| {
+        let mut run = stalled(0.0..0.0, errors);
+        run.calls.facts.push(("n1".into(), CallFact::ProxyError { at: ms(7011.0), error }));
+        code(&run, r#"{"availability": {"at_least": "100%"}}"#)
+    };
+    assert_eq!(code(0.0..0.0, ProxyError::LateRefusal), Code::Ok);
+    assert_eq!(code(7005.0..7015.0, ProxyError::LateRefusal), Code::RunnerBusy);
+    assert_eq!(code(6995.0..7015.0, ProxyError::LateRefusal), Code::AvailabilityTooLow);
+    assert_eq!(code(6995.0..7015.0, ProxyError::NoFiles), Code::RunnerBusy);
+    assert_eq!(code(7505.0..7515.0, ProxyError::NoFiles), Code::AvailabilityTooLow);
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use firedrill_record::history::Time;
+use firedrill_record::history::calls::ProxyError;
 
 const REPEAT: &str = "stop other programs on its machine, and repeat the drill";
 
@@ -52,4 +53,22 @@ pub fn burst((from, to): (Time, Time)) -> String {
         "; but firedrill or a generator stood still from {from} to {to}, and then sent the overdue \
          operations at once: {REPEAT}"
     )
+}
+
+pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {
+    let worst = errors.iter().min_by_key(|(_, error)| *error == ProxyError::LateRefusal);
+    let Some((at, error)) = worst else { return String::new() };
+    let cause = match error {
+        ProxyError::NoFiles => {
+            "ran out of open files: raise the hard limit (`ulimit -Hn`), or lower `rate` or `timeout`"
+        }
+        ProxyError::LateRefusal => {
+            "reset a connection that its server refused: repeat the drill, or use containers \
+             without `dependencies`"
+        }
+        _ => {
+            "could not read a call, and reset its connection: use network faults for that dependency"
+        }
+    };
+    format!("; but at {at}, firedrill's proxy {cause}")
 }

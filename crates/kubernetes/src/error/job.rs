@@ -116,6 +116,8 @@ pub(crate) enum ShapingError {
     /// The Kubernetes node does not have the image and cannot pull it, so an agent could not start in a drill either.
     #[error("{0}")]
     NoImage(StatusReason),
+    #[error("the image is for another architecture")]
+    Architecture,
     #[error("{0}")]
     Exited(StatusReason),
     /// The kubelet rejected the pod, with this message.

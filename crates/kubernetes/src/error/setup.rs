@@ -87,6 +87,8 @@ pub enum SetupError {
     AgentNotAdmitted { namespace: String, message: String },
     #[error("{machine} cannot start an agent from {image}: {reason}")]
     AgentImageMissing { machine: String, image: String, reason: StatusReason },
+    #[error("{machine} cannot start an agent from {image}, which is for another architecture")]
+    AgentArchitecture { machine: String, image: String },
 
     #[error("a drill in the cluster needs what it does not allow:{}", list(.missing, .namespace))]
     MissingJobPermissions { missing: Vec<Permission>, namespace: String, roles: String },
@@ -133,6 +135,9 @@ impl SetupError {
                 so: let it admit ephemeral containers of the agent's image"
                 .into(),
             SetupError::AgentImageMissing { .. } => IMAGE_HELP.into(),
+            SetupError::AgentArchitecture { .. } => "build the image from the releases for both: \
+                `firedrill image --binary AMD64-FILE --binary ARM64-FILE --tag NAME --push`"
+                .into(),
             SetupError::MissingJobPermissions { roles, .. } => {
                 format!("a role that allows it:\n{roles}")
             }

@@ -149,6 +149,21 @@ pub enum CallFact {
     Reset { to: String, at: Time, count: u32 },
     /// Calls between these times may be missing.
     Gap { from: Time, until: Time },
+    /// A proxy of firedrill has broken or delayed a connection, although no fault asked for that.
+    ProxyError { at: Time, error: ProxyError },
+}
+
+/// An error that a proxy has caused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum ProxyError {
+    /// It could not open another file.
+    NoFiles,
+    /// It had accepted a connection that the server refused, and so had to reset it.
+    LateRefusal,
+    /// It could not read a message, and reset its connection.
+    Unreadable,
 }
 
 impl CallFact {
@@ -156,7 +171,7 @@ impl CallFact {
     pub fn shift(&mut self, now: Time, age: Duration) {
         let times = match self {
             CallFact::Call(call) => vec![&mut call.at, &mut call.ended],
-            CallFact::Reset { at, .. } => vec![at],
+            CallFact::Reset { at, .. } | CallFact::ProxyError { at, .. } => vec![at],
             CallFact::Gap { from, until } => vec![from, until],
         };
         times.into_iter().for_each(|time| *time = now + time.since(Time::ZERO) - age);
@@ -226,6 +241,16 @@ impl Calls {
             _ => 0,
         });
         counts.sum()
+    }
+
+    /// The errors that proxies have caused, in the order of their times.
+    pub fn proxy_errors(&self) -> Vec<(Time, ProxyError)> {
+        let mut all = Vec::from_iter(self.facts.iter().filter_map(|(_, fact)| match fact {
+            CallFact::ProxyError { at, error } => Some((*at, *error)),
+            _ => None,
+        }));
+        all.sort_by_key(|(at, _)| *at);
+        all
     }
 
     /// A node whose calls may be missing at some time between these two.

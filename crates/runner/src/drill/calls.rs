@@ -26,7 +26,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 pub(super) struct State {
-    /// Whether a node has had rules for its calls.
+    /// Whether the record has a line about calls.
     is_used: AtomicBool,
     /// The values that were accepted, by the position of the check in `guarantees`. True: the answer to the latest call
     /// was lost.
@@ -36,7 +36,7 @@ pub(super) struct State {
 }
 
 impl Drill {
-    /// Starts to record the calls that checks need.
+    /// Puts the proxies in place, and starts to record the calls that checks need.
     pub(super) async fn watch_calls(
         &self,
         reconciler: &Reconciler,
@@ -95,9 +95,6 @@ impl Drill {
     }
 
     async fn read_calls(&self, is_last: bool) {
-        if !self.calls.is_used.load(Ordering::Relaxed) {
-            return;
-        }
         for Report { node, origin, mut facts } in self.target.calls(is_last).await {
             let age = Instant::now().saturating_duration_since(origin);
             let now = self.clock.now();

@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, Rlimit, setrlimit};
 
 use super::Drill;
 use super::timeline::Timeline;
 use crate::error::Abort;
+use firedrill_agent::open_files;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
@@ -18,8 +19,6 @@ use firedrill_workload::remote::RemoteLoad;
 
 /// The files that a drill needs in addition to those of its clients.
 const OTHER_FILES: u64 = 256;
-/// The limit of open files if the system sets none. It is the default of Linux's `fs.nr_open`.
-const MAX_FILES: u64 = 1 << 20;
 
 /// The options for the model `messages`.
 #[derive(Debug, Clone)]
@@ -35,7 +34,7 @@ pub struct Messaging {
 }
 
 impl Drill {
-    /// Raises the limit of open files if the clients may come close to it. Nodes that start afterwards inherit it.
+    /// Makes sure that firedrill and local nodes may open a file for each subscriber.
     pub(super) fn reserve_files(&self) -> Result<(), Abort> {
         let Some(Messaging { subscribers, is_proxied, .. }) = &self.options.messaging else {
             return Ok(());
@@ -47,21 +46,15 @@ impl Drill {
         let regular = if is_remote { 0 } else { subscribers.subscribers() };
         let connections = u64::from(regular + publishers + additional);
         let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
-        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let limit = maximum.unwrap_or(MAX_FILES).min(MAX_FILES);
-        let raise =
-            |limit, maximum| setrlimit(Resource::Nofile, Rlimit { current: Some(limit), maximum });
+        let limit = open_files::maximum();
         if needed > limit {
             // Only a privileged process may raise the hard limit.
-            let subscribers = subscribers.subscribers();
-            raise(needed * 2, Some(needed * 2)).map_err(|_| Abort::TooFewFiles {
-                subscribers,
-                needed,
-                limit,
-            })?;
-        } else if current.is_some_and(|current| current < limit.min(needed * 4)) {
-            raise(limit, maximum).map_err(Abort::failed)?;
+            let (subscribers, maximum) = (subscribers.subscribers(), Some(needed * 2));
+            setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+                .map_err(|_| Abort::TooFewFiles { subscribers, needed, limit })?;
         }
+        open_files::raise();
+        open_files::raise_for_programs(needed);
         Ok(())
     }
 

@@ -17,12 +17,15 @@ use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, RequiredGroups, TrafficObservation, TrafficSample,
 };
-use firedrill_record::history::{Call, Outcome, Process, Reply, Time};
+use firedrill_record::history::{Call, Outcome, Process, Reply};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 
 /// The length of a sample.
 const PERIOD: Duration = Duration::from_secs(1);
+/// This many new connections in an idle second are a pool that fills: 10 is a usual size. And how long that may take.
+const POOL_CONNECTIONS: u64 = 10;
+const POOL_TIME: Duration = Duration::from_secs(3);
 /// How often the first request may miss the nodes, and the pause before the next one.
 const TRIES: u32 = 4;
 const PAUSE: Duration = Duration::from_millis(300);
@@ -140,13 +143,29 @@ impl Drill {
             .into_iter()
             .for_each(|all| self.emit(EventKind::Traffic(TrafficObservation::Required(all))));
         if is_measured && (is_indirect || is_compared && self.options.workload.is_some()) {
-            let from = self.clock.now();
-            sleep(PERIOD).await;
             let observation =
                 if is_indirect { TrafficObservation::Idle } else { TrafficObservation::Background };
-            self.record_traffic(from, observation).await;
+            if let Some(sample) = self.measure_idle_second().await {
+                self.emit(EventKind::Traffic(observation(sample)));
+            }
         }
         is_measured
+    }
+
+    /// Skips the seconds in which a client's library fills its pool. Their logins can outnumber the load's requests.
+    async fn measure_idle_second(&self) -> Option<TrafficSample> {
+        let deadline = self.clock.now() + POOL_TIME;
+        loop {
+            let from = self.clock.now();
+            sleep(PERIOD).await;
+            let (to, reading) = (self.clock.now(), self.target.traffic().await?);
+            let of_clients =
+                reading.flows.iter().filter(|(route, _)| route.caller == Party::Clients);
+            let opened: u64 = of_clients.map(|(_, volume)| volume.connections).sum();
+            if opened < POOL_CONNECTIONS || to >= deadline {
+                return Some(TrafficSample::new(from, to, reading));
+            }
+        }
     }
 
     /// Warns of each group that the load must reach, and has not reached so far.
@@ -177,21 +196,13 @@ impl Drill {
     /// Starts a new sample, so that none has traffic from both before and after this time.
     pub(super) async fn end_traffic_sample(&self) {
         if let Some(from) = self.traffic_sample.lock().await.as_mut() {
-            *from = self.record_traffic(*from, TrafficObservation::Sample).await;
+            let to = self.clock.now();
+            if let Some(reading) = self.target.traffic().await {
+                let sample = TrafficSample::new(*from, to, reading);
+                self.emit(EventKind::Traffic(TrafficObservation::Sample(sample)));
+            }
+            *from = to;
         }
-    }
-
-    /// Records the traffic since `from`, and returns the end of that sample.
-    async fn record_traffic(
-        &self,
-        from: Time,
-        observation: fn(TrafficSample) -> TrafficObservation,
-    ) -> Time {
-        let to = self.clock.now();
-        if let Some(reading) = self.target.traffic().await {
-            self.emit(EventKind::Traffic(observation(TrafficSample::new(from, to, reading))));
-        }
-        to
     }
 
     /// Records on which traffic a fault with these conditions acts.

@@ -11,21 +11,19 @@ use firedrill_agent::process;
 /// uniquely.
 pub(crate) fn start_time(pid: u32) -> Option<u64> {
     let pid = rustix::process::Pid::from_raw(i32::try_from(pid).ok()?)?;
-    process::stat(pid).filter(|stat| !stat.is_dead()).map(|stat| stat.started)
+    process::stat(pid).ok()?.filter(|stat| !stat.is_dead()).map(|stat| stat.started)
 }
 
 /// The state of a process in this PID namespace. With `hidepid`, `/proc` lacks those of other users.
 pub(crate) fn process_state(pid: u32, started: u64) -> Runner {
-    let is_hidden = || {
-        let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
-        pid.is_some_and(|pid| {
-            process::stat(pid).is_none()
-                && rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::PERM)
-        })
+    let Some(pid) = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw) else {
+        return Runner::Dead;
     };
-    match start_time(pid) {
-        Some(time) if time == started => Runner::Alive,
-        None if is_hidden() => Runner::Unknown,
+    let is_hidden = || rustix::process::test_kill_process(pid) == Err(rustix::io::Errno::PERM);
+    match process::stat(pid) {
+        Ok(Some(stat)) if stat.started == started && !stat.is_dead() => Runner::Alive,
+        Ok(None) if is_hidden() => Runner::Unknown,
+        Err(_) => Runner::Unknown,
         _ => Runner::Dead,
     }
 }

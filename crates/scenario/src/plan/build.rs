@@ -64,7 +64,7 @@ pub fn build(
         p.fault.after = restarts.insert(p.order, id);
     }
     let numbered = planned.into_iter().enumerate();
-    Ok(Plan {
+    let mut plan = Plan {
         scenario: scenario.name.clone(),
         seed,
         target: scenario.target.kind().to_string(),
@@ -73,7 +73,9 @@ pub fn build(
         load,
         omitted: builder.omitted,
         watched,
-    })
+    };
+    super::watches::add_proxies(&mut plan);
+    Ok(plan)
 }
 
 /// Plans one more fault, which has no line in the scenario, next to `others`.

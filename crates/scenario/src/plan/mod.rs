@@ -61,7 +61,7 @@ pub struct Plan {
     /// Randomly timed faults that were omitted because of the blast radius.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omitted>,
-    /// The conditions that record the calls of nodes during the whole drill.
+    /// The conditions that lead the calls of nodes through a proxy during the whole drill.
     #[serde(skip)]
     pub watched: BTreeMap<NodeId, Condition>,
 }

@@ -1,8 +1,8 @@
-//! The conditions with which nodes record their calls for the check `calls`.
+//! The conditions with which nodes have a proxy for their calls during the whole drill.
 
 use std::collections::BTreeMap;
 
-use super::UnsupportedReason;
+use super::{Plan, UnsupportedReason};
 use crate::Scenario;
 use crate::error::{FaultError, PlanError};
 use crate::fault::{At, Leaders, Place, SeededRng};
@@ -12,7 +12,7 @@ use firedrill_record::inventory::{Inventory, NodeId};
 
 type Conditions = BTreeMap<NodeId, Condition>;
 
-/// Those of one check. Their marks are empty, because only the drill knows them.
+/// Those of one check `calls`. Their marks are empty, because only the drill knows them.
 pub(super) fn of(
     scenario: &Scenario,
     inventory: &Inventory,
@@ -55,4 +55,13 @@ pub(super) fn all(
         }
     }
     all
+}
+
+/// Adds the dependencies of the plan's faults. Otherwise an injection would have to reset the open connections.
+pub(super) fn add_proxies(plan: &mut Plan) {
+    for (node, Condition { calls, .. }) in plan.upcoming() {
+        for fault in calls.faults {
+            plan.watched.entry(node.clone()).or_default().calls.proxied.insert(fault.to);
+        }
+    }
 }

@@ -31,7 +31,8 @@ pub struct LocalGroup {
     pub nodes: Option<At<BTreeMap<String, String>>>,
     /// The program to run as a node, with its arguments. Default: the embedded store.
     pub command: Option<Vec<At<Template>>>,
-    /// Names of the ports on which a node listens. Default: [client]; for the embedded store, [client, peer].
+    /// Names of the ports on which a node listens. Default: [client]; for the embedded store, [client, peer]. With
+    /// [], a node is ready when it runs.
     pub ports: Option<At<Vec<String>>>,
     /// How a node is written in `{peers}` and `{peers.GROUP}`. Default: the address of its first port.
     pub peers: Option<At<Template>>,
@@ -81,6 +82,7 @@ impl LocalGroup {
         let first = ports.first().cloned().unwrap_or_default();
         let address = Variable::Address { port: first.clone(), part: Part::Whole };
         let peers = match self.command {
+            Some(_) if ports.is_empty() => At::without_place(Variable::Name.into()),
             Some(_) => At::without_place(address.into()),
             None => Local::default().peers,
         };

@@ -5,7 +5,6 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -67,9 +66,6 @@ pub async fn serve(
     let stream = stream.map_err(|cause| GeneratorError::Handshake(cause.to_string()))?;
     let (mut orders, sender) = protocol::split(stream);
     sender.send(&name);
-    // Each client has a connection. Above the limit, their errors say so.
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     // The tasks end with their drill.
     let (mut part, mut tasks) = (None, vec![]);
     loop {

@@ -43,6 +43,7 @@ pub fn command(
 ) -> tokio::process::Command {
     let ExploreArgs { variation, permit, .. } = args;
     let mut command = tokio::process::Command::new(crate::cli::current_binary());
+    firedrill_agent::open_files::pass_on(command.as_std_mut());
     command
         .args(["trial", "--quiet", "--seed", &seed.to_string(), "--out"])
         .arg(Path::new(".").join(out));

@@ -15,7 +15,7 @@ use crate::cli::display::terminal::Show;
 use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_agent::process::{Roster, stat};
+use firedrill_agent::process::Roster;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
 
@@ -90,7 +90,7 @@ async fn run_command(
         // It shares the terminal's process group, so its children are found one by one.
         let node = NodeId::new("command");
         let roster = Roster::new(server.control_token(), std::slice::from_ref(&node));
-        roster.add(pid, stat(pid).map_or(0, |stat| stat.started), &node);
+        roster.add(pid, &node);
         roster.members_of(&node).iter().for_each(|member| member.signal(Signal::TERM));
         terminal::say("the drill has ended early, so its command is stopped");
     }

@@ -3,14 +3,16 @@
 //! Unlike those for DNS, they use connection tracking, because the proxy needs the original address, which can be any.
 //! The chain stays after the heal: without it, the kernel would stop translating the connections that are still open.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use super::batch::{Batch, Hook, Table};
-use super::expression::{End, Transport};
+use super::expression::{End, Refusal, Transport};
 use super::traffic::{ACK, OWN_MARKS, SYN};
 use crate::calls::Route;
 
 const CHAIN: &str = "intercepting";
+const RESET_CHAIN: &str = "resetting";
 
 /// `listeners`: the proxy's address for each IP version.
 pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr]) {
@@ -45,5 +47,27 @@ pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr
                 e.redirect(listener.port());
             });
         }
+    }
+}
+
+/// Resets connections at their next packet. Each has its local port and its remote address.
+pub(super) fn write_resets(batch: &mut Batch, connections: &BTreeSet<(u16, SocketAddr)>) {
+    let table = Table::Internet;
+    batch.empty_chain(table, RESET_CHAIN, Some(Hook::Output));
+    // The proxy may get one of these ports later.
+    for mark in OWN_MARKS {
+        batch.rule(table, RESET_CHAIN, "", |e| {
+            e.marked(mark);
+            e.accept();
+        });
+    }
+    for (port, remote) in connections {
+        batch.rule(table, RESET_CHAIN, "", |e| {
+            e.address(End::Destination, remote.ip(), false);
+            e.port(Transport::Tcp, End::Destination, remote.port());
+            e.port(Transport::Tcp, End::Source, *port);
+            e.tcp_flags(SYN | ACK, ACK);
+            e.refuse(Refusal::Reset);
+        });
     }
 }

@@ -108,6 +108,13 @@ impl Netfilter {
         self.socket.execute(batch.end())
     }
 
+    /// Replaces the connections that are reset at their next packet; see [`intercept::write_resets`].
+    pub(super) fn reset(&mut self, connections: &BTreeSet<(u16, SocketAddr)>) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        intercept::write_resets(&mut batch, connections);
+        self.socket.execute(batch.end())
+    }
+
     /// Returns the number of packets that the rules of each link matched so far.
     pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
         self.counters(rules::COMMENT_PREFIX, links)
