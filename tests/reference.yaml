@@ -16,6 +16,10 @@ applications/bullmq/worker-killed:
   drills:
     healthy: {}
     early-ack: {set: [target.local.env.DEFECT=early-ack], fails: [lost-write]}
+applications/express/answers-lost:
+  drills:                   # the rows of the table
+    healthy: {}
+    repeated-writes: {set: [target.local.env.DEFECT=repeated-writes], fails: [duplicate]}
 applications/express/database-killed:
   drills:
     healthy: {}
@@ -24,6 +28,10 @@ applications/express/server-restarted:
   drills:
     healthy: {}
     abrupt-stop: {set: [target.local.env.DEFECT=abrupt-stop], fails: [availability-too-low]}
+applications/flask/answers-lost:
+  drills:                   # the lists in Redis
+    healthy: {}
+    repeated-writes: {set: [target.local.env.RETRIES=3], fails: [duplicate]}
 applications/flask/primary-killed:
   drills:
     healthy: {}

@@ -8,7 +8,6 @@
 #     firedrill run scenarios/chat-api/chat-primary-lost.yaml
 # - local processes; needs Debian's packages curl, haproxy, postgresql, patroni, python3-etcd and etcd-server:
 #     firedrill run scenarios/chat-api/chat-primary-lost.yaml --target local
-#   This one can fail wrongly, with an outage that lasts until the killed primary returns.
 # - pods; needs the objects of kubernetes.yaml, and the agent image where the cluster can pull it:
 #     firedrill run scenarios/chat-api/chat-primary-lost.yaml --target kubernetes
 name: chat-primary-lost

@@ -1,6 +1,7 @@
 // Lists of notes. The API queues each note, and a worker of BullMQ stores it.
 //
-//     notes.cjs api|worker REDIS-HOST:PORT HOST:PORT
+//     notes.cjs api REDIS-HOST:PORT HOST:PORT
+//     notes.cjs worker REDIS-HOST:PORT
 //
 // DEFECT=early-ack: the worker completes a job before it has stored the note.
 const { setTimeout } = require("node:timers/promises");
@@ -17,8 +18,6 @@ async function store({ list, text }) {
   await connection.sadd(list, text);
 }
 
-const app = express().use(express.json());
-app.get("/health", (_request, response) => response.send("ok"));
 if (role === "worker") {
   const handle = async (/** @type {import("bullmq").Job} */ job) => {
     const work = store(job.data);
@@ -27,6 +26,7 @@ if (role === "worker") {
   new Worker("notes", handle, { connection, concurrency: 100, lockDuration: 30_000 });
 } else {
   const queue = new Queue("notes", { connection });
+  const app = express().use(express.json());
   app.post("/lists/:list", async (request, response) => {
     await queue.add("store", { list: request.params.list, text: request.body.text });
     response.sendStatus(202);
@@ -34,6 +34,6 @@ if (role === "worker") {
   app.get("/lists/:list", async (request, response) => {
     response.json(await connection.smembers(request.params.list));
   });
+  const [host, port] = address.split(":");
+  app.listen(Number(port), host);
 }
-const [host, port] = address.split(":");
-app.listen(Number(port), host);

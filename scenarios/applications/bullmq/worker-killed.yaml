@@ -18,9 +18,7 @@ target:
   local:
     groups:
       api: {command: [node, scenarios/applications/bullmq/notes.cjs, api, "{peers.redis}", "{listen.client}"]}
-      worker:
-        ports: [health]
-        command: [node, scenarios/applications/bullmq/notes.cjs, worker, "{peers.redis}", "{listen.health}"]
+      worker: {ports: [], command: [node, scenarios/applications/bullmq/notes.cjs, worker, "{peers.redis}"]}
       redis:
         ports: [redis]
         command: [redis-server, --bind, "{listen.redis.host}", --port, "{listen.redis.port}", --dir, "{data}"]

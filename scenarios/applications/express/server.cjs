@@ -3,6 +3,7 @@
 //     server.cjs HOST:PORT DATABASE-HOST:PORT
 //
 // DEFECT=no-pool-handler: the process ends when the database closes an idle connection.
+// DEFECT=repeated-writes: it repeats an insert after an error, although that may have been committed.
 // DEFECT=abrupt-stop: SIGTERM ends the process before it has answered its requests.
 const { setTimeout } = require("node:timers/promises");
 const express = require("express");
@@ -17,7 +18,8 @@ if (process.env.DEFECT !== "no-pool-handler") {
 const app = express().use(express.json());
 app.post("/lists/:list", async (request, response) => {
   await setTimeout(200); // the application's work
-  await pool.query("insert into notes values ($1, $2)", [request.params.list, request.body.text]);
+  const insert = () => pool.query("insert into notes values ($1, $2)", [request.params.list, request.body.text]);
+  await (process.env.DEFECT === "repeated-writes" ? insert().catch(insert) : insert());
   response.sendStatus(201);
 });
 app.get("/lists/:list", async (request, response) => {
