@@ -76,6 +76,28 @@ async fn withdrawn_node_gets_no_requests() {
 }
 
 #[tokio::test]
+async fn connection_is_kept_across_a_redirect_and_ends_when_the_server_closes_it() {
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut client = driver(&[listener.local_addr().unwrap()], nodes("/a")).client(0).unwrap();
+    for _ in 0..2 {
+        let serve = async {
+            let (reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+            let mut lines = tokio::io::BufReader::new(reader).lines();
+            for (path, head) in [("/a", "302 Found\r\nlocation: /b"), ("/b", "200 OK")] {
+                assert_eq!(lines.next_line().await.unwrap(), Some(format!("GET {path} HTTP/1.1")));
+                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+                let answer = format!("HTTP/1.1 {head}\r\ncontent-length: 1\r\n\r\n.");
+                writer.write_all(answer.as_bytes()).await.unwrap();
+            }
+            drop(writer);
+            assert_eq!(lines.next_line().await.unwrap(), None, "the idle client closes its side");
+        };
+        assert_eq!(tokio::join!(serve, read(&mut client)).1, Outcome::Ok(Reply::Value(Some(200))));
+    }
+}
+
+#[tokio::test]
 async fn only_a_success_status_is_a_success() {
     let redirect = MockServer::always(Response::redirect(308, "https://127.0.0.1:1/"));
     let servers = [

@@ -15,6 +15,7 @@ mod answer;
 mod balancer;
 mod connection;
 mod credentials;
+mod destination;
 mod events;
 mod exchange;
 mod first_message;
@@ -30,10 +31,12 @@ mod paths;
 mod prepare;
 mod reach;
 mod readiness;
+mod redirect;
 mod request;
 mod session;
 mod state;
 mod template;
+mod transport;
 mod trial;
 mod user;
 mod values;
@@ -140,7 +143,7 @@ struct Service {
     /// is so if clients send only the probe.
     is_strict: bool,
     timeout: Duration,
-    tls: ClientConfig,
+    tls: Arc<ClientConfig>,
     /// The host name that certificates should have.
     name: Option<String>,
 }
@@ -241,7 +244,7 @@ impl Http {
             probe,
             is_strict,
             timeout,
-            tls,
+            tls: Arc::new(tls),
             name,
         });
         let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup, users));
@@ -257,7 +260,7 @@ impl Http {
         Http { renewal, ..self }
     }
 
-    fn new_user(&self, process: Process) -> Result<User, Error> {
+    fn new_user(&self, process: Process) -> User {
         let home = usize::try_from(process).unwrap_or(0) % self.service.nodes.len();
         let idle = self.idle.lock().pop();
         let new = || Session::new(home).of_user(self.sessions.fetch_add(1, Ordering::Relaxed));
@@ -265,17 +268,17 @@ impl Http {
     }
 
     /// `is_reused`: whether a later client continues the session.
-    fn user_of(&self, session: Arc<Session>, is_reused: bool) -> Result<User, Error> {
+    fn user_of(&self, session: Arc<Session>, is_reused: bool) -> User {
         let service = &self.service;
         let balancer = self.balancer.get_or_init(|| Arc::new(Balancer::new(service, self.renewal)));
-        Ok(User {
-            connection: Connection::new(service, session)?,
+        User {
+            connection: Connection::new(service, session),
             next_request: None,
             service: Arc::clone(service),
             position: balancer.next_position(),
             balancer: Arc::clone(balancer),
             idle: is_reused.then(|| Arc::clone(&self.idle)),
-        })
+        }
     }
 }
 
@@ -367,7 +370,7 @@ impl Driver for Http {
         if let Some(sender) = websocket::Sender::client(&self.service, process) {
             return Ok(sender);
         }
-        Ok(Box::new(self.new_user(process).map_err(client_error)?))
+        Ok(Box::new(self.new_user(process)))
     }
 
     fn client_at(&self, node: &NodeId) -> Option<Box<dyn Client>> {

@@ -212,7 +212,7 @@ impl Error {
     }
 
     /// Explains why an HTTP request got no response.
-    #[cfg(any(feature = "etcd", feature = "http"))]
+    #[cfg(feature = "etcd")]
     pub(crate) fn from_request(error: &reqwest::Error) -> Error {
         match firedrill_http::tls::rejection(error) {
             _ if error.is_timeout() => Error::Timeout,

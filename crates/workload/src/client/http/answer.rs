@@ -10,10 +10,11 @@ use jsonpath_rust::parser::model::{self, JpQuery, Segment};
 use jsonpath_rust::parser::parse_json_path;
 use jsonpath_rust::query::js_path_process;
 use memchr::memmem;
+use reqwest::Url;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
-use reqwest::{Response, Url};
 use serde_json::Value;
 
+use super::transport::Response;
 use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret, scrub};
@@ -65,7 +66,7 @@ impl Answer {
                 return Err(AnswerError::TooLong(BODY_LIMIT).into());
             }
         }
-        let headers = std::mem::take(response.headers_mut());
+        let headers = std::mem::take(response.message.headers_mut());
         if !body.is_empty() && is_gzip(&headers) {
             // Not on the thread that starts the operations.
             let work = tokio::task::spawn_blocking(move || decompress(&body, BODY_LIMIT));
@@ -74,7 +75,7 @@ impl Answer {
                 .map_err(Error::external)?
                 .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
-        let (status, url) = (response.status().as_u16(), response.url().clone());
+        let (status, url) = (response.status(), response.from.url.clone());
         Ok(Answer { status, url, headers, body, shown: Shown::No, json: Default::default() })
     }
 

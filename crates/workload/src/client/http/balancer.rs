@@ -119,8 +119,7 @@ fn health(service: Arc<Service>) -> Arc<Health> {
     let probe = move |node| -> BoxFuture<'static, bool> {
         let service = Arc::clone(&service);
         Box::pin(async move {
-            let connection = Connection::new(&service, Arc::new(Session::new(node)));
-            let Ok(mut connection) = connection else { return false };
+            let mut connection = Connection::new(&service, Arc::new(Session::new(node)));
             let (address, placeholders) = (service.node_address(node), service.placeholders(0));
             connection.send(address.as_deref(), &service.probe, placeholders, None).await.is_ok()
         })

@@ -1,63 +1,39 @@
 //! Sends requests over one connection at a time, and logs in when that is necessary.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use hyper::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use memchr::memmem;
-use parking_lot::Mutex;
-use reqwest::header::LOCATION;
-use reqwest::redirect::Policy;
-use reqwest::{Response, Url};
+use reqwest::Url;
 
 use super::alias::Alias;
 use super::answer::Answer;
+use super::destination::{Destination, invalid};
 use super::exchange::{Exchange, without_values};
 use super::next_page::Page;
-use super::reach::without_query;
 use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
-use super::{Service, root_cause};
-use crate::client::addresses::leaves_nodes;
+use super::transport::{Outgoing, Response, Transport};
+use super::{Service, redirect};
 use crate::error::{AnswerError, Error, HttpError};
-use firedrill_record::inventory::AddressBook;
 
-/// The maximum number of consecutive redirects.
-const MAX_REDIRECTS: usize = 5;
 /// The status with which a service rejects a session.
 const UNAUTHORIZED: u16 = 401;
 
 /// The connection of one user.
 pub(super) struct Connection {
-    http: reqwest::Client,
-    /// The server that `http` uses under the name of the service.
-    alias: Option<Alias>,
+    transport: Transport,
+    /// The text of the latest URL, and its parsed form.
+    latest: Option<(String, Arc<Destination>)>,
     pub(super) session: Arc<Session>,
     service: Arc<Service>,
-    redirects: Arc<Mutex<Redirection>>,
     /// Whether the last request was the login, so that the operation itself was not sent.
     pub(super) is_logging_in: bool,
     /// Whether the server closed the connection with its last answer.
     pub(super) is_closed: bool,
-    /// The interval at which TCP tests an idle connection. `None`: the library's default.
-    keepalive: Option<Duration>,
-}
-
-/// The redirects of the current request.
-struct Redirection {
-    allowed: Redirects,
-    /// The status and the location of the last one that it has followed.
-    last: Option<(u16, String)>,
-}
-
-/// Which redirects a request follows.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Redirects {
-    None,
-    SameOrigin,
-    All,
 }
 
 /// Why a request did not succeed.
@@ -98,21 +74,10 @@ impl RequestError {
 }
 
 impl Connection {
-    pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Result<Connection, Error> {
-        let redirects = Arc::new(Mutex::new(Redirection { allowed: Redirects::All, last: None }));
-        let http = client(service, &session, &redirects, None, None)?;
-        let (service, alias) = (Arc::clone(service), None);
-        let (is_logging_in, is_closed, keepalive) = (false, false, None);
-        Ok(Connection {
-            http,
-            alias,
-            session,
-            service,
-            redirects,
-            is_logging_in,
-            is_closed,
-            keepalive,
-        })
+    pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Connection {
+        let (transport, service) = (Transport::new(), Arc::clone(service));
+        let (latest, is_logging_in, is_closed) = (None, false, false);
+        Connection { transport, latest, session, service, is_logging_in, is_closed }
     }
 
     /// Adds the user and the captured values of the session.
@@ -134,38 +99,71 @@ impl Connection {
         RequestError::rejected(answer, error)
     }
 
-    fn new_client(&self, alias: Option<Alias>) -> Result<reqwest::Client, Error> {
-        client(&self.service, &self.session, &self.redirects, alias, self.keepalive)
-    }
-
     /// Closes the connection. The next ones are tested at this interval.
     pub(super) fn restart_with_keepalive(&mut self, interval: Duration) {
         // Linux counts in whole seconds.
-        self.keepalive = Some(interval.max(Duration::from_secs(1)));
+        self.transport.keepalive = interval.max(Duration::from_secs(1));
         self.close();
     }
 
     /// Closes the connection, so that the next request opens a new one.
     pub(super) fn close(&mut self) {
-        // The same settings have worked before.
-        if let Ok(http) = self.new_client(self.alias.clone()) {
-            self.http = http;
-        }
+        self.transport.close();
     }
 
     /// If only the address of the server is known, returns the URL with the name that its certificate should have, and
     /// connects to the server under this name.
-    fn use_name(&mut self, url: Url) -> Result<Url, Error> {
+    fn use_name(&mut self, url: Url) -> Url {
         let is_address = self.service.is_at_nodes() || url.domain().is_none();
         let name = self.service.name.as_ref().filter(|_| is_address && url.scheme() == "https");
         let Some((alias, named)) = name.and_then(|name| Alias::new(name, &url)) else {
-            return Ok(url);
+            return url;
         };
-        if self.alias.as_ref() != Some(&alias) {
-            self.http = self.new_client(Some(alias.clone()))?;
-            self.alias = Some(alias);
+        if self.transport.alias.as_ref() != Some(&alias) {
+            self.transport.alias = Some(alias);
+            self.close();
         }
-        Ok(named)
+        named
+    }
+
+    /// Fills the placeholders of a request.
+    fn fill(
+        &mut self,
+        server: Option<&str>,
+        request: &Request,
+        placeholders: Placeholders<'_>,
+        page: Option<&Page>,
+        further_headers: &[(&str, &str)],
+    ) -> Result<Outgoing, Error> {
+        let own = self.own(placeholders);
+        let text = self.service.url(server, request, own)?;
+        let mut body = request.body.as_ref().map(|body| body.fill(own));
+        let to = match self.latest.take().filter(|(latest, _)| page.is_none() && *latest == text) {
+            Some((_, to)) => to,
+            None => {
+                let mut url = Url::parse(&text).map_err(invalid)?;
+                page.into_iter().for_each(|page| page.apply(&mut url, &mut body));
+                let url = self.use_name(url);
+                if self.service.is_at_nodes() {
+                    self.session.add_node(&url);
+                }
+                Arc::new(Destination::new(url)?)
+            }
+        };
+        self.latest = page.is_none().then(|| (text, Arc::clone(&to)));
+        let mut headers =
+            HeaderMap::from_iter(to.login.clone().map(|login| (AUTHORIZATION, login)));
+        // A header with a token is left out until the token is captured.
+        let own = self.own(placeholders);
+        let complete = request.headers.iter().filter(|(_, value)| value.is_complete(own));
+        let filled = complete.map(|(name, value)| (name.as_str(), value.fill(own)));
+        let further = further_headers.iter().map(|(name, value)| (*name, value.to_string()));
+        for (name, value) in filled.chain(further) {
+            let name = HeaderName::try_from(name).map_err(Error::external)?;
+            headers.append(name, HeaderValue::try_from(value).map_err(Error::external)?);
+        }
+        let body = body.unwrap_or_default().into();
+        Ok(Outgoing { method: request.method.clone(), to, headers, body })
     }
 
     /// Sends a request, after a login if there is no session. If the service rejects an old session, logs in and sends
@@ -238,11 +236,11 @@ impl Connection {
             if !was_logged_in {
                 self.log_in(server, placeholders).await?;
             }
-            let (response, url, exchange) =
+            let (response, to, exchange) =
                 self.begin(server, request, placeholders, page, headers).await?;
-            let is_login_page = response.url().path() != url.path()
-                && self.service.is_login_page(response.url(), server, self.own(placeholders));
-            let status = if is_login_page { UNAUTHORIZED } else { response.status().as_u16() };
+            let is_login_page = response.from.url.path() != to.url.path()
+                && self.service.is_login_page(&response.from.url, server, self.own(placeholders));
+            let status = if is_login_page { UNAUTHORIZED } else { response.status() };
             if request.accepts(status) {
                 exchange.into_iter().for_each(|exchange| exchange.open(status, response.headers()));
                 return Ok(response);
@@ -267,53 +265,21 @@ impl Connection {
         placeholders: Placeholders<'_>,
         page: Option<&Page>,
         headers: &[(&str, &str)],
-    ) -> Result<(Response, Url, Option<Exchange>), RequestError> {
+    ) -> Result<(Response, Arc<Destination>, Option<Exchange>), RequestError> {
         self.is_logging_in =
             self.service.login.as_ref().is_some_and(|login| std::ptr::eq(login, request));
-        let allowed = match request.purpose {
-            _ if request.accepts_redirects() => Redirects::None,
-            Purpose::Write => Redirects::None,
-            Purpose::Read => Redirects::SameOrigin,
-            Purpose::Page => Redirects::All,
-        };
-        *self.redirects.lock() = Redirection { allowed, last: None };
-        let own = self.own(placeholders);
-        let url = self.service.url(server, request, own).map_err(RequestError::unsent)?;
-        let mut url = Url::parse(&url)
-            .map_err(|e| RequestError::unsent(HttpError::InvalidUrl(e.to_string())))?;
-        let mut body = request.body.as_ref().map(|body| body.fill(own));
-        if let Some(page) = page {
-            page.apply(&mut url, &mut body);
-        }
-        let url = self.use_name(url).map_err(RequestError::unsent)?;
-        if self.service.is_at_nodes() {
-            self.session.add_node(&url);
-        }
-        let mut builder = self.http.request(request.method.clone(), url.clone());
-        // A header with a token is left out until the token is captured.
-        let own = self.own(placeholders);
-        for (name, value) in request.headers.iter().filter(|h| h.1.is_complete(own)) {
-            builder = builder.header(name, value.fill(own));
-        }
-        for (name, value) in headers {
-            builder = builder.header(*name, *value);
-        }
-        if let Some(body) = body {
-            builder = builder.body(body);
-        }
-        let sent = builder.build().map_err(|e| RequestError::unsent(Error::from_request(&e)))?;
-        let mut exchange = Exchange::new(request, &sent, &self.session, page.is_some());
-        let response = self.http.execute(sent).await.map_err(|e| {
-            let is_lost = !(e.is_connect() || e.is_builder() || e.is_redirect());
-            let mut error = Error::from_request(&e);
-            let followed = self.redirects.lock().last.take().filter(|_| !e.is_redirect());
-            if let Some((status, location)) = followed {
-                error = HttpError::AfterRedirect { status, location, error: error.into() }.into();
+        let sent = self.fill(server, request, placeholders, page, headers);
+        let sent = sent.map_err(RequestError::unsent)?;
+        let exchange = Exchange::new(request, &sent, &self.session, page.is_some());
+        let to = Arc::clone(&sent.to);
+        match redirect::follow(&self.transport, (request, sent), &self.service, &self.session).await
+        {
+            Ok(response) => Ok((response, to, exchange)),
+            Err(failure) => {
+                exchange.into_iter().for_each(|exchange| exchange.fail(&failure.error));
+                Err(failure)
             }
-            exchange.take().into_iter().for_each(|exchange| exchange.fail(&error));
-            RequestError { is_lost, ..RequestError::unsent(error) }
-        })?;
-        Ok((response, url, exchange))
+        }
     }
 
     async fn read(
@@ -339,9 +305,9 @@ impl Connection {
         placeholders: Placeholders<'_>,
         page: Option<&Page>,
     ) -> Result<Answer, RequestError> {
-        let (response, url, exchange) =
-            self.begin(server, request, placeholders, page, &[]).await?;
-        self.is_closed = closes_connection(response.version(), response.headers());
+        let (response, to, exchange) = self.begin(server, request, placeholders, page, &[]).await?;
+        let url = &to.url;
+        self.is_closed = closes_connection(response.message.version(), response.headers());
         let keeps_body =
             request.purpose != Purpose::Page || request.contains.is_some() || self.is_logging_in;
         let placeholders = self.own(placeholders);
@@ -385,80 +351,18 @@ impl Connection {
 }
 
 /// Whether an answer ends its connection (RFC 9112, section 9.3).
-fn closes_connection(version: reqwest::Version, headers: &reqwest::header::HeaderMap) -> bool {
-    let values = headers.get_all(reqwest::header::CONNECTION).into_iter();
+fn closes_connection(version: hyper::Version, headers: &HeaderMap) -> bool {
+    let values = headers.get_all(hyper::header::CONNECTION).into_iter();
     let options: Vec<&str> =
         values.filter_map(|v| v.to_str().ok()).flat_map(|v| v.split(',')).collect();
     let has = |name| options.iter().any(|option| option.trim().eq_ignore_ascii_case(name));
-    has("close") || version < reqwest::Version::HTTP_11 && !has("keep-alive")
-}
-
-fn client(
-    service: &Service,
-    session: &Arc<Session>,
-    redirects: &Arc<Mutex<Redirection>>,
-    alias: Option<Alias>,
-    keepalive: Option<Duration>,
-) -> Result<reqwest::Client, Error> {
-    let http = reqwest::Client::builder()
-        .no_proxy() // a proxy from the environment could answer instead of the service
-        .redirect(policy(Arc::clone(redirects), service.book.clone()))
-        .retry(reqwest::retry::never()) // it would repeat writes after some errors of HTTP/2
-        .cookie_provider(Arc::clone(session))
-        .pool_max_idle_per_host(1)
-        .connect_timeout(service.timeout)
-        .tls_backend_preconfigured(service.tls.clone());
-    let http = if service.is_always_http2 { http.http2_prior_knowledge() } else { http };
-    let http = match keepalive {
-        Some(time) => {
-            http.tcp_keepalive(time).tcp_keepalive_interval(time).tcp_user_timeout(time * 2)
-        }
-        None => http,
-    };
-    let http = match alias {
-        Some(alias) => http.dns_resolver(alias),
-        None => http,
-    };
-    http.build().map_err(|e| Error::CreateHttpClient(root_cause(&e)))
-}
-
-/// The address in a URL, unless it takes a lookup to find it.
-fn socket_address(url: &Url) -> Option<SocketAddr> {
-    let host = match url.host_str()? {
-        "localhost" => Ipv4Addr::LOCALHOST.into(),
-        host => host.trim_matches(['[', ']']).parse().ok()?,
-    };
-    Some(SocketAddr::new(host, url.port_or_known_default()?))
-}
-
-fn policy(redirects: Arc<Mutex<Redirection>>, book: AddressBook) -> Policy {
-    Policy::custom(move |attempt| {
-        let is_same_origin =
-            attempt.previous().first().is_some_and(|url| url.origin() == attempt.url().origin());
-        let allowed = redirects.lock().allowed;
-        if allowed == Redirects::None || allowed == Redirects::SameOrigin && !is_same_origin {
-            return attempt.stop();
-        }
-        if attempt.previous().len() > MAX_REDIRECTS {
-            return attempt.error(HttpError::TooManyRedirects(MAX_REDIRECTS));
-        }
-        let from = attempt.previous().last().and_then(socket_address);
-        if let Some((from, to)) = from.zip(socket_address(attempt.url()))
-            && from != to
-            && leaves_nodes(&book, from, to)
-        {
-            return attempt.error(HttpError::RedirectLeavesNodes(to));
-        }
-        redirects.lock().last =
-            Some((attempt.status().as_u16(), without_query(attempt.url().as_str())));
-        attempt.follow()
-    })
+    has("close") || version < hyper::Version::HTTP_11 && !has("keep-alive")
 }
 
 #[cfg(test)]
 mod tests {
-    use reqwest::Version;
-    use reqwest::header::{CONNECTION, HeaderValue};
+    use hyper::Version;
+    use hyper::header::{CONNECTION, HeaderValue};
 
     #[test]
     fn server_can_close_the_connection() {

@@ -83,7 +83,7 @@ impl User {
         session.is_logged_in.store(true, Ordering::Relaxed);
         let service = Arc::clone(&self.service);
         let (connection, balancer) =
-            (Connection::new(&service, Arc::new(session))?, Arc::clone(&self.balancer));
+            (Connection::new(&service, Arc::new(session)), Arc::clone(&self.balancer));
         let position = std::mem::replace(&mut self.position, balancer.next_position());
         let mut stranger =
             User { connection, next_request: None, service, balancer, position, idle: None };

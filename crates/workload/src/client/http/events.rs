@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::BoxFuture;
-use reqwest::Response;
 use reqwest::header::CONTENT_TYPE;
 use sse_stream::SseByteStream;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -17,6 +16,7 @@ use super::frames::Frame;
 use super::lines::{Lines, chunks};
 use super::messages::Member;
 use super::root_cause;
+use super::transport::Response;
 use crate::client::subscriber::{History, Inbox, Route, Subscriber};
 use crate::error::{AnswerError, Error, MessagingError};
 
@@ -56,7 +56,7 @@ impl Listener {
             let deadline = started_at + self.member.messaging.poll_timeout;
             let response = timeout_at(deadline, self.request(server.as_deref(), inbox)).await;
             let response = response.map_err(|_| Error::Timeout)??;
-            let is_lines = is_json_lines(response.headers()) && response.content_length().is_none();
+            let is_lines = is_json_lines(response.headers()) && !response.has_length();
             if has_events(&response) || is_lines {
                 inbox.expect_events(is_gzip(response.headers()));
             }
@@ -85,7 +85,7 @@ impl Listener {
                 return Ok(response);
             }
             Ok(response) => {
-                let status = response.status().as_u16();
+                let status = response.status();
                 (Some(status), MessagingError::NoEvents(status).into())
             }
             Err(failure) => {

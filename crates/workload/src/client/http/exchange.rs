@@ -11,6 +11,7 @@ use super::answer::{Answer, Shown, excerpt};
 use super::request::Request;
 use super::session::Session;
 use super::template::text_of;
+use super::transport::Outgoing;
 use crate::error::Error;
 use firedrill_core::secret::{REDACTED, remember_token};
 use firedrill_core::transcript::{self, is_secret_name, mask};
@@ -29,24 +30,23 @@ impl Exchange {
     /// `None`: the transcript is off, or the request is none of the scenario.
     pub fn new(
         request: &Request,
-        sent: &reqwest::Request,
+        sent: &Outgoing,
         session: &Session,
         is_next_page: bool,
     ) -> Option<Exchange> {
         let place = request.place.as_ref().filter(|_| transcript::is_on())?;
         let subject = if is_next_page { format!("{place}, next page") } else { place.clone() };
-        let body =
-            String::from_utf8_lossy(sent.body().and_then(|b| b.as_bytes()).unwrap_or_default());
+        let body = String::from_utf8_lossy(&sent.body);
         let hide = |text: &str| mask(&session.redact(text));
         let mut lines =
-            vec![subject.clone(), format!("  > {} {}", sent.method(), hide(sent.url().as_str()))];
+            vec![subject.clone(), format!("  > {} {}", sent.method, hide(sent.to.url.as_str()))];
         for (name, _) in request.headers.iter().filter(|(name, _)| name != "accept-encoding") {
-            let Some(value) = sent.headers().get(name) else { continue };
+            let Some(value) = sent.headers.get(name) else { continue };
             let value = String::from_utf8_lossy(value.as_bytes());
             let value = if is_secret_name(name) { REDACTED.into() } else { hide(&value) };
             lines.push(format!("  > {name}: {value}"));
         }
-        lines.extend(sent_cookies(session, sent.url()));
+        lines.extend(sent_cookies(session, &sent.to.url));
         lines.extend((!body.is_empty()).then(|| format!("  > {}", hide(&body))));
         // A step of `prepare` may log in with a password.
         let is_login =

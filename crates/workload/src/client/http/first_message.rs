@@ -13,7 +13,7 @@ use firedrill_record::history::Key;
 impl Http {
     /// Waits until the service accepts a message, and has it in its history.
     pub(super) async fn test_publishing(&self, messaging: &Arc<Messaging>) -> Result<(), Error> {
-        let mut user = self.new_user(0)?;
+        let mut user = self.new_user(0);
         let text = user.publish_remark(messaging, 0, "starts").await?;
         user.test_history(messaging, &text).await
     }

@@ -115,16 +115,12 @@ fn oldest_first(pages: &[Vec<Found>]) -> Vec<Found> {
 impl Http {
     /// A reader that uses this session, if the scenario has the request.
     pub(super) fn history_of(&self, session: Arc<Session>) -> Option<Box<dyn History>> {
-        self.reader(self.user_of(session, false).ok()?)
+        self.reader(self.user_of(session, false))
     }
 
     pub(super) fn reader(&self, user: User) -> Option<Box<dyn History>> {
         let messaging = self.service.messaging.clone().filter(|m| m.history.is_some())?;
-        Some(Box::new(Reader {
-            user,
-            publisher: self.user_of(Arc::default(), false).ok()?,
-            messaging,
-        }))
+        Some(Box::new(Reader { user, publisher: self.user_of(Arc::default(), false), messaging }))
     }
 }
 

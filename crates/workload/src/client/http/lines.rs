@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use bytes::Bytes;
 use flate2::write::MultiGzDecoder;
 use futures::stream::{BoxStream, StreamExt, try_unfold};
-use reqwest::Response;
 
 use super::answer::{BODY_LIMIT, is_gzip};
 use super::root_cause;
+use super::transport::Response;
 use crate::error::{AnswerError, Error};
 
 type Decoder = MultiGzDecoder<Vec<u8>>;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::Response;
 use serde_json::Value;
 
 use super::connection::{Connection, RequestError};
@@ -15,6 +14,7 @@ use super::session::Session;
 #[cfg(feature = "websocket")]
 use super::template::Placeholders;
 use super::template::{Template, text_of};
+use super::transport::Response;
 use super::{Routing, Service, User};
 use crate::client::subscriber::{History, Inbox, Route};
 use crate::error::{Error, HttpError, MessagingError};
@@ -143,7 +143,7 @@ impl Member {
         (prefix, number): (&str, u32),
     ) -> Result<Member, Error> {
         let name = format!("{prefix}{number}");
-        let connection = Connection::new(service, Arc::new(Session::default().of_user(number)))?;
+        let connection = Connection::new(service, Arc::new(Session::default().of_user(number)));
         let arguments = &[("subscriber", name.as_str().into())];
         let placeholders = connection.own(service.placeholders_with(key, arguments));
         Ok(Member {

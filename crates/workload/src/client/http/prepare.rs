@@ -127,18 +127,17 @@ impl Http {
     }
 
     /// Makes `user` send the steps of the user with this number.
-    fn switch_to(&self, user: &mut User, number: u32) -> Result<(), Error> {
+    fn switch_to(&self, user: &mut User, number: u32) {
         if user.connection.session.user != number {
-            *user = self.user_of(Arc::clone(&self.steps.sessions[number as usize]), false)?;
+            *user = self.user_of(Arc::clone(&self.steps.sessions[number as usize]), false);
         }
-        Ok(())
     }
 
     pub(super) async fn run_prepare(&self) -> Result<(), Error> {
-        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false)?;
+        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false);
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         for (index, step, number, key) in Vec::from_iter(self.expand(&self.steps.prepare)) {
-            self.switch_to(&mut user, number)?;
+            self.switch_to(&mut user, number);
             let has_credentials = step.captures.iter().any(|capture| capture.is_secret);
             let attempts = Attempts::new(format!("prepare.{index}"));
             let mut attempts = Attempts { has_credentials, ..attempts };
@@ -185,13 +184,13 @@ impl Http {
     /// Sends all requests that have not succeeded yet, and returns the first error. A request cannot be sent if it
     /// needs a value that was never captured.
     pub(super) async fn run_cleanup(&self) -> Result<(), Error> {
-        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false)?;
+        let mut user = self.user_of(Arc::clone(&self.steps.sessions[0]), false);
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let mut result = Ok(());
         for (index, Step { request, .. }, number, key) in
             Vec::from_iter(self.expand(&self.steps.cleanup))
         {
-            self.switch_to(&mut user, number)?;
+            self.switch_to(&mut user, number);
             let placeholders = self.service.placeholders(key);
             let is_done = self.steps.cleaned.lock().contains(&(index, number, key));
             let attempts = Attempts::new(format!("cleanup.{index}"));

@@ -27,7 +27,7 @@ impl Http {
         let next = AtomicUsize::new(0);
         let attempt = || async {
             let request = safe[next.fetch_add(1, Ordering::Relaxed) % safe.len()];
-            let mut user = self.new_user(0)?;
+            let mut user = self.new_user(0);
             let server = user.server();
             match user.send(request, service.placeholders(0), None, service.timeout).await {
                 Ok(_) => Ok(()),

@@ -2,7 +2,7 @@
 //!
 //! Nodes share their cookies, because behind a load balancer they are one host.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use reqwest::Url;
@@ -28,6 +28,8 @@ pub(super) struct Session {
     /// The values that its login and its frames have given it.
     pub(super) values: Variables,
     cookies: Jar,
+    /// Whether it has got a cookie. A search in the empty jar would parse a URL for each request.
+    has_cookies: AtomicBool,
     /// The hosts of the nodes that were asked.
     nodes: Mutex<Vec<String>>,
 }
@@ -83,6 +85,7 @@ impl Session {
 
 impl CookieStore for Session {
     fn set_cookies(&self, headers: &mut dyn Iterator<Item = &HeaderValue>, url: &Url) {
+        self.has_cookies.store(true, Ordering::Relaxed);
         let Some(common) = self.behind_balancer(url) else {
             return self.cookies.set_cookies(headers, url);
         };
@@ -95,6 +98,7 @@ impl CookieStore for Session {
     }
 
     fn cookies(&self, url: &Url) -> Option<HeaderValue> {
+        self.has_cookies.load(Ordering::Relaxed).then_some(())?;
         let common = self.behind_balancer(url);
         self.cookies.cookies(common.as_ref().unwrap_or(url))
     }

@@ -334,8 +334,8 @@ impl Trial<'_> {
 }
 
 impl Http {
-    fn trial<'a>(&self, data: &'a Data, key: Key) -> Result<Trial<'a>, Error> {
-        Ok(Trial { user: self.user_of(Arc::default(), false)?, data, key, next: 0 })
+    fn trial<'a>(&self, data: &'a Data, key: Key) -> Trial<'a> {
+        Trial { user: self.user_of(Arc::default(), false), data, key, next: 0 }
     }
 
     /// Writes to each key and reads it back.
@@ -345,10 +345,10 @@ impl Http {
         let is_counter = data.operations.model == Model::Counter;
         let settle = || sleep(data.operations.visible_within * u32::from(is_counter));
         settle().await;
-        let mut first = self.trial(data, 0)?;
+        let mut first = self.trial(data, 0);
         first.run().await?;
         let others = stream::iter(1..self.keys).map(Ok);
-        let run = |key| async move { self.trial(data, key)?.run().await };
+        let run = |key| async move { self.trial(data, key).run().await };
         others.try_for_each_concurrent(CONCURRENCY, run).await?;
         settle().await;
         if data.operations.model != Model::Queue {
@@ -368,12 +368,12 @@ impl Http {
         if !is_list || data.has_pages.load(Ordering::Relaxed) {
             return None;
         }
-        let measure = |key| async move { self.trial(data, key).ok()?.measure().await };
+        let measure = |key| async move { self.trial(data, key).measure().await };
         let lists: Vec<_> =
             stream::iter(0..self.keys).map(measure).buffered(CONCURRENCY).collect().await;
         let short: Vec<_> = lists.into_iter().flatten().filter(|list| list.2).collect();
         let &(key, length, _) = short.iter().max_by_key(|list| list.1).filter(|list| list.1 > 0)?;
-        let mut trial = Trial { next: u32::MAX / 2, ..self.trial(data, key).ok()? };
+        let mut trial = Trial { next: u32::MAX / 2, ..self.trial(data, key) };
         let (listing, items) = trial.extend().await?;
         let new_length = trial.length(&listing);
         let has_new_value = listing.found.iter().any(|found| items.contains(found));

@@ -43,7 +43,7 @@ impl Http {
         let serves = self.service.is_at_nodes() && book.is_routed(node);
         let index =
             nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
-        self.user_of(self.pinned[index].clone(), false).ok()
+        Some(self.user_of(self.pinned[index].clone(), false))
     }
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{FutureExt, SinkExt, StreamExt};
-use reqwest::Upgraded;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::ProtocolError;
 use tokio_tungstenite::tungstenite::handshake::client::generate_key;
@@ -20,6 +19,7 @@ use super::exchange::without_values;
 use super::frames::{Frame, Matcher, compile};
 use super::messages::{FrameReply, Member, Messaging, Publish};
 use super::session::Session;
+use super::transport::Upgraded;
 use super::{Service, balancer, root_cause};
 use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
@@ -77,7 +77,7 @@ impl Socket {
             RequestError { error: error.unwrap_or(failure.error), ..failure }
         })?;
         let open = async {
-            let upgraded = response.upgrade().await.map_err(|error| Error::from_request(&error))?;
+            let upgraded = response.upgrade().await?;
             let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER);
             let stream =
                 WebSocketStream::from_raw_socket(upgraded, Role::Client, Some(config)).await;

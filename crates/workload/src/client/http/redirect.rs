@@ -1,0 +1,120 @@
+//! Follows redirects as browsers do (the Fetch standard, "HTTP-redirect fetch").
+
+use std::sync::Arc;
+
+use hyper::Method;
+use hyper::header::{self, HeaderMap};
+
+use super::Service;
+use super::connection::RequestError;
+use super::destination::Destination;
+use super::reach::without_query;
+use super::request::{Purpose, REDIRECTS, Request};
+use super::session::Session;
+use super::transport::{Outgoing, Response, Transport};
+use crate::client::addresses::leaves_nodes;
+use crate::error::HttpError;
+
+/// The maximum number of consecutive redirects.
+const MAX_REDIRECTS: usize = 5;
+
+/// Sends `sent`, and follows the redirects that the purpose of `request` allows.
+pub(super) async fn follow(
+    transport: &Transport,
+    (request, mut sent): (&Request, Outgoing),
+    service: &Service,
+    session: &Session,
+) -> Result<Response, RequestError> {
+    let (mut response, mut count) = (transport.send(&sent, service, session).await?, 0);
+    while let Some(url) = location(request, &response) {
+        count += 1;
+        if count > MAX_REDIRECTS {
+            return Err(RequestError::unsent(HttpError::TooManyRedirects(MAX_REDIRECTS)));
+        }
+        let next = Destination::new(url).map_err(RequestError::unsent)?;
+        if let Some((from, to)) = sent.to.socket_address().zip(next.socket_address())
+            && from != to
+            && leaves_nodes(&service.book, from, to)
+        {
+            return Err(RequestError::unsent(HttpError::RedirectLeavesNodes(to)));
+        }
+        // After its body, the connection is free for the next request.
+        while let Ok(Some(_)) = response.chunk().await {}
+        let status = response.status();
+        redirect(&mut sent, status, next);
+        response = transport.send(&sent, service, session).await.map_err(|failure| {
+            let (location, error) = (without_query(sent.to.url.as_str()), failure.error.into());
+            let error = HttpError::AfterRedirect { status, location, error }.into();
+            RequestError { error, ..failure }
+        })?;
+    }
+    Ok(response)
+}
+
+/// Where an answer sends this request, if it may follow.
+fn location(request: &Request, response: &Response) -> Option<reqwest::Url> {
+    if !REDIRECTS.contains(&response.status()) || request.accepts_redirects() {
+        return None;
+    }
+    let text = str::from_utf8(response.headers().get(header::LOCATION)?.as_bytes()).ok()?;
+    let from = &response.from.url;
+    from.join(text).ok().filter(|to| match request.purpose {
+        Purpose::Page => true,
+        Purpose::Read => to.origin() == from.origin(),
+        Purpose::Write => false,
+    })
+}
+
+/// Turns a request into the one that follows a redirect.
+fn redirect(sent: &mut Outgoing, status: u16, next: Destination) {
+    use header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, TRANSFER_ENCODING};
+    let remove = |headers: &mut HeaderMap, names: [_; 4]| {
+        names.into_iter().for_each(|name| drop(headers.remove(name)));
+    };
+    if status == 303 || matches!(status, 301 | 302) && sent.method == Method::POST {
+        if sent.method != Method::HEAD {
+            sent.method = Method::GET;
+        }
+        sent.body.clear();
+        let of_body = [CONTENT_TYPE, CONTENT_LENGTH, CONTENT_ENCODING, TRANSFER_ENCODING];
+        remove(&mut sent.headers, of_body);
+    }
+    if !sent.to.has_origin_of(&next) {
+        use header::{AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, WWW_AUTHENTICATE};
+        remove(&mut sent.headers, [AUTHORIZATION, COOKIE, PROXY_AUTHORIZATION, WWW_AUTHENTICATE]);
+    }
+    let is_downgrade = sent.to.url.scheme() == "https" && next.url.scheme() == "http";
+    if let Some(from) = sent.to.uri.to_string().parse().ok().filter(|_| !is_downgrade) {
+        sent.headers.insert(header::REFERER, from);
+    }
+    sent.to = Arc::new(next);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn body_and_credentials_follow_only_where_they_may() {
+        let destination = |url: &str| Destination::new(url.parse().unwrap()).unwrap();
+        for (status, to, expected) in [
+            (307, "https://a/y", "POST text authorization content-type referer"),
+            (302, "https://a/y", "GET  authorization referer"),
+            (303, "https://a:8443/", "GET  referer"),
+            (308, "http://a/y", "POST text content-type"),
+        ] {
+            let headers = [header::AUTHORIZATION, header::CONTENT_TYPE];
+            let mut sent = Outgoing {
+                method: Method::POST,
+                to: destination("https://a/x").into(),
+                headers: headers.into_iter().map(|name| (name, 1.into())).collect(),
+                body: "text".into(),
+            };
+            redirect(&mut sent, status, destination(to));
+            let mut names = Vec::from_iter(sent.headers.keys().map(|name| name.as_str()));
+            names.sort_unstable();
+            let body = String::from_utf8_lossy(&sent.body);
+            assert_eq!(format!("{} {body} {}", sent.method, names.join(" ")), expected);
+        }
+    }
+}

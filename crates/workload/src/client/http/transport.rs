@@ -1,0 +1,273 @@
+//! Opens the connections of one user, and exchanges requests and answers over them.
+//!
+//! A user sends one request at a time, so it needs no shared pool. It uses no proxy of the environment, which could
+//! answer instead of the service, and never repeats a request that may have left.
+//!
+//! Rejected: a client of reqwest for each user. Its layers took a quarter of firedrill's processor time.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use http_body_util::{BodyExt, Full};
+use hyper::body::{Body, Incoming};
+use hyper::client::conn::{TrySendError, http1, http2};
+use hyper::header::{ACCEPT, COOKIE, HOST, HeaderMap, HeaderValue, SET_COOKIE};
+use hyper::{Method, Uri};
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
+use reqwest::cookie::CookieStore;
+use rustls::pki_types::ServerName;
+use tokio::time::{Instant, timeout};
+use tokio_rustls::TlsConnector;
+use tokio_util::either::Either;
+use tower::ServiceExt;
+
+use super::alias::Alias;
+use super::connection::RequestError;
+use super::destination::Destination;
+use super::session::Session;
+use super::{Service, root_cause};
+use crate::client::tls;
+use crate::error::Error;
+use firedrill_core::runtime;
+
+/// The interval at which TCP tests an idle connection, unless a subscriber sets one. It is that of Go and of reqwest.
+const KEEPALIVE: Duration = Duration::from_secs(15);
+const KEEPALIVE_RETRIES: u32 = 3;
+/// An idle connection is not used after this time, as in Go, because a firewall may have forgotten it.
+const IDLE_LIMIT: Duration = Duration::from_secs(90);
+
+/// A request whose placeholders are filled.
+pub(super) struct Outgoing {
+    pub method: Method,
+    pub to: Arc<Destination>,
+    pub headers: HeaderMap,
+    pub body: Bytes,
+}
+
+/// The connections of one user: at most one to each server.
+pub(super) struct Transport {
+    idle: IdleConnections,
+    /// The server that it uses under the name of the service.
+    pub alias: Option<Alias>,
+    pub keepalive: Duration,
+}
+
+type IdleConnections = Arc<Mutex<Vec<OpenConnection>>>;
+
+struct OpenConnection {
+    /// The URL for which it was opened.
+    to: Arc<Destination>,
+    sender: Sender,
+    used_at: Instant,
+}
+
+enum Sender {
+    Http1(http1::SendRequest<Full<Bytes>>),
+    Http2(http2::SendRequest<Full<Bytes>>),
+}
+
+/// An answer whose body is still to be read.
+pub(super) struct Response {
+    /// The URL after redirects.
+    pub from: Arc<Destination>,
+    pub message: hyper::Response<Incoming>,
+    /// A connection of HTTP/1 is free again at the end of the body.
+    connection: Option<(OpenConnection, IdleConnections)>,
+}
+
+impl Transport {
+    pub fn new() -> Transport {
+        Transport { idle: Arc::default(), alias: None, keepalive: KEEPALIVE }
+    }
+
+    /// Closes the connections. One that still has an answer closes after it.
+    pub fn close(&mut self) {
+        self.idle = Arc::default();
+    }
+
+    /// Sends a request with the cookies of the session, and returns the beginning of its answer.
+    pub async fn send(
+        &self,
+        request: &Outgoing,
+        service: &Service,
+        session: &Session,
+    ) -> Result<Response, RequestError> {
+        let (to, mut kept) = (&request.to, self.take_idle(&request.to).await);
+        let (mut connection, message) = loop {
+            let (mut connection, task) = match kept.take() {
+                Some(connection) => (connection, None),
+                None => {
+                    let opened = timeout(service.timeout, self.open(to, service).boxed()).await;
+                    let (sender, task) =
+                        opened.unwrap_or(Err(Error::Timeout)).map_err(RequestError::unsent)?;
+                    (OpenConnection { to: to.clone(), sender, used_at: Instant::now() }, Some(task))
+                }
+            };
+            // A new connection starts after it has the request, which then gets its error.
+            let answer = connection.sender.send(request, session);
+            let is_new = task.map(runtime::spawn).is_some();
+            match answer.await {
+                Ok(message) => break (connection, message),
+                Err(mut failure) => {
+                    let is_lost = failure.take_message().is_none();
+                    if is_lost || is_new {
+                        let error = describe(&failure.into_error());
+                        return Err(RequestError { is_lost, ..RequestError::unsent(error) });
+                    }
+                }
+            }
+        };
+        if message.headers().contains_key(SET_COOKIE) {
+            session.set_cookies(&mut message.headers().get_all(SET_COOKIE).iter(), &to.url);
+        }
+        connection.used_at = Instant::now();
+        let is_shared = matches!(connection.sender, Sender::Http2(_));
+        let connection = Some((connection, self.idle.clone()));
+        let mut response = Response { from: to.clone(), message, connection };
+        if is_shared {
+            response.release();
+        }
+        Ok(response)
+    }
+
+    /// The connection to this server, unless that has closed it.
+    async fn take_idle(&self, to: &Destination) -> Option<OpenConnection> {
+        let mut connection = {
+            let mut idle = self.idle.lock();
+            idle.retain(|connection| connection.used_at.elapsed() < IDLE_LIMIT);
+            let index = idle.iter().position(|connection| connection.to.has_origin_of(to))?;
+            idle.swap_remove(index)
+        };
+        match &mut connection.sender {
+            Sender::Http1(sender) => sender.ready().await.ok()?,
+            Sender::Http2(sender) => sender.ready().await.ok()?,
+        }
+        Some(connection)
+    }
+
+    /// Also returns the task that reads and writes the connection.
+    async fn open(
+        &self,
+        to: &Destination,
+        service: &Service,
+    ) -> Result<(Sender, BoxFuture<'static, ()>), Error> {
+        let mut connector = HttpConnector::new();
+        connector.enforce_http(false);
+        connector.set_nodelay(true);
+        connector.set_connect_timeout(Some(service.timeout)); // shared by the addresses of a name
+        connector.set_keepalive(Some(self.keepalive));
+        connector.set_keepalive_interval(Some(self.keepalive));
+        connector.set_keepalive_retries(Some(KEEPALIVE_RETRIES));
+        connector.set_tcp_user_timeout(Some(self.keepalive * 2));
+        let server = self.alias.as_ref().and_then(|alias| alias.server_of(&to.url));
+        let stream = connector.oneshot(server.unwrap_or_else(|| to.uri.clone())).await;
+        let stream = stream.map_err(|e| describe(&e))?.into_inner();
+        let (stream, is_http2) = if to.url.scheme() == "https" {
+            let host = to.url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+            let name = ServerName::try_from(host.to_string()).map_err(Error::external)?;
+            let stream = TlsConnector::from(service.tls.clone()).connect(name, stream).await;
+            let stream = stream.map_err(|e| describe(&e))?;
+            let is_http2 = stream.get_ref().1.alpn_protocol() == Some(b"h2");
+            (Either::Right(Box::new(stream)), is_http2)
+        } else {
+            (Either::Left(stream), false)
+        };
+        let (stream, failed) = (TokioIo::new(stream), |e| describe(&e));
+        Ok(if is_http2 || service.is_always_http2 {
+            let (sender, task) =
+                http2::handshake(TokioExecutor::new(), stream).await.map_err(failed)?;
+            (Sender::Http2(sender), task.map(drop).boxed())
+        } else {
+            let (sender, task) = http1::handshake(stream).await.map_err(failed)?;
+            (Sender::Http1(sender), task.with_upgrades().map(drop).boxed())
+        })
+    }
+}
+
+impl Sender {
+    /// Queues a request at once. An error has the request if no byte of it has left.
+    fn send(
+        &mut self,
+        Outgoing { method, to, headers, body }: &Outgoing,
+        session: &Session,
+    ) -> impl Future<
+        Output = Result<hyper::Response<Incoming>, TrySendError<hyper::Request<Full<Bytes>>>>,
+    > + use<> {
+        let mut request = hyper::Request::new(Full::new(body.clone()));
+        (*request.method_mut(), *request.headers_mut()) = (method.clone(), headers.clone());
+        request.headers_mut().entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
+        if let Some(cookies) = session.cookies(&to.url) {
+            request.headers_mut().entry(COOKIE).or_insert(cookies);
+        }
+        match self {
+            Sender::Http1(sender) => {
+                request.headers_mut().entry(HOST).or_insert_with(|| to.host.clone());
+                *request.uri_mut() =
+                    to.uri.path_and_query().cloned().map(Uri::from).unwrap_or_default();
+                sender.try_send_request(request).left_future()
+            }
+            Sender::Http2(sender) => {
+                *request.uri_mut() = to.uri.clone();
+                sender.try_send_request(request).right_future()
+            }
+        }
+    }
+}
+
+impl Response {
+    pub fn status(&self) -> u16 {
+        self.message.status().as_u16()
+    }
+
+    pub fn headers(&self) -> &HeaderMap {
+        self.message.headers()
+    }
+
+    /// Whether the server has announced the length of the body.
+    pub fn has_length(&self) -> bool {
+        self.message.body().size_hint().exact().is_some()
+    }
+
+    /// The next part of the body. `None`: it has ended.
+    pub async fn chunk(&mut self) -> Result<Option<Bytes>, hyper::Error> {
+        while let Some(frame) = self.message.body_mut().frame().await {
+            if let Ok(data) = frame?.into_data() {
+                return Ok(Some(data));
+            }
+        }
+        self.release();
+        Ok(None)
+    }
+
+    fn release(&mut self) {
+        if let Some((connection, idle)) = self.connection.take() {
+            idle.lock().push(connection);
+        }
+    }
+
+    /// The connection, after an answer with status 101.
+    #[cfg(feature = "websocket")]
+    pub async fn upgrade(self) -> Result<Upgraded, Error> {
+        hyper::upgrade::on(self.message).await.map(TokioIo::new).map_err(|e| describe(&e))
+    }
+}
+
+/// A connection that has left HTTP for another protocol.
+#[cfg(feature = "websocket")]
+pub(super) type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
+
+fn describe(error: &(dyn std::error::Error + 'static)) -> Error {
+    let mut causes = std::iter::successors(Some(error), |error| error.source());
+    let is_timeout = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
+    match tls::mismatch(error).filter(|text| text != tls::NOT_USED) {
+        _ if causes.any(|cause| cause.downcast_ref().is_some_and(is_timeout)) => Error::Timeout,
+        Some(rejection) => Error::CertificateRejected(rejection),
+        None => Error::External(root_cause(error)),
+    }
+}
