@@ -1,8 +1,8 @@
 //! Availability: the share of the load's operations that succeeded, over the whole run and for each phase. An
 //! operation that was dropped because no worker was free counts as invoked and not successful.
 //!
-//! The counts are exact, but an operation in flight at a phase boundary may belong to either phase. The figure
-//! `availability_resolution_percent` is the largest error that this can cause.
+//! The counts are exact, but an operation in flight at a phase boundary may belong to either phase
+//! ([`Timeline::phase_of`]). The figure `availability_resolution_percent` is the largest error that this can cause.
 
 mod text;
 
@@ -73,7 +73,7 @@ type Counts = [(When, usize, usize); 4];
 fn count(load: &Load, timeline: &Timeline) -> Counts {
     let mut counts = PHASES.map(|when| (when, 0, 0));
     for point in &load.points {
-        let phase = timeline.phase(point.at());
+        let phase = timeline.phase_of(point);
         for (_, total, ok) in counts.iter_mut().filter(|c| c.0 == phase || c.0 == When::All) {
             *total += 1;
             *ok += usize::from(point.is_ok());

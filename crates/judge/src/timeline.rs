@@ -53,6 +53,15 @@ impl Timeline {
         narrow.filter(|narrow| narrow.verdict != Verdict::Pass).unwrap_or(finding)
     }
 
+    /// The phase in which an operation began. One that was in flight at an injection and failed is faulted.
+    pub fn phase_of(&self, point: &Point) -> When {
+        let next = self.faulted.partition_point(|(from, _)| *from <= point.at());
+        match self.faulted.get(next) {
+            Some((from, _)) if !point.is_ok() && *from <= point.returned() => When::Faulted,
+            _ => self.phase(point.at()),
+        }
+    }
+
     fn with_rule(load: &Load, rule: Rule) -> Timeline {
         let outages = service::outages(load, rule.window);
         let (mut spans, mut is_back) = (vec![], true);

@@ -30,14 +30,18 @@ pub struct PartialOutage {
 pub type Times = [Time; 3];
 
 impl PartialOutage {
-    /// Examines the operations that were sent and answered in these times. `None`: chance, or the end of a full outage,
-    /// explains the latest failures.
+    /// Examines the operations that were sent in these times, and were answered or hang at their end. `None`: chance,
+    /// or the end of a full outage, explains the latest failures.
     pub fn find(load: &Load, rule: &Rule, [from, back, to]: Times) -> Option<PartialOutage> {
+        let hanging = hanging_before(load, rule, [from, back, to]);
+        let is_served = |p: &Point| p.is_ok() && p.returned() <= to;
         let is_settled = |p: &&Point| {
-            !p.is_dropped() && p.returned() <= to && (p.is_ok() || !load.has_met_stall(p))
+            let has_result = p.returned() <= to || hanging.is_some();
+            !p.is_dropped() && has_result && (is_served(p) || !load.has_met_stall(p))
         };
-        let points: Vec<&Point> = load.between(from, to).iter().filter(is_settled).collect();
-        let failed: Vec<usize> = (0..points.len()).filter(|at| !points[*at].is_ok()).collect();
+        let sent = load.between(from, hanging.unwrap_or(to));
+        let points: Vec<&Point> = sent.iter().filter(is_settled).collect();
+        let failed: Vec<usize> = (0..points.len()).filter(|at| !is_served(points[*at])).collect();
         let (last, tolerated) = (*failed.last()?, 1.0 - rule.success * load.steady_ratio);
         let first = points.partition_point(|point| point.at() < back);
         let later = &failed[failed.partition_point(|at| *at < first)..];
@@ -55,6 +59,22 @@ impl PartialOutage {
     pub fn may_outlast(&self, deadline: Time) -> bool {
         self.share < 1.0 && (!self.has_ended || self.last_failure > deadline)
     }
+}
+
+/// If operations have failed after a wait, and others still hang at `to`, returns the time before which those were
+/// sent. A heal releases them, so their success shows no service. Of later ones, only the lucky ones have an answer.
+///
+/// An operation hangs if it has waited for half a window, and twice as long as any that has succeeded since `back`.
+fn hanging_before(load: &Load, rule: &Rule, [from, back, to]: Times) -> Option<Time> {
+    let is_settled = |point: &&Point| point.returned() <= to;
+    let mut settled = load.between(from, to).iter().filter(is_settled);
+    let wait = |point: &Point| point.returned().since(point.at());
+    settled.find(|point| !point.is_ok() && wait(point) >= rule.window / 2)?;
+    let served = load.between(back, to).iter().filter(is_settled).filter(|point| point.is_ok());
+    let slowest = served.map(wait).max()?;
+    let limit = to - (slowest * 2).max(rule.window / 2);
+    let hangs = |point: &Point| point.returned() > to && !load.has_met_stall(point);
+    load.between(back, limit).iter().any(hangs).then_some(limit)
 }
 
 fn bursts(failed: &[usize]) -> impl Iterator<Item = &[usize]> {

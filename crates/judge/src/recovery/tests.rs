@@ -246,6 +246,37 @@ fn partial_outage_needs_enough_successes_before_the_heal() {
 }
 
 #[test]
+fn operations_that_hang_until_the_heal_show_no_service() {
+    // Every other read hangs until `end`, or until its time-out of 8 s. The fault is healed at 16 s.
+    let code = |end: f64| {
+        let mut record = drill("register", &Call::Read { key: 0 }, 2, 0.0..0.0);
+        record.header.workload.timeout = Span::secs(8);
+        let every_other = record.operations.iter_mut().step_by(2);
+        for read in every_other.filter(|o| (ms(6000.0)..ms(end)).contains(&o.invoked)) {
+            let limit = read.invoked + Span::secs(8).0;
+            read.returned = Some(limit.min(ms(end + 2.0)));
+            if limit <= ms(end) {
+                read.outcome = Outcome::Fail("time-out".into());
+            }
+        }
+        judge(&record, 9).code
+    };
+    assert_eq!([14_500.0, 16_000.0].map(code), [Code::Ok, Code::EndedByHeal]);
+}
+
+#[test]
+fn operation_that_an_injection_breaks_belongs_to_the_faulted_phase() {
+    let mut record = drill("register", &Call::Read { key: 0 }, 2, 5500.0..6000.0);
+    let failed = record.operations.iter_mut().filter(|o| !o.outcome.is_ok());
+    failed.for_each(|read| read.returned = Some(ms(6010.0)));
+    let code = |when| {
+        let json = format!(r#"{{"availability": {{"at_least": "99%", "when": "{when}"}}}}"#);
+        serde_json::from_str::<Spec>(&json).unwrap().build().check(&record).code
+    };
+    assert_eq!(["steady", "faulted"].map(code), [Code::Ok, Code::AvailabilityTooLow]);
+}
+
+#[test]
 fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
     let code = |check, every, down| {
         let record = drill("register", &Call::Read { key: 0 }, every, down);
