@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use super::saturation::instant_success;
 use firedrill_record::history::calls::ProxyError;
-use firedrill_record::history::{Outcome, Record, Reply, Stage, Time};
+use firedrill_record::history::{Operation, Outcome, Record, Reply, Stage, Time};
 
 /// How late the time of an error can be: an agent's clock is read with the delay of its answer.
 const CLOCK_ERROR: Duration = Duration::from_millis(20);
 
 /// Returns the best record without these errors, which must be in order. A late refusal costs one operation, and the
-/// others all that were in flight. `None`: there is no error.
+/// others all that were in flight. `None`: there are none.
 pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Record> {
     errors.first()?;
     let (mut best, mut errors, timeout) =
@@ -20,8 +20,12 @@ pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Recor
         let index = errors.partition_point(|(at, _)| *at < from);
         errors.get(index).filter(|(at, _)| *at <= to).map(|(_, error)| (index, *error))
     };
-    for operation in best.operations.iter_mut().filter(|o| o.stage == Stage::Load) {
-        let end = operation.returned.unwrap_or(operation.invoked + timeout) + CLOCK_ERROR;
+    let end_of = |operation: &Operation| operation.returned.unwrap_or(operation.invoked + timeout);
+    let mut load = Vec::from_iter(best.operations.iter_mut().filter(|o| o.stage == Stage::Load));
+    // The operation that ends first has the fewest errors to choose from.
+    load.sort_by_key(|operation| end_of(operation));
+    for operation in load {
+        let end = end_of(operation) + CLOCK_ERROR;
         let is_ok = matches!(operation.outcome, Outcome::Ok(_));
         match first_between(&errors, operation.invoked, end) {
             None => continue,

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use super::socket::Lookup;
 use super::switchboard::Switchboard;
 use firedrill_core::condition::{Delivery, Peer};
+use firedrill_record::history::calls::ProxyError;
 use firedrill_record::inventory::NodeId;
 
 /// Length of the accept queue. If it overflows, a client retries only after a second, and the delay would be
@@ -73,18 +74,23 @@ impl Listener {
         Ok(Listener { socket: listen(front.address)?, front, is_open: watch::Sender::new(true) })
     }
 
-    fn set_open(&self, is_open: bool) -> io::Result<()> {
+    /// Returns how many waiting connections it has reset.
+    fn set_open(&self, is_open: bool) -> io::Result<usize> {
+        let mut waiting = 0;
         if *self.is_open.borrow() != is_open {
             // Listening next to earlier connections needs this option. It would also let others bind meanwhile.
             self.socket.set_reuse_address(is_open)?;
             if is_open {
                 self.socket.listen(BACKLOG)
             } else {
+                let accepted = std::iter::from_fn(|| self.socket.accept().ok());
+                let reset = |(one, _): (Socket, _)| one.set_linger(Some(Duration::ZERO));
+                waiting = accepted.take(BACKLOG as usize).map(reset).filter(Result::is_ok).count();
                 self.socket.shutdown(Shutdown::Read)
             }?;
             self.is_open.send_replace(is_open);
         }
-        Ok(())
+        Ok(waiting)
     }
 }
 
@@ -178,8 +184,14 @@ impl Listeners {
                 for listener in port {
                     let callers =
                         if listener.front.for_clients { &[Peer::Clients] } else { &peers[..] };
-                    if let Err(error) = listener.set_open(listens || self.is_cut(id, callers)) {
-                        tracing::warn!("cannot open or close {}: {error}", listener.front.address);
+                    let address = listener.front.address;
+                    match listener.set_open(listens || self.is_cut(id, callers)) {
+                        Ok(_) if node.phase == Phase::Killing => {}
+                        Ok(resets) => (0..resets).for_each(|_| {
+                            let proxy = self.board.callers.of(&Peer::Clients);
+                            proxy.note_error(ProxyError::LateRefusal);
+                        }),
+                        Err(error) => tracing::warn!("cannot open or close {address}: {error}"),
                     }
                 }
             }

@@ -69,3 +69,13 @@ fn error_of_a_proxy_excuses_only_the_operations_that_it_can_have_cost() {
     assert_eq!(code(6995.0..7015.0, ProxyError::NoFiles), Code::RunnerBusy);
     assert_eq!(code(7505.0..7515.0, ProxyError::NoFiles), Code::AvailabilityTooLow);
 }
+
+#[test]
+fn each_late_refusal_finds_its_operation_although_a_slower_one_began_earlier() {
+    let mut run = stalled(0.0..0.0, 6995.0..7015.0);
+    let slow = run.record.operations.iter_mut().find(|o| !o.outcome.is_ok()).unwrap();
+    slow.returned = Some(ms(7210.0));
+    let fact = |at| CallFact::ProxyError { at: ms(at), error: ProxyError::LateRefusal };
+    run.calls.facts.extend([7011.0, 7200.0].map(|at| ("n1".into(), fact(at))));
+    assert_eq!(code(&run, r#"{"availability": {"at_least": "100%"}}"#), Code::RunnerBusy);
+}

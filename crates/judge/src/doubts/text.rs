@@ -60,14 +60,16 @@ pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {
     let Some((at, error)) = worst else { return String::new() };
     let cause = match error {
         ProxyError::NoFiles => {
-            "ran out of open files: raise the hard limit (`ulimit -Hn`), or lower `rate` or `timeout`"
+            "ran out of open files: raise the hard limit (`ulimit -Hn`), or lower `rate` or \
+             `timeout`"
         }
         ProxyError::LateRefusal => {
             "reset a connection that its server refused: repeat the drill, or use containers \
              without `dependencies`"
         }
         _ => {
-            "could not read a call, and reset its connection: use network faults for that dependency"
+            "could not read a call, and reset its connection: use network faults for that \
+             dependency"
         }
     };
     format!("; but at {at}, firedrill's proxy {cause}")
