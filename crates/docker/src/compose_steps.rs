@@ -1,5 +1,5 @@
-//! What Compose does to a container in addition to its settings: it copies in the configs and secrets that have no file,
-//! and runs the hooks `post_start`. It runs no `pre_stop` when it replaces a container.
+//! What Compose does to a container in addition to its settings: it copies in the configs and secrets that have no
+//! file, and runs the hooks `post_start`. It runs no `pre_stop` when it replaces a container.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,6 @@ use futures::TryStreamExt;
 use serde_json::Value;
 
 use crate::compose_output::as_text;
-use crate::container_copy::items;
 use crate::error::Error;
 
 /// The sections of these files, each with the folder of its relative paths.
@@ -31,6 +30,11 @@ impl std::fmt::Debug for InlineFile {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         self.path.fmt(f) // the content may be secret
     }
+}
+
+/// The items of a list, which may be absent.
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 /// A value of the model, which has each `$` twice.

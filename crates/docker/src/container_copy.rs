@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::compose_steps::InlineFile;
+use crate::compose_steps::{InlineFile, items};
 use crate::engine::is_anonymous;
 use firedrill_core::condition::Release;
 
@@ -30,10 +30,6 @@ pub(super) struct Original {
     pub service: Value,
     /// The files that Compose has copied into it.
     pub files: Vec<InlineFile>,
-}
-
-pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 impl Original {

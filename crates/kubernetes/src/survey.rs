@@ -349,8 +349,8 @@ impl Survey {
         Some(refused.to_string())
     }
 
-    /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another architecture
-    /// than firedrill's. Empty without permission to list the Kubernetes nodes.
+    /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another
+    /// architecture than firedrill's. Empty without permission to list the Kubernetes nodes.
     pub async fn on_unusual_machines(&self) -> [BTreeSet<NodeId>; 2] {
         let Ok(cluster) = cluster::connect(&self.which).await else { return Default::default() };
         let machines = cluster.machines().list(&ListParams::default()).await;

@@ -88,7 +88,8 @@ pub(crate) enum NotReady {
     InBackground(ProcessExit),
     #[error(
         "is running, but did not accept a connection on its port `{port}` ({address}) within \
-         {timeout:?}; configure it to listen on {{listen.{port}}}, or write `ports: []` if it has none{}",
+         {timeout:?}; configure it to listen on {{listen.{port}}}, or write `ports: []` if \
+         it has none{}",
         firedrill_core::wait::advice(.timeout)
     )]
     Timeout { port: String, address: SocketAddr, timeout: Duration },

@@ -58,7 +58,8 @@ pub(super) fn find_program(
     }
 }
 
-/// A disk takes two loop devices. The kernel creates their files only in a `devtmpfs`; a container has a copy of `/dev`.
+/// A disk takes two loop devices. The kernel creates their files only in a `devtmpfs`; a container has a copy of
+/// `/dev`.
 pub(super) fn check_loop_files() -> Result<(), MissingRequirement> {
     let is_free = |number: &u32| !Path::new(&format!("/sys/block/loop{number}/loop")).exists();
     let has_file = |number| Path::new(&format!("/dev/loop{number}")).exists();

@@ -373,8 +373,9 @@ fn join_that_keeps_only_common_ports_is_detected() {
 #[test]
 fn condition_survives_serialization() {
     let mut runner = TestRunner::deterministic();
-    let law = |condition: Condition| {
+    let law = |mut condition: Condition| {
         let text = serde_json::to_string(&condition).unwrap();
+        condition.calls.proxied.clear(); // agents get these as routes
         prop_assert_eq!(serde_json::from_str::<Condition>(&text).unwrap(), condition, "{}", text);
         Ok(())
     };

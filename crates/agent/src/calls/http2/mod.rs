@@ -1,7 +1,7 @@
 //! Proxies HTTP/2 in clear text, and so gRPC. Each stream is one call.
 //!
-//! It forwards frames, so each end sees the other's settings, pings, windows and GOAWAY. It sends frames of its own only
-//! for the calls that a fault selects.
+//! It forwards frames, so each end sees the other's settings, pings, windows and GOAWAY. It sends frames of its own
+//! only for the calls that a fault selects.
 //!
 //! Rejected: a server and a client of the crate h2. They answer pings for a frozen server, hide GOAWAY, and refuse
 //! requests that real servers accept.
@@ -65,9 +65,15 @@ pub(super) async fn serve(
         }
         // A write fails only on a lost connection, which its reader reports after the remaining data.
         tokio::select! {
-            written = caller.writer.write_buf(to_caller), if for_caller > 0 => if written.is_err() { to_caller.clear() },
-            written = server.writer.write_buf(to_server), if for_server > 0 => if written.is_err() { to_server.clear() },
-            Some(ended) = streams.timers.next() => if let Some((id, timer)) = ended { streams.on_timer(id, timer)? },
+            written = caller.writer.write_buf(to_caller), if for_caller > 0 => {
+                if written.is_err() { to_caller.clear() }
+            }
+            written = server.writer.write_buf(to_server), if for_server > 0 => {
+                if written.is_err() { to_server.clear() }
+            }
+            Some(ended) = streams.timers.next() => if let Some((id, timer)) = ended {
+                streams.on_timer(id, timer)?;
+            },
             read = server.reader.fill(), if server_end.is_none() && for_caller < BUFFER_MAX => {
                 server_end = Some(read).filter(|read| !matches!(read, Ok(true)));
             }

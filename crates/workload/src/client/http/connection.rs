@@ -16,7 +16,7 @@ use super::next_page::Page;
 use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
-use super::transport::{Outgoing, Response, Transport};
+use super::transport::{Outgoing, Response, SendError, Transport};
 use super::{Service, redirect};
 use crate::error::{AnswerError, Error, HttpError};
 
@@ -275,9 +275,9 @@ impl Connection {
         match redirect::follow(&self.transport, (request, sent), &self.service, &self.session).await
         {
             Ok(response) => Ok((response, to, exchange)),
-            Err(failure) => {
-                exchange.into_iter().for_each(|exchange| exchange.fail(&failure.error));
-                Err(failure)
+            Err(SendError { error, is_lost }) => {
+                exchange.into_iter().for_each(|exchange| exchange.fail(&error));
+                Err(RequestError { error, answer: None, is_lost })
             }
         }
     }

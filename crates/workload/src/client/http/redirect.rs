@@ -6,12 +6,11 @@ use hyper::Method;
 use hyper::header::{self, HeaderMap};
 
 use super::Service;
-use super::connection::RequestError;
 use super::destination::Destination;
 use super::reach::without_query;
 use super::request::{Purpose, REDIRECTS, Request};
 use super::session::Session;
-use super::transport::{Outgoing, Response, Transport};
+use super::transport::{Outgoing, Response, SendError, Transport};
 use crate::client::addresses::leaves_nodes;
 use crate::error::HttpError;
 
@@ -24,19 +23,19 @@ pub(super) async fn follow(
     (request, mut sent): (&Request, Outgoing),
     service: &Service,
     session: &Session,
-) -> Result<Response, RequestError> {
+) -> Result<Response, SendError> {
     let (mut response, mut count) = (transport.send(&sent, service, session).await?, 0);
     while let Some(url) = location(request, &response) {
         count += 1;
         if count > MAX_REDIRECTS {
-            return Err(RequestError::unsent(HttpError::TooManyRedirects(MAX_REDIRECTS)));
+            return Err(SendError::unsent(HttpError::TooManyRedirects(MAX_REDIRECTS)));
         }
-        let next = Destination::new(url).map_err(RequestError::unsent)?;
+        let next = Destination::new(url).map_err(SendError::unsent)?;
         if let Some((from, to)) = sent.to.socket_address().zip(next.socket_address())
             && from != to
             && leaves_nodes(&service.book, from, to)
         {
-            return Err(RequestError::unsent(HttpError::RedirectLeavesNodes(to)));
+            return Err(SendError::unsent(HttpError::RedirectLeavesNodes(to)));
         }
         // After its body, the connection is free for the next request.
         while let Ok(Some(_)) = response.chunk().await {}
@@ -45,7 +44,7 @@ pub(super) async fn follow(
         response = transport.send(&sent, service, session).await.map_err(|failure| {
             let (location, error) = (without_query(sent.to.url.as_str()), failure.error.into());
             let error = HttpError::AfterRedirect { status, location, error }.into();
-            RequestError { error, ..failure }
+            SendError { error, ..failure }
         })?;
     }
     Ok(response)

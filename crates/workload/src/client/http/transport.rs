@@ -3,7 +3,7 @@
 //! A user sends one request at a time, so it needs no shared pool. It uses no proxy of the environment, which could
 //! answer instead of the service, and never repeats a request that may have left.
 //!
-//! Rejected: a client of reqwest for each user. Its layers took a quarter of firedrill's processor time.
+//! Rejected: a client of reqwest for each user. Its layers took up to a quarter of firedrill's processor time.
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +28,6 @@ use tokio_util::either::Either;
 use tower::ServiceExt;
 
 use super::alias::Alias;
-use super::connection::RequestError;
 use super::destination::Destination;
 use super::session::Session;
 use super::{Service, root_cause};
@@ -48,6 +47,19 @@ pub(super) struct Outgoing {
     pub to: Arc<Destination>,
     pub headers: HeaderMap,
     pub body: Bytes,
+}
+
+/// Why a request got no answer.
+pub(super) struct SendError {
+    pub error: Error,
+    /// Whether the service may have received it.
+    pub is_lost: bool,
+}
+
+impl SendError {
+    pub fn unsent(error: impl Into<Error>) -> SendError {
+        SendError { error: error.into(), is_lost: false }
+    }
 }
 
 /// The connections of one user: at most one to each server.
@@ -97,7 +109,7 @@ impl Transport {
         request: &Outgoing,
         service: &Service,
         session: &Session,
-    ) -> Result<Response, RequestError> {
+    ) -> Result<Response, SendError> {
         let (to, mut kept) = (&request.to, self.take_idle(&request.to).await);
         let (mut connection, message) = loop {
             let (mut connection, task) = match kept.take() {
@@ -105,7 +117,7 @@ impl Transport {
                 None => {
                     let opened = timeout(service.timeout, self.open(to, service).boxed()).await;
                     let (sender, task) =
-                        opened.unwrap_or(Err(Error::Timeout)).map_err(RequestError::unsent)?;
+                        opened.unwrap_or(Err(Error::Timeout)).map_err(SendError::unsent)?;
                     (OpenConnection { to: to.clone(), sender, used_at: Instant::now() }, Some(task))
                 }
             };
@@ -118,7 +130,7 @@ impl Transport {
                     let is_lost = failure.take_message().is_none();
                     if is_lost || is_new {
                         let error = describe(&failure.into_error());
-                        return Err(RequestError { is_lost, ..RequestError::unsent(error) });
+                        return Err(SendError { error, is_lost });
                     }
                 }
             }
