@@ -109,7 +109,7 @@ secrets: {token: {environment: FROM_FILE}}
     run(2).expect(0, &[]);
     let log = read(&home, "nodes/db.log");
     assert_eq!(log.matches("files 445:0 444:0 644:0 a$ bc").count(), 3, "{log}");
-    run(3).expect(1, &["its post_start hook failed"]);
+    run(3).expect(1, &["its post-start hook failed"]);
 }
 
 #[test]

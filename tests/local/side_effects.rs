@@ -16,10 +16,10 @@ target:
       caller: {ports: [], command: [node, events/caller.cjs, "{peers.s}"]}
       s:
         count: 4
-        ports: [tcp, one, two]
-        peers: "{address.tcp}/{address.one}/{address.two}"
-        command: [node, events/server.cjs, "{name}", "{listen.tcp}", "{listen.one}", "{listen.two}"]
-dependencies: {tcp: {group: s}, one: {group: s, port: one}, two: {group: s, port: two}}
+        ports: [tcp, http1, http2]
+        peers: "{address.tcp}/{address.http1}/{address.http2}"
+        command: [node, events/server.cjs, "{name}", "{listen.tcp}", "{listen.http1}", "{listen.http2}"]
+dependencies: {tcp: {group: s}, http1: {group: s, port: http1}, http2: {group: s, port: http2}}
 initialize: [{run: [test, -e, connected], retry: true}]
 workload: {client: http, model: requests, rate: 10/s}
 steady_state: {window: 1s}
@@ -27,7 +27,9 @@ faults:
   - {at: 2s, for: 5m, inject: {kill: {nodes: s1}}}
   - {at: 2s, for: 5m, inject: {restart: {nodes: s2}}}
   - {at: 2s, for: 5m, inject: {pause: {nodes: s3}}}
-  - {at: 2s, for: 5m, inject: {command: {inject: [sh, -c, "kill -HUP $(cat s4.pid)"], heal: ["true"]}}}
+  - at: 2s
+    for: 5m
+    inject: {command: {inject: [sh, -c, "kill -HUP $(cat s4.pid)"], prove: ["true"], heal: ["true"]}}
 checks:
   - availability: {at_least: 99%}
 "#;
@@ -82,7 +84,8 @@ fn caller_sees_each_event_as_without_firedrill() {
     for line in ["stop, new: ECONNREFUSED", "reload, new: new;bye", "pause, ping: silence"] {
         assert!(expected.contains(line), "{line}");
     }
-    let calls = ["tcp", "one", "two"].map(|to| format!("  - calls: {{to: {to}, at_most: 3x}}\n"));
+    let calls =
+        ["tcp", "http1", "http2"].map(|to| format!("  - calls: {{to: {to}, at_most: 3x}}\n"));
     for checks in [String::new(), calls.concat()] {
         let home = home_with_fixtures().unwrap();
         home.write("s.yaml", &format!("{EVENTS}{checks}"));

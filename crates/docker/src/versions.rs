@@ -278,7 +278,7 @@ impl RunningTarget {
     pub(super) async fn failure(&self, member: &Member) -> Option<String> {
         let (context, mut state) = (&self.context, member.state.lock().await);
         if let Some(error) = &state.replacement.failed_hook {
-            return Some(format!("its post_start hook failed: {error}"));
+            return Some(format!("its post-start hook failed: {error}"));
         }
         member.refresh(context, &mut state).await.ok()?;
         let is_unhealthy = state.observed.running

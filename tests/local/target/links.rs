@@ -1,7 +1,7 @@
 //! Tests the links between real processes: the proxy identifies the dialing node, and a cut affects only its own
 //! direction.
 
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
@@ -141,14 +141,12 @@ async fn reset_closes_open_and_new_connections() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connection_to_a_stopped_node_is_reset_and_does_not_hang() {
+async fn connection_to_a_killed_node_is_refused() {
     let run = up(2).await;
     run.life("n2", firedrill::condition::Life::Killed).await;
-    assert!(["ConnectionReset", "BrokenPipe"].contains(&run.ping("n1", "n2").as_str()));
-    let mut client = TcpStream::connect(run.endpoint("n2")).unwrap();
-    client.set_read_timeout(Some(SOON)).unwrap();
-    let output = client.read_exact(&mut [0]).map_err(|e| e.kind());
-    assert_eq!(output, Err(std::io::ErrorKind::ConnectionReset));
+    assert_eq!(run.ping("n1", "n2"), "ConnectionRefused");
+    let error = TcpStream::connect(run.endpoint("n2")).unwrap_err();
+    assert_eq!(error.kind(), std::io::ErrorKind::ConnectionRefused);
 }
 
 #[tokio::test(flavor = "multi_thread")]
