@@ -115,14 +115,19 @@ checks: [lost-writes]
 recover: 3s
 "#;
     home.write("s.yaml", scenario);
-    let (drill, mut limited) = (home.command("run s.yaml --json j.json"), Command::new("prlimit"));
-    limited.arg("--nofile=100:512").arg(drill.get_program()).args(drill.get_args());
-    limited
-        .envs(drill.get_envs().filter_map(|(name, value)| Some((name, value?))))
-        .current_dir(home.path(""));
-    home.start_command(limited).end().expect(0, &["run out of open files"]);
+    let run_with = |limits: &str, arguments: &str| {
+        let (drill, mut limited) = (home.command(arguments), Command::new("prlimit"));
+        limited.arg(format!("--nofile={limits}")).arg(drill.get_program()).args(drill.get_args());
+        limited.envs(drill.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        limited.current_dir(home.path(""));
+        home.start_command(limited).end()
+    };
+    run_with("100:512", "run s.yaml --json j.json").expect(0, &["run out of open files"]);
     assert_eq!(case(&home, "lost-writes")["code"], "ok");
     assert_eq!(home.read("limits"), "100\n100\n");
+    let output = run_with("256", "run s.yaml --set steady_state.wait=1s --set workload.rate=90/s");
+    assert!(!output.out.contains("was not healthy"), "{}", output.out);
+    output.expect(3, &["ran out of its 256 open files"]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 use std::io;
 use std::process::Command;
+use std::sync::Once;
 
 use parking_lot::Mutex;
 use rustix::io::Errno;
@@ -12,14 +13,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 pub(crate) const USER_LIMIT_VARIABLE: &str = "FIREDRILL_USER_OPEN_FILES";
 /// The default of Linux's `fs.nr_open`.
 const LIMIT_MAX: u64 = 1 << 20;
-/// The reserve is one of this many parts of the hard limit: 128 of 1,024. The proof of a link takes four files.
-const RESERVE_PARTS: u64 = 8;
+/// The reserve is one of this many parts of the hard limit: 64 of 1,024. The proof of a link takes four files.
+const RESERVE_PARTS: u64 = 16;
 const RESERVE_MAX: u64 = 256;
 
 /// The soft limit for the user's programs. `None`: this process has not changed its own.
 static USER_LIMIT: Mutex<Option<u64>> = Mutex::new(None);
 /// Locked while the reserve is in use.
 static RESERVE: Mutex<()> = Mutex::new(());
+/// Completed when a proxy has lacked a file.
+static SHORTAGE: Once = Once::new();
 
 /// The hard limit.
 pub fn maximum() -> u64 {
@@ -79,6 +82,16 @@ pub fn with_reserve<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T>
         }
         result => result,
     }
+}
+
+/// Notes that a proxy has lacked a file, and warns the first time.
+pub(crate) fn note_shortage() {
+    SHORTAGE.call_once(|| tracing::warn!("a proxy has run out of open files: raise `ulimit -Hn`"));
+}
+
+/// Whether a proxy has lacked a file, or none is free now.
+pub fn has_run_out() -> bool {
+    SHORTAGE.is_completed() || !has_room()
 }
 
 /// Whether a file can be opened without the reserve.

@@ -181,6 +181,11 @@ pub(crate) enum Abort {
     )]
     TooFewFiles { subscribers: u32, needed: u64, limit: u64 },
     #[error(
+        "firedrill ran out of its {limit} open files before the first fault; raise the hard limit \
+         (`ulimit -Hn`), or lower `rate` or `timeout`"
+    )]
+    OutOfFiles { limit: u64 },
+    #[error(
         "no steady state before the first fault: {why}; nothing was injected{}",
         if *is_overdue { "; if it only needs more time, raise `steady_state.wait`" } else { "" }
     )]

@@ -27,7 +27,7 @@ mod stream;
 mod tls;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Once};
+use std::sync::Arc;
 
 use tokio::sync::watch;
 
@@ -86,11 +86,8 @@ impl Interceptor {
 
     /// Records this error if it is a lack of files.
     pub fn note_if_exhausted(&self, error: &std::io::Error) {
-        static WARNING: Once = Once::new();
         if crate::open_files::is_exhausted(error) {
-            WARNING.call_once(|| {
-                tracing::warn!("a proxy has run out of open files: raise `ulimit -Hn`")
-            });
+            crate::open_files::note_shortage();
             self.note_error(ProxyError::NoFiles);
         }
     }

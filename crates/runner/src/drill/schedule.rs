@@ -336,6 +336,9 @@ impl Drill {
         if let Some(unusable) = unusable.filter(|_| load_held && dead.is_empty()) {
             return Err(Abort::failed(unusable));
         }
+        if !load_held && dead.is_empty() && firedrill_agent::open_files::has_run_out() {
+            return Err(Abort::OutOfFiles { limit: firedrill_agent::open_files::maximum() });
+        }
         if self.options.workload.is_some() || !self.options.steady_probes.is_empty() {
             self.emit(EventKind::Steady(steady));
         }
