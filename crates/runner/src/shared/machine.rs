@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use rustix::fs::{Mode, OFlags};
 
+use firedrill_agent::open_files::with_reserve;
 use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
 
 const FOLDER: &str = "/var/tmp/firedrill";
@@ -32,8 +33,9 @@ impl MachineStore {
 
     fn read_with_owner(&self, name: &str) -> io::Result<Option<(String, u32)>> {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-        let file = match rustix::fs::open(self.0.join(name), flags, Mode::empty()) {
-            Err(rustix::io::Errno::NOENT) => return Ok(None),
+        let open = || Ok(rustix::fs::open(self.0.join(name), flags, Mode::empty())?);
+        let file = match with_reserve(open) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => File::from(opened?),
         };
         let (mut bytes, owner) = (vec![], file.metadata()?.uid());
@@ -55,7 +57,7 @@ impl MachineStore {
                 .or_else(|e| if e.kind() == ErrorKind::NotFound { Ok(()) } else { Err(e) });
         };
         let new = self.0.join(format!(".{:016x}", rand::random::<u64>()));
-        let mut file = File::create_new(&new)?;
+        let mut file = with_reserve(|| File::create_new(&new))?;
         // Without the sync, a power failure would leave an empty file.
         let written = file.write_all(text.as_bytes()).and_then(|()| file.sync_data());
         let written = written.and_then(|()| file.set_permissions(Permissions::from_mode(0o644)));
