@@ -47,6 +47,7 @@ pub(super) fn lower_device(upper: &str) -> io::Result<PathBuf> {
 }
 
 /// Whether `/dev` is an ordinary file system in memory, which the kernel does not update.
+#[cfg(feature = "agents")]
 pub(super) fn is_copy_of_dev() -> bool {
     let dev = Path::new("/dev");
     below(dev).iter().rfind(|mount| mount.path == dev).is_some_and(|mount| mount.kind == "tmpfs")
