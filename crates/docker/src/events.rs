@@ -244,14 +244,14 @@ async fn reconcile(
     member.exit_reported.store(false, Ordering::Release);
     let same_process = state.observed.pid == pid;
     let lost = state.resource_agents.is_lost();
-    if same_process && has_agent && !lost {
+    // A heal or a proof may have seen the new process first, and these do not record its addresses.
+    let moved = target.record_addresses(member, &state).is_some();
+    if same_process && has_agent && !lost && !moved {
         return Ok(());
     }
-    let mut moved = false;
     if !same_process || !has_agent {
         let faults = state.node_network.describe_faults();
         state.node_network.remove_agent();
-        moved = target.record_addresses(member, &state).is_some();
         target.apply_network_faults(member, &mut state).await?;
         // If the node restarted, this is not a lapse: the restart is the node's own, and its peers kept their faults.
         // If only the agent was lost, firedrill is responsible.
