@@ -169,7 +169,7 @@ impl Budget {
         }
     }
 
-    fn is_past_deadline(&self) -> bool {
+    pub(super) fn is_past_deadline(&self) -> bool {
         self.time.is_some_and(|(until, _)| Instant::now() >= until)
     }
 }

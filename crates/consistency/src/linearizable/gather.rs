@@ -131,6 +131,10 @@ pub(crate) struct Register<'a> {
 }
 
 impl Accesses {
+    pub(super) fn len(&self) -> usize {
+        self.0.iter().map(Vec::len).sum()
+    }
+
     fn add(&mut self, access: Access) {
         match self.0.last_mut() {
             Some(last) if last.len() < CHUNK_LEN => last.push(access),

@@ -18,7 +18,7 @@
 //! exceeds a bound, the check is inconclusive and reports how far the search got.
 //!
 //! Memory access limits the speed on a long history. So `gather` first copies the operations of each register together,
-//! in one pass on all processors. Then the registers are judged in parallel.
+//! in one pass on all processors. Then the registers are judged in parallel, and in turns.
 //!
 //! # Evidence
 //!
@@ -45,6 +45,7 @@ use judge::judge;
 
 use super::linearized::Linearized;
 use super::names::NamedRecord;
+use super::objects::turns::in_turns;
 use super::objects::{Answer, drilled};
 use super::operations::{client_operations, reply};
 use super::{Budget, Check, Code, Fifo, Finding, Names};
@@ -114,9 +115,24 @@ impl Linearizable {
         // Judges at most one register per processor at a time, because a search takes much memory.
         let by_key = gather(record);
         let budget = self.budget.shared_by(parallel::worker_count().min(by_key.len()));
-        for (key, result) in parallel::each(by_key, |(key, all)| {
-            (key, self.judge_register(record, key, all, budget))
-        }) {
+        let mut all = Vec::from_iter(
+            by_key.into_iter().map(|(key, all)| (key, all.len(), Some(all), Register::default())),
+        );
+        let answers = in_turns(
+            budget,
+            &mut all,
+            |(_, size, ..)| *size,
+            |(key, size, all, register), left| match all.take() {
+                Some(all) => {
+                    let answer;
+                    (*size, answer, *register) = self.judge_register(record, *key, all, left);
+                    answer
+                }
+                None => judge(register.ops.clone(), left),
+            },
+        );
+        for ((key, operations, _, register), (answer, left)) in all.into_iter().zip(answers) {
+            let result = RegisterResult { operations, answer, register, left };
             n += result.operations;
             registers += usize::from(result.operations > 0);
             match result.answer {
@@ -179,33 +195,31 @@ impl Linearizable {
         })
     }
 
+    /// Returns the number of its operations, the answer, and the operations for a further turn or the evidence.
     fn judge_register<'a>(
         &self,
         record: &'a Record,
         key: Key,
         all: Accesses,
-        budget: Budget,
-    ) -> RegisterResult<'a> {
+        budget: &mut Budget,
+    ) -> (usize, Answer, Register<'a>) {
         let (all, verdict) = fast_path(all, self.initial);
-        let (operations, mut left) = (all.len(), budget);
+        let operations = all.len();
         let (ops, subset) = match verdict {
             FastVerdict::Linearizable if !budget.proves() => {
-                let register = Register::default();
-                return RegisterResult { operations, answer: Answer::Yes, register, left };
+                return (operations, Answer::Yes, Register::default());
             }
             FastVerdict::Broken(ops, indexes) => {
                 (ops.clone(), Some(Register::from_indexes(record, &indexes, ops)))
             }
             FastVerdict::Linearizable | FastVerdict::Undecided => (all.ops().0, None),
         };
-        let answer = judge(ops, &mut left);
+        let answer = judge(ops, budget);
         let register = match answer {
-            Answer::Yes | Answer::Unproven(_) => Register::default(),
-            Answer::No(_) | Answer::GaveUp(_) => {
-                subset.unwrap_or_else(|| Register::from_record(record, key, self.initial))
-            }
+            Answer::Yes => Register::default(),
+            _ => subset.unwrap_or_else(|| Register::from_record(record, key, self.initial)),
         };
-        RegisterResult { operations, answer, register, left }
+        (operations, answer, register)
     }
 }
 

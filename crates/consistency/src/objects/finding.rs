@@ -3,6 +3,7 @@
 pub(super) mod text;
 
 use super::recorded::{Failed, Recorded};
+use super::turns::in_turns;
 use super::{Answer, EVIDENCE_STEPS, STEPS};
 use crate::linearized::Linearized;
 use crate::{Budget, Code, Finding};
@@ -55,11 +56,10 @@ pub fn judge_objects(recorded: &[Recorded], budget: Budget, places: &Places) -> 
     let object_budget = budget.shared_by(parallel::worker_count().min(recorded.len()));
     let operations: usize = recorded.iter().map(|one| one.sources.len()).sum();
     let (mut broken, mut undecided, mut unproven) = (vec![], None, None);
-    let results = parallel::each(recorded.iter().collect(), |one: &Recorded| {
-        let mut left = object_budget;
-        (one, one.history.judge(&mut left), left)
-    });
-    for (one, answer, left) in results {
+    let judge = |one: &mut &Recorded, left: &mut Budget| one.history.judge(left);
+    let results =
+        in_turns(object_budget, &mut Vec::from_iter(recorded), |one| one.sources.len(), judge);
+    for (one, (answer, left)) in recorded.iter().zip(results) {
         match answer {
             Answer::Yes => {}
             Answer::Unproven(why) => drop(unproven.get_or_insert((one, why))),

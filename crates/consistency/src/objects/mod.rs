@@ -39,6 +39,7 @@ pub mod recorded;
 mod regular;
 mod search;
 mod space;
+pub(crate) mod turns;
 mod visited;
 
 #[cfg(test)]

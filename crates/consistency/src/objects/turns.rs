@@ -1,0 +1,43 @@
+//! Lets the objects of a history take turns.
+
+use super::Answer;
+use crate::Budget;
+use firedrill_record::parallel;
+
+/// The steps of an object in its first turn: enough for an easy search, which takes a few for each operation.
+const FIRST_TURN_STEPS: u64 = 20_000;
+const FIRST_TURN_STEPS_PER_OP: u64 = 32;
+/// Each turn starts anew, with this many times the steps. So the earlier turns cost little next to the last one.
+const TURN_GROWTH: u64 = 16;
+
+/// Judges objects in turns with more and more steps, until all are decided or one is broken. So a hard object does
+/// not delay a verdict that another one makes certain. `size`: the number of its operations.
+/// Returns each answer with the rest of the whole budget.
+pub(crate) fn in_turns<T: Send>(
+    budget: Budget,
+    objects: &mut [T],
+    size: impl Fn(&T) -> usize + Sync,
+    judge: impl Fn(&mut T, &mut Budget) -> Answer + Sync,
+) -> Vec<(Answer, Budget)> {
+    let mut results = vec![(Answer::GaveUp(0), budget); objects.len()];
+    let mut open = Vec::from_iter(objects.iter_mut().zip(&mut results));
+    let mut factor = if open.len() == 1 { u64::MAX } else { 1 };
+    while !open.is_empty() {
+        let turns = parallel::each(open, |(object, result)| {
+            let steps = FIRST_TURN_STEPS + FIRST_TURN_STEPS_PER_OP * size(object) as u64;
+            let granted = budget.up_to(steps.saturating_mul(factor));
+            let mut left = granted;
+            let answer = judge(object, &mut left);
+            let is_cut =
+                left.steps == 0 && granted.steps < budget.steps && !left.is_past_deadline();
+            left.steps += if left.steps > 0 || is_cut { budget.steps - granted.steps } else { 0 };
+            *result = (answer, left);
+            (is_cut && !matches!(answer, Answer::Yes | Answer::No(_)), object, result)
+        });
+        let is_broken = turns.iter().any(|(.., result)| matches!(result.0, Answer::No(_)));
+        let cut = turns.into_iter().filter(|(is_cut, ..)| *is_cut && !is_broken);
+        open = cut.map(|(_, object, result)| (object, result)).collect();
+        factor = factor.saturating_mul(TURN_GROWTH);
+    }
+    results
+}
