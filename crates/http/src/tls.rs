@@ -75,6 +75,13 @@ impl Tls {
         name.map_err(|_| Error::InvalidServerName)
     }
 
+    /// The certificates of `ca`, or else those that the system trusts.
+    pub fn authorities(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
+        self.ca
+            .as_deref()
+            .map_or_else(|| Ok(rustls_native_certs::load_native_certs().certs), certificates)
+    }
+
     fn roots(&self) -> Result<RootCertStore, Error> {
         let mut roots = RootCertStore::empty();
         match &self.ca {

@@ -89,8 +89,11 @@ pub(crate) enum TlsFlaw {
     PlainRule(String),
     #[error("accepts {0}")]
     OldVersion(&'static str),
-    #[error("has a certificate that is valid only until {0}")]
-    Expires(jiff::Timestamp),
+    #[error(
+        "has a certificate {} is valid only until {end}",
+        if *is_of_authority { "whose chain" } else { "that" }
+    )]
+    Expires { end: jiff::Timestamp, is_of_authority: bool },
     #[error("has a certificate that is rejected: {0}")]
     Certificate(String),
     #[error("refuses the handshake: {0}; does the probe need `cert` and `key`?")]
@@ -142,7 +145,7 @@ impl TlsFlaw {
             self,
             NotOffered | RedirectsElsewhere | Plaintext | PlainReplication | PlainRule(_)
         );
-        is_plain || matches!(self, OldVersion(_) | Expires(_) | Certificate(_))
+        is_plain || matches!(self, OldVersion(_) | Expires { .. } | Certificate(_))
     }
 
     /// Whether another attempt may have another result.

@@ -166,7 +166,10 @@ impl NodeTest<'_> {
     pub async fn test_certificate(&self) -> Result<(), TlsFlaw> {
         let stream = self.connect(None).await?;
         let end_of = |stream: &TlsStream<TcpStream>| {
-            wire::expires_at(stream.get_ref().1.peer_certificates()?.first()?)
+            super::chain::first_expiry(
+                stream.get_ref().1.peer_certificates()?,
+                &self.options.authorities,
+            )
         };
         let mut end = end_of(&stream);
         // MySQL has one certificate, and would count the handshake as broken.
@@ -181,10 +184,10 @@ impl NodeTest<'_> {
         {
             self.state.broken_handshakes.fetch_sub(1, Relaxed);
         }
-        let end = end.ok_or(TlsFlaw::UnexpectedAnswer)?;
+        let (end, is_of_authority) = end.ok_or(TlsFlaw::UnexpectedAnswer)?;
         let left = end.as_second() - jiff::Timestamp::now().as_second();
         if left < self.options.valid_for.as_secs().cast_signed() {
-            Err(TlsFlaw::Expires(end))
+            Err(TlsFlaw::Expires { end, is_of_authority })
         } else {
             Ok(())
         }

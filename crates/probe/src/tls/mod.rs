@@ -7,6 +7,7 @@
 //! its handshake, so a login follows and resets the server's count. Without a login, that test runs once, and again
 //! after each heal. After `BROKEN_HANDSHAKES_MAX` without a reset, the probe leaves the node alone.
 
+mod chain;
 mod connection;
 mod options;
 mod plaintext;

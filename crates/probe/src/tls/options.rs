@@ -52,7 +52,9 @@ pub struct Options {
     pub server_name: Option<String>,
     /// Whether TLS 1.2 must be refused, too.
     pub needs_version_13: bool,
-    /// How long certificates must still be valid.
+    /// The certificates with which a client completes a chain. Empty: only those of the server count.
+    pub authorities: Vec<tokio_rustls::rustls::pki_types::CertificateDer<'static>>,
+    /// How long the certificates of the chain must still be valid.
     pub valid_for: Duration,
     /// Whether the scenario has a requirement that only a handshake can meet.
     pub needs_certificate: bool,

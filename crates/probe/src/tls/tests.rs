@@ -60,6 +60,7 @@ async fn probe(acceptor: TlsAcceptor, secure: Option<Script>, plain: Script) -> 
         config: Arc::new(Tls::default().config_for(Trust::Anything).unwrap()),
         server_name: None,
         needs_version_13: false,
+        authorities: vec![],
         valid_for: Duration::ZERO,
         needs_certificate: false,
         paths: vec!["/api".into()],

@@ -73,11 +73,20 @@ fn split(der: &[u8]) -> Option<(&[u8], &[u8])> {
     rest.split_at_checked(if *first < 0x80 { usize::from(*first) } else { long })
 }
 
-/// The end of a certificate's validity (RFC 5280, 4.1).
-pub fn expires_at(certificate: &[u8]) -> Option<Timestamp> {
-    let fields = split(split(certificate)?.0)?.0;
-    let before_validity = if fields.first() == Some(&0xa0) { 4 } else { 3 };
-    let validity = split((0..before_validity).try_fold(fields, |rest, _| Some(split(rest)?.1))?)?.0;
+/// The fields of a certificate that place it in a chain (RFC 5280, 4.1).
+pub struct Certificate<'a> {
+    pub issuer: &'a [u8],
+    pub subject: &'a [u8],
+    pub expires_at: Timestamp,
+}
+
+/// Reads a certificate in DER.
+pub fn certificate(der: &[u8]) -> Option<Certificate<'_>> {
+    let fields = split(split(der)?.0)?.0;
+    let before_issuer = if fields.first() == Some(&0xa0) { 3 } else { 2 };
+    let (issuer, rest) =
+        split((0..before_issuer).try_fold(fields, |rest, _| Some(split(rest)?.1))?)?;
+    let (validity, rest) = split(rest)?;
     let text = std::str::from_utf8(split(split(validity)?.1)?.0).ok()?;
     let century = match (text.len(), text < "50") {
         (13, true) => "20",
@@ -85,5 +94,9 @@ pub fn expires_at(certificate: &[u8]) -> Option<Timestamp> {
         _ => "",
     };
     let time = jiff::civil::DateTime::strptime("%Y%m%d%H%M%SZ", format!("{century}{text}")).ok()?;
-    jiff::tz::Offset::UTC.to_timestamp(time).ok()
+    Some(Certificate {
+        issuer,
+        subject: split(rest)?.0,
+        expires_at: jiff::tz::Offset::UTC.to_timestamp(time).ok()?,
+    })
 }

@@ -84,6 +84,7 @@ pub(super) fn create(
         nodes,
         protocol,
         config: Arc::new(config),
+        authorities: tls.authorities()?,
         server_name: tls.server_name,
         needs_version_13: spec.min_version == TlsVersion::V13,
         valid_for: spec.valid_for.0,
