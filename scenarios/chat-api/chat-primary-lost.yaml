@@ -32,7 +32,7 @@ faults:
   # Without etcd, the primary steps down. Patroni would keep one that only the API servers cannot reach.
   - {at: 65s, for: 35s, inject: {partition: {halves: [db/leader, etcd/all]}}}
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - recovery: {within: 30s}
   - redundancy: {group: db, within: 60s}
 recover: 20s

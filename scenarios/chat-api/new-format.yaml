@@ -28,5 +28,5 @@ workload:
 faults:
   - {at: 10s, inject: {deploy: {group: api, env: {FORMAT: "2"}, pause: 10s, rollback: false}}}
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - availability: {at_least: 99.5%, when: faulted}

@@ -26,7 +26,7 @@ faults:
 
 checks:
   - linearizable
-  - lost-writes: {at_most: 0}
+  - lost-writes: {wait: 5s}
   - recovery: {within: 4s}
   - exec: {command: [python3, scenarios/exec/check.py]}
 

@@ -36,7 +36,7 @@ workload:
         insert: {post: "/{key}/{value}"}
         elements: {get: "/{key}", values: "$[*]"}
 
-checks: [lost-writes]
+checks: [{lost-writes: {wait: 5s}}]
 
 explore: {for: 1s..3s, nodes: [db, spool, sessions, statistics]}
 recover: 2s

@@ -61,5 +61,5 @@ faults:
   - {at: 9s, for: 8s, inject: {kill: {nodes: [primary, synapse]}}}
 
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - recovery: {within: 30s, from: heal}

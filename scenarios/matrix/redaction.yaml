@@ -49,5 +49,5 @@ faults:
 
 checks:
   - erasure: {within: 2s}
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - recovery: {within: 1m, from: heal}

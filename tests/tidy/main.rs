@@ -5,7 +5,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod import_cycles;
-mod passes;
 mod sentences;
 
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::operations::{latest_effect, reply};
-use firedrill_record::history::{Call, Key, Record, Reply, Stage, Step};
+use firedrill_record::history::{Call, Key, Record, Reply, Stage, Step, Time};
 
 /// A backlog has drained when the final reads have gained nothing for this time.
 pub const QUIET_TIME: Duration = Duration::from_secs(2);
@@ -22,6 +22,12 @@ pub fn size(call: &Call, reply: &Reply) -> Option<i64> {
 
 /// Whether a final read gained values less than [`QUIET_TIME`] before the last one.
 pub(super) fn is_draining(record: &Record) -> bool {
+    let (last_gain, last_read) = last_gain_and_read(record);
+    last_gain.zip(last_read).is_some_and(|(gain, read)| read < gain + QUIET_TIME)
+}
+
+/// When a final read last gained values, and when the last one began.
+pub(super) fn last_gain_and_read(record: &Record) -> (Option<Time>, Option<Time>) {
     let (mut sizes, mut last_gain, mut last_read) = (HashMap::<Key, i64>::new(), None, None);
     for read in record.operations.iter().filter(|o| o.stage == Stage::Final) {
         let size = reply(read).and_then(|reply| match (&read.call, reply) {
@@ -37,7 +43,7 @@ pub(super) fn is_draining(record: &Record) -> bool {
         }
         last_read = last_read.max(Some(read.invoked));
     }
-    last_gain.zip(last_read).is_some_and(|(gain, read)| read < gain + QUIET_TIME)
+    (last_gain, last_read)
 }
 
 fn first_key(call: &Call) -> Option<Key> {

@@ -49,6 +49,8 @@ codes! {
         AccessLost "access-lost",
         /// A reading of a bank lacks an account, or has one too many.
         AccountMissing "account-missing",
+        /// An alert was resolved while its fault was still active.
+        AlertClearedEarly "alert-cleared-early",
         /// An alert did not fire, resolve or arrive within the limit.
         AlertMissing "alert-missing",
         /// An alert fired, was resolved or arrived, but later than the limit.
@@ -67,6 +69,8 @@ codes! {
         CyclicVersions "cyclic-versions",
         /// A fault lost the writes of a longer time than the limit.
         DataLossTooHigh "data-loss-too-high",
+        /// After a fault of its disk, a node runs, but answers the reads of some data only with errors.
+        DataUnreadable "data-unreadable",
         /// A transaction changed a value that an aborted one had written.
         DirtyUpdate "dirty-update",
         /// A dependency accepted the call for one write more than once.

@@ -9,8 +9,10 @@ mod text;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::claim::Evaluation;
 use super::spec;
-use super::{Check, Code, Finding, claim};
+use super::window::Window;
+use super::{Code, Measurement, claim};
 use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue};
 use step::{Outcome, States, Step};
 
@@ -23,7 +25,7 @@ struct StepResult<'a> {
     fault: &'a FaultSpan,
     step: Step,
     limit: Duration,
-    code: Code,
+    evaluation: Evaluation,
     outcome: Outcome,
 }
 
@@ -44,14 +46,11 @@ impl spec::Alert {
     }
 }
 
-impl Check for Alert {
-    fn name(&self) -> &'static str {
-        "alert"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
+impl Alert {
+    /// Measures a record. `until_heal`: whether an early all-clear is a violation, or only a remark.
+    pub fn measure(&self, record: &Record, until_heal: bool) -> Measurement {
         if record.faults.is_empty() {
-            return Finding::new(Code::NoFault, text::NO_FAULT);
+            return Measurement::new(Code::NoFault, text::NO_FAULT);
         }
         let mut names = self.0.samples();
         for (name, by_source) in names.iter_mut().zip(self.0.samples_by_source()) {
@@ -75,29 +74,42 @@ impl Check for Alert {
         for fault in &record.faults {
             for (step, limit, states) in steps {
                 let Some(limit) = limit.map(|limit| limit.0) else { continue };
-                let (code, outcome) =
+                let (evaluation, outcome) =
                     step::measure(record, fault, (step, limit), [states, &polled]);
-                results.push(StepResult { fault, step, limit, code, outcome });
+                results.push(StepResult { fault, step, limit, evaluation, outcome });
             }
         }
-        let finding = self.summarize(&results, record, &Detail::Diagnosis.of(&state));
+        let mut measured = self.summarize(&results, record, &Detail::Diagnosis.of(&state));
+        let early = Window::all(record)
+            .flat_map(|window| [&polled, &notified].map(|all| all.early_end(record, window)));
+        let early = early.flatten().filter(|early| until_heal || early.doubt.is_none());
+        if let Some(early) = early.min_by_key(|early| early.doubt.is_some()) {
+            measured.summary += &text::early_end(&early, until_heal);
+            let evaluation = Evaluation::from(
+                early.doubt.map_or(Code::AlertClearedEarly, |_| Code::AlertUnknown),
+            );
+            if until_heal && evaluation.rank() > measured.evaluation.rank() {
+                measured = Measurement { evaluation, ..measured }.during(Some(early.fault));
+            }
+        }
         let others: Vec<_> = record.samples.iter().filter(|s| s.probe == others).collect();
         match self.check_other_alerts(record, &others) {
-            Some(other_finding) if other_finding.verdict > finding.verdict => other_finding,
-            _ => finding,
+            Some(other) if other.evaluation.rank() > measured.evaluation.rank() => other,
+            _ => measured,
         }
     }
 }
 
 impl Alert {
     /// `diagnoses`: the name of the samples that explain why the alert does not fire or arrive.
-    fn summarize(&self, results: &[StepResult], record: &Record, diagnoses: &str) -> Finding {
-        let (code, deciding) = claim::combine(results, |result| result.code);
+    fn summarize(&self, results: &[StepResult], record: &Record, diagnoses: &str) -> Measurement {
+        let (evaluation, deciding) = claim::combine(results, |result| result.evaluation);
         let cause = deciding.and_then(|result| diagnosis(record, diagnoses, result));
-        let mut finding = Finding::new(code, text::summary(&self.0, results, deciding, cause))
-            .about(self.0.selector())
-            .during(deciding.map(|result| result.fault))
-            .with_evidence(results.iter().map(|result| text::describe_step(&self.0, result)));
+        let mut measured =
+            Measurement::new(evaluation, text::summary(&self.0, results, deciding, cause))
+                .about(self.0.selector())
+                .during(deciding.map(|result| result.fault))
+                .with_evidence(results.iter().map(|result| text::describe_step(&self.0, result)));
         for (step, name) in [
             (Step::Fires, "alert_fires_ms"),
             (Step::Delivered, "alert_delivered_ms"),
@@ -108,14 +120,14 @@ impl Alert {
                 _ => None,
             });
             if let Some(elapsed) = elapsed.max() {
-                finding = finding.with_figure(name, elapsed.as_secs_f64() * 1e3);
+                measured = measured.with_figure(name, elapsed.as_secs_f64() * 1e3);
             }
         }
-        finding
+        measured
     }
 
-    /// Returns a finding if another alert started to fire after the first injection, or may have.
-    fn check_other_alerts(&self, record: &Record, samples: &[&Sample]) -> Option<Finding> {
+    /// Returns a measurement if another alert started to fire after the first injection, or may have.
+    fn check_other_alerts(&self, record: &Record, samples: &[&Sample]) -> Option<Measurement> {
         if !self.0.no_other_alerts {
             return None;
         }
@@ -132,12 +144,12 @@ impl Alert {
         match new {
             Some((sample, name)) if before.iter().any(has_result) => {
                 let summary = text::other(&self.0, &name, record, sample.at);
-                Some(Finding::new(Code::OtherAlert, summary).about(name))
+                Some(Measurement::new(Code::OtherAlert, summary).about(name))
             }
             None if !after.is_empty() && after.iter().all(has_result) => None,
             _ => {
                 let unknown = samples.iter().rfind(|sample| !has_result(sample));
-                Some(Finding::new(Code::AlertUnknown, text::others_unknown(unknown.copied())))
+                Some(Measurement::new(Code::AlertUnknown, text::others_unknown(unknown.copied())))
             }
         }
     }

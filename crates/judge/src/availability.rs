@@ -6,12 +6,15 @@
 
 mod text;
 
+use std::time::Duration;
+
 use super::claim::Claim;
-use super::load::Load;
+use super::intervals::Intervals;
+use super::load::{Load, Point};
 use super::spec::{self, When};
 use super::timeline::{self, Timeline};
-use super::{Check, Code, Finding};
-use firedrill_record::history::{Record, Time};
+use super::{Code, Measurement};
+use firedrill_record::history::Record;
 
 /// Compares the availability in a phase with the required minimum.
 #[derive(Debug)]
@@ -19,21 +22,11 @@ pub struct Availability(pub spec::Availability);
 
 const PHASES: [When; 4] = [When::All, When::Steady, When::Faulted, When::Recovered];
 
-impl Check for Availability {
-    fn name(&self) -> &'static str {
-        "availability"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
-        self.check_in(record, None)
-    }
-}
-
 impl Availability {
-    /// Judges a record. `phases`: those of a larger record, of which this one is a part.
-    pub fn check_in(&self, record: &Record, phases: Option<&Timeline>) -> Finding {
+    /// Measures a record. `phases`: those of a larger record, of which this one is a part.
+    pub fn measure(&self, record: &Record, phases: Option<&Timeline>) -> Measurement {
         let Some(load) = Load::from_record(record) else {
-            return Finding::new(Code::NoOperations, text::NO_OPERATION);
+            return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
         let phases = match phases {
             Some(phases) => phases,
@@ -42,24 +35,26 @@ impl Availability {
         phases.judge(self.0.when, |phases| self.judge(&load, phases))
     }
 
-    fn judge(&self, load: &Load, phases: &Timeline) -> Finding {
+    fn judge(&self, load: &Load, phases: &Timeline) -> Measurement {
         let counts = count(load, phases);
         let (total, ok) = phase_counts(&counts, self.0.when);
         if total == 0 {
-            return Finding::new(Code::NoOperations, text::none_invoked(self.0.when));
+            return Measurement::new(Code::NoOperations, text::none_invoked(self.0.when));
         }
         let ratio = ok as f64 / total as f64;
         let unmet = timeline::unmet_fault(load, self.0.when);
         // A claim has an upper limit, so both shares are negative.
-        let code = Claim::exact(-ratio, -self.0.at_least.fraction())
+        let evaluation = Claim::exact(-ratio, -self.0.at_least.fraction())
             .without_witnesses(unmet.map(|_| Code::NoWitness))
             .without_witnesses(phases.doubt(self.0.when))
             .judge(Code::AvailabilityTooLow);
-        let finding =
-            Finding::new(code, text::summary(&self.0, total, ok) + timeline::explain(code))
-                .without_witness(unmet);
-        let finding = finding.with_evidence(text::evidence(&counts, dropped(load)));
-        figures(finding, load, &counts)
+        let measured = Measurement::new(
+            evaluation,
+            text::summary(&self.0, total, ok) + timeline::explain(evaluation.code()),
+        )
+        .without_witness(unmet);
+        let measured = measured.with_evidence(text::evidence(&counts, dropped(load)));
+        figures(measured, load, &counts)
             .with_figure("availability_percent", ratio * 100.0)
             .with_figure(
                 "availability_resolution_percent",
@@ -86,13 +81,13 @@ fn phase_counts(counts: &Counts, when: When) -> (usize, usize) {
     counts.iter().find(|c| c.0 == when).map_or((0, 0), |c| (c.1, c.2))
 }
 
-fn figures(mut finding: Finding, load: &Load, counts: &Counts) -> Finding {
+fn figures(mut measured: Measurement, load: &Load, counts: &Counts) -> Measurement {
     for &(when, total, ok) in counts.iter().filter(|c| c.0 != When::All && c.1 > 0) {
         let name = format!("availability_{}_percent", timeline::phase_name(when));
-        finding = finding.with_figure(name, ok as f64 / total as f64 * 100.0);
+        measured = measured.with_figure(name, ok as f64 / total as f64 * 100.0);
     }
     let (total, ok) = phase_counts(counts, When::All);
-    finding
+    measured
         .with_figure("operations", total as f64)
         .with_figure("successful", ok as f64)
         .with_figure("dropped", dropped(load) as f64)
@@ -105,11 +100,9 @@ fn dropped(load: &Load) -> usize {
 /// Counts the operations in flight at the start or end of a fault, plus one on each side of each such boundary.
 fn count_at_boundaries(load: &Load) -> usize {
     let changes = load.record.faults.iter().flat_map(|f| [f.injected.as_ref(), f.healed.as_ref()]);
-    let edges: Vec<(Time, Time)> = changes.flatten().map(|c| (c.issued, c.effective)).collect();
-    let across = |from: Time, to: Time| edges.iter().any(|e| from <= e.1 && to >= e.0);
-    let crossing = load
-        .points
-        .iter()
-        .filter(|point| !point.is_dropped() && across(point.at(), point.returned()));
-    (crossing.count() + 2 * edges.len()).min(load.points.len())
+    let changes =
+        Vec::from_iter(changes.flatten().map(|c| c.issued..c.effective + Duration::from_nanos(1)));
+    let edges = Intervals::from_iter(changes.iter().cloned());
+    let crosses = |p: &&Point| !p.is_dropped() && !edges.touching(p.at(), p.returned()).is_empty();
+    (load.points.iter().filter(crosses).count() + 2 * changes.len()).min(load.points.len())
 }

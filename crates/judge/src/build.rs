@@ -1,19 +1,18 @@
 //! The checks of [`Spec`]: as a [`Requirement`] of a run, and as a [`Check`] of any record.
 
-use std::time::Duration;
-
 use firedrill_consistency::sessions::Sessions;
 use firedrill_consistency::{Bank, Linearizable};
 use firedrill_consistency::{convergence, counter, list_append, log, lost_writes, queue, set};
 
 use super::availability::Availability;
 use super::heals::Heals;
+use super::intervals::Intervals;
 use super::latency::{Latency, Timeouts};
 use super::load::Load;
 use super::protection::restores;
 use super::requirement::{Average, Drill, Part, RequiredReads, Requirement, Subject};
 use super::timeline::Timeline;
-use super::{Budget, Check, Code, Finding, Names, Scope, ScopedCheck, Spec, spec};
+use super::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
 use super::{alert, deploys, evidence, exec, node_deaths, probe, recovery, redundancy};
 use firedrill_record::history::Record;
 use firedrill_record::inventory::Inventory;
@@ -26,7 +25,7 @@ impl Spec {
 
     /// Creates the check with limits for searches.
     pub fn build_within(&self, budget: Budget) -> Box<dyn Check> {
-        Box::new(WithWitnesses(self.measurement(budget), self.subject()))
+        Box::new(OfRecord(self.clone(), budget))
     }
 
     fn subject(&self) -> Subject {
@@ -41,39 +40,41 @@ impl Spec {
             | Spec::ListAppend => Subject::Data(RequiredReads::AfterFaults),
             Spec::Convergence => Subject::Data(RequiredReads::CheckSpecific),
             Spec::Exec(_) => Subject::Effects,
+            Spec::Probe(_) => Subject::Monitoring,
             _ if self.judges_service() => Subject::Service,
             _ => Subject::Other,
         }
     }
 
-    fn measurement(&self, budget: Budget) -> Box<dyn Check> {
+    fn measure(&self, record: &Record, names: &Names, budget: Budget) -> Measurement {
+        let by = |check: &dyn Check| Measurement::by(check, record, names);
         match self.clone() {
-            Spec::Linearizable => Box::new(Linearizable::within(budget)),
-            Spec::Counter => Box::new(counter::Counter),
-            Spec::Set => Box::new(set::Set),
-            Spec::QueueOf(spec) => Box::new(queue::Queue(spec.delivery)),
-            Spec::Log => Box::new(log::Log),
-            Spec::Bank => Box::new(Bank::default()),
-            Spec::Sessions(spec) => Box::new(Sessions(spec.guarantees)),
-            Spec::ListAppend => Box::new(list_append::ListAppend { budget }),
-            Spec::Convergence => Box::new(convergence::Convergence),
-            Spec::LostWrites(spec) => Box::new(lost_writes::LostWrites(spec.max)),
-            Spec::Recovery(spec) => Box::new(recovery::Recovery(spec)),
-            Spec::Redundancy(spec) => Box::new(redundancy::Redundancy(spec)),
-            Spec::Availability(spec) => Box::new(Availability(spec)),
-            Spec::Latency(spec) => Box::new(Latency(spec, Timeouts::Count)),
-            Spec::Probe(spec) => Box::new(probe::Probe(spec)),
-            Spec::Alert(spec) => Box::new(alert::Alert(spec)),
-            Spec::Exec(spec) => Box::new(exec::Exec(spec)),
-            Spec::NodeDeaths(spec) => Box::new(node_deaths::NodeDeaths(spec)),
+            Spec::Linearizable => by(&Linearizable::within(budget)),
+            Spec::Counter => by(&counter::Counter),
+            Spec::Set => by(&set::Set),
+            Spec::QueueOf(spec) => by(&queue::Queue(spec.delivery)),
+            Spec::Log => by(&log::Log),
+            Spec::Bank => by(&Bank::default()),
+            Spec::Sessions(spec) => by(&Sessions(spec.guarantees)),
+            Spec::ListAppend => by(&list_append::ListAppend { budget }),
+            Spec::Convergence => by(&convergence::Convergence),
+            Spec::LostWrites(spec) => by(&lost_writes::LostWrites(spec.max)),
+            Spec::Exec(spec) => by(&exec::Exec(spec)),
+            Spec::Recovery(spec) => recovery::Recovery(spec).measure(record, &Heals::default()),
+            Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record),
+            Spec::Availability(spec) => Availability(spec).measure(record, None),
+            Spec::Latency(spec) => Latency(spec, Timeouts::Count).measure(record, None),
+            Spec::Probe(spec) => probe::Probe(spec).measure(record),
+            Spec::Alert(spec) => alert::Alert(spec).measure(record, false),
+            Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec).measure(record),
         }
     }
 }
 
 /// A check of a record without its run.
-struct WithWitnesses(Box<dyn Check>, Subject);
+struct OfRecord(Spec, Budget);
 
-impl Check for WithWitnesses {
+impl Check for OfRecord {
     fn name(&self) -> &'static str {
         self.0.name()
     }
@@ -83,7 +84,8 @@ impl Check for WithWitnesses {
     }
 
     fn check_named(&self, record: &Record, names: &Names) -> Finding {
-        evidence::require(self.1, record, self.0.check_named(record, names))
+        evidence::require(self.0.subject(), record, self.0.measure(record, names, self.1))
+            .into_finding()
     }
 }
 
@@ -96,9 +98,9 @@ impl Requirement for ScopedCheck {
         self.spec.subject()
     }
 
-    fn measure(&self, Drill { run, record, budget, .. }: Drill) -> Finding {
+    fn measure(&self, Drill { run, record, budget, .. }: Drill) -> Measurement {
         if let Err(reason) = self.spec.judges(&record.header.workload) {
-            return Finding::new(Code::ModelUnsupported, reason);
+            return Measurement::new(Code::ModelUnsupported, reason);
         }
         // In its own phases, a rare kind of operation would count as faulted until its first operations after the heal,
         // and pass with them.
@@ -110,19 +112,27 @@ impl Requirement for ScopedCheck {
             is_part.then(|| Load::from_record(extended.as_ref().unwrap_or(&run.record))).flatten();
         let phases = whole.as_ref().map(Timeline::from_load);
         match self.spec.clone() {
-            Spec::Availability(spec) => Availability(spec).check_in(record, phases.as_ref()),
-            Spec::Latency(spec) => Latency(spec, self.timeouts).check_in(record, phases.as_ref()),
+            Spec::Availability(spec) => Availability(spec).measure(record, phases.as_ref()),
+            Spec::Latency(spec) => Latency(spec, self.timeouts).measure(record, phases.as_ref()),
             Spec::Recovery(spec) => {
-                let finding = recovery::Recovery(spec.clone()).check_with(record, &Heals::of(run));
-                restores::add_times(run, &spec, finding)
+                let measured = recovery::Recovery(spec.clone()).measure(record, &Heals::of(run));
+                restores::add_times(run, &spec, measured)
             }
-            spec => spec.measurement(budget).check(record),
+            Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
+            spec => spec.measure(record, Names::none(), budget),
         }
     }
 
-    fn missed_samples(&self, record: &Record) -> Option<Duration> {
+    fn stalls(&self, record: &Record) -> Intervals {
+        match &self.spec {
+            Spec::Probe(spec) => probe::stalls(spec, record),
+            other => other.subject().stalls(record),
+        }
+    }
+
+    fn without_stalls(&self, record: &Record) -> Option<Record> {
         let Spec::Probe(spec) = &self.spec else { return None };
-        crate::probe::missed_samples(spec, record)
+        probe::without_stalls(spec, record)
     }
 
     fn case_name(&self) -> String {

@@ -8,9 +8,55 @@
 //!
 //! A doubt widens the range or removes the witnesses. So it can prevent a pass, but never hides a violation.
 //!
-//! Invariant: no check of this crate names a pass itself. `tests/tidy` enforces that, and lists the exceptions.
+//! Invariant: no check names a pass itself, because only this module can create an [`Evaluation`] that is met.
 
-use super::{Code, Finding, Verdict};
+use super::{Check, Code, Finding, Names, Verdict};
+use firedrill_record::history::Record;
+
+/// What a record shows of a requirement: a violation, a doubt, or that it is met.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Evaluation(Verdict, Code);
+
+impl Evaluation {
+    /// Runs a check that has its own rule.
+    pub fn by(check: &dyn Check, record: &Record, names: &Names) -> (Evaluation, Finding) {
+        let finding = check.check_named(record, names);
+        (Evaluation(finding.verdict, finding.code), finding)
+    }
+
+    pub fn code(self) -> Code {
+        self.1
+    }
+
+    pub fn is_met(self) -> bool {
+        self.0 == Verdict::Pass
+    }
+
+    pub fn is_violation(self) -> bool {
+        self.0 == Verdict::Fail
+    }
+
+    /// Orders evaluations from the best to the worst.
+    pub fn rank(self) -> Verdict {
+        self.0
+    }
+}
+
+/// A violation or a doubt. The code of a pass proves nothing without a claim.
+impl From<Code> for Evaluation {
+    fn from(code: Code) -> Evaluation {
+        let code = if code.verdict() == Verdict::Pass { Code::Undecided } else { code };
+        Evaluation(code.verdict(), code)
+    }
+}
+
+impl PartialEq<Code> for Evaluation {
+    fn eq(&self, code: &Code) -> bool {
+        self.1 == *code
+    }
+}
+
+const MET: Evaluation = Evaluation(Verdict::Pass, Code::Ok);
 
 /// Why the record allows no pass: a code whose verdict is inconclusive, and its sentence.
 pub type Doubt = (Code, String);
@@ -56,12 +102,14 @@ impl<T: PartialOrd + Copy> Claim<T> {
         Claim { without_witnesses: self.without_witnesses.or(doubt), ..self }
     }
 
-    /// Returns `violation`, [`Code::Ok`], or the code of the doubt.
-    pub fn judge(self, violation: Code) -> Code {
+    /// Applies the rule. `violation`: the code if even the best value misses the limit.
+    pub fn judge(self, violation: Code) -> Evaluation {
         match self.worst {
-            _ if self.best > self.limit => violation,
-            Some(worst) if worst <= self.limit => self.without_witnesses.unwrap_or(Code::Ok),
-            _ => self.doubt,
+            _ if self.best > self.limit => violation.into(),
+            Some(worst) if worst <= self.limit => {
+                self.without_witnesses.map_or(MET, Evaluation::from)
+            }
+            _ => self.doubt.into(),
         }
     }
 }
@@ -71,19 +119,14 @@ impl Claim<usize> {
     pub fn violations(count: usize) -> Claim<usize> {
         Claim::exact(count, 0)
     }
-
-    /// Returns the finding with this summary.
-    pub fn finding(self, violation: Code, summary: String) -> Finding {
-        Finding::new(self.judge(violation), summary)
-    }
 }
 
-/// Combines the results of all faults: the first one with the worst verdict decides. Returns its code, and the result
-/// itself unless all have passed.
-pub fn combine<T>(results: &[T], code: impl Fn(&T) -> Code) -> (Code, Option<&T>) {
-    let deciding = results.iter().rev().max_by_key(|result| code(result).verdict());
-    let deciding = deciding.filter(|result| code(result).verdict() != Verdict::Pass);
-    (deciding.map_or(Code::Ok, code), deciding)
+/// Combines the results of all faults: the first of the worst ones decides. Returns its evaluation, and the result
+/// itself unless all are met.
+pub fn combine<T>(results: &[T], evaluate: impl Fn(&T) -> Evaluation) -> (Evaluation, Option<&T>) {
+    let deciding = results.iter().rev().max_by_key(|result| evaluate(result).rank());
+    let deciding = deciding.filter(|result| !evaluate(result).is_met());
+    (deciding.map_or(MET, evaluate), deciding)
 }
 
 #[cfg(test)]
@@ -100,9 +143,17 @@ mod tests {
 
     #[test]
     fn first_of_the_worst_results_decides() {
-        let code = |all: &[Code]| combine(all, |code| *code).0;
-        assert_eq!(code(&[Code::Ok, Code::TooShort, SLOW, Code::NotRecovered]), SLOW);
-        assert_eq!(code(&[Code::Ok]), Code::Ok);
+        let worst = |all: &[Evaluation]| combine(all, |one| *one).0;
+        assert_eq!(
+            worst(&[MET, Code::TooShort.into(), SLOW.into(), Code::NotRecovered.into()]),
+            SLOW
+        );
+        assert_eq!(worst(&[MET]), Code::Ok);
+    }
+
+    #[test]
+    fn check_cannot_name_a_pass() {
+        assert_eq!([Code::Ok, Code::NotApplicable].map(Evaluation::from), [Code::Undecided; 2]);
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The doubts that checks share: a slow runner or client, time that people have added, and missing witnesses.
 //!
-//! A check fails only if it would also fail with a faster runner and client. It passes only if it has witnesses, and
-//! would also pass without the time that people have added, and whatever happened while the runner stood still.
+//! A violation fails only if it remains in the best record that firedrill could have made without its own trouble. A
+//! requirement that is met passes only if it has witnesses, and is also met in the worst one. The order of the doubts
+//! decides only which of them the result names.
 
 #[cfg(test)]
 mod tests;
@@ -9,14 +10,16 @@ mod text;
 
 use std::time::Duration;
 
-use super::claim::Doubt;
+use super::claim::{Doubt, Evaluation};
 use super::client_delay::ClientDelays;
+use super::intervals::{Intervals, length};
 use super::load::Load;
 use super::requirement::{Drill, Requirement, Subject};
-use super::saturation::{MISSED_START, Saturation, without_bursts};
+use super::stalls::{self, MISSED_START, SHORT_STALL};
 use super::validity::overload;
-use super::{Code, Finding, Verdict, actions, evidence, proxy_errors};
-use firedrill_record::history::{Record, Time};
+use super::window::Window;
+use super::{Code, Finding, Measurement, actions, evidence, proxy_errors, saturation};
+use firedrill_record::history::Record;
 
 /// Judges a drill by one check.
 pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
@@ -25,119 +28,128 @@ pub fn decide(check: &dyn Requirement, drill: Drill) -> Finding {
         Err(reason) => return Finding::inconclusive(reason),
     };
     let drill = Drill { record: part.record.as_ref().unwrap_or(drill.record), ..drill };
-    let verdict_on = |record: &Record| check.measure(Drill { record, ..drill }).verdict;
-    let measured = evidence::require(check.subject(), drill.record, check.measure(drill));
-    let stall = (measured.verdict == Verdict::Pass).then(|| hiding_stall(check, drill)).flatten();
-    let is_aborted = drill.run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
-    let distortion = distorting_stall(check, drill, measured.verdict);
-    let doubt = match measured.verdict {
-        _ if distortion.is_some() => distortion.map(|reason| (Code::RunnerBusy, reason)),
-        Verdict::Fail if check.subject() == Subject::Service => better_case(drill, verdict_on),
-        Verdict::Inconclusive
-            if check.subject() == Subject::Service && measured.code == Code::TooUncertain =>
-        {
-            let best = Saturation::from_record(&drill.run.record).best_case(drill.record);
-            best.filter(|best| verdict_on(best) == Verdict::Pass)
-                .map(|_| (Code::RunnerBusy, text::SATURATED.into()))
-        }
-        Verdict::Inconclusive if measured.code == Code::CauseUnknown => {
-            Some((Code::CauseUnknown, text::EITHER_FAULT.into()))
-        }
-        Verdict::Pass if is_aborted && check.average().is_some() => {
-            Some((Code::TooShort, text::ABORTED.into()))
-        }
-        Verdict::Pass if stall > Some(drill.run.tolerated_stall) => {
-            Some((Code::RunnerBusy, text::stood_still(stall)))
-        }
-        Verdict::Pass if is_helped_by_stall(check, drill) => {
-            Some((Code::RunnerBusy, text::stood_still(None)))
-        }
-        Verdict::Pass => check.average().and_then(|average| {
-            let added = actions::needed_time(drill, average, &measured, verdict_on)?;
-            Some((Code::TooUncertain, text::diluted(added)))
-        }),
-        _ => None,
+    let mut measured = evidence::require(check.subject(), drill.record, check.measure(drill));
+    let doubts = Doubts { check, drill, stalls: check.stalls(&drill.run.record) };
+    let doubt = match measured.evaluation {
+        met if met.is_met() => doubts.of_pass(&measured),
+        violation if violation.is_violation() => doubts.of_failure(),
+        open => doubts.cause_of(open.code()),
     };
-    let mut finding = measured.with_evidence(part.remark);
+    measured.evidence.extend(part.remark);
     if let Some((code, reason)) = doubt {
-        (finding.verdict, finding.code) = (code.verdict(), code);
-        finding.summary += &reason;
-    } else if finding.verdict == Verdict::Fail {
-        finding.evidence.extend(actions::changes_of_plan(drill.run));
-    } else if let Some(length) = stall {
-        finding.summary += &text::tolerated(length);
+        (measured.evaluation, measured.summary) = (code.into(), measured.summary + &reason);
+    } else if measured.evaluation.is_violation() {
+        measured.evidence.extend(actions::changes_of_plan(drill.run));
+    } else if measured.evaluation.is_met() {
+        measured.summary +=
+            &doubts.hiding_stall().map_or_else(|| text::stalls(&doubts.stalls), text::tolerated);
     }
-    finding
+    measured.into_finding()
 }
 
-/// Why bad service may say nothing about the system: no fault was injected, the machine was overloaded, or the check
-/// might not have failed with a faster runner or client, or without the errors of firedrill's proxies.
-fn better_case(drill: Drill, verdict_on: impl Fn(&Record) -> Verdict) -> Option<Doubt> {
-    let whole = &drill.run.record;
-    let (runner, clients) = (Saturation::from_record(whole), ClientDelays::from_record(whole));
-    let helps = |best: Option<Record>| best.is_some_and(|best| verdict_on(&best) != Verdict::Fail);
-    let with_fast_clients =
-        || clients.best_case(drill.record).map(|best| runner.best_case(&best).unwrap_or(best));
-    let (code, reason) =
-        if !whole.faults.is_empty() && whole.faults.iter().all(|f| f.injected.is_none()) {
-            (Code::FaultNotInjected, text::NONE_INJECTED)
-        } else if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
-            (Code::RunnerBusy, text::OVERLOADED)
-        } else if helps(runner.best_case(drill.record)) {
-            (Code::RunnerBusy, text::SATURATED)
-        } else if helps(with_fast_clients()) {
-            (Code::RunnerBusy, text::CLIENT_SLOW)
-        } else {
-            let errors = drill.run.calls.proxy_errors();
-            let is_explained = helps(proxy_errors::best_case(&errors, drill.record));
-            return is_explained.then(|| (Code::RunnerBusy, text::proxy_failed(&errors)));
+/// A check of a drill.
+struct Doubts<'a> {
+    check: &'a dyn Requirement,
+    drill: Drill<'a>,
+    /// The times in which firedrill did not see what the check is about.
+    stalls: Intervals,
+}
+
+impl Doubts<'_> {
+    fn evaluate(&self, record: &Record) -> Evaluation {
+        self.check.measure(Drill { record, ..self.drill }).evaluation
+    }
+
+    /// Why the drill may have missed a violation.
+    fn of_pass(&self, measured: &Measurement) -> Option<Doubt> {
+        let (run, average) = (self.drill.run, self.check.average());
+        let is_aborted = run.record.end.as_ref().is_some_and(|end| end.aborted.is_some());
+        let aborted =
+            average.filter(|_| is_aborted).map(|_| (Code::TooShort, text::ABORTED.into()));
+        let stalled = || {
+            let stall = self.hiding_stall().filter(|length| *length > run.tolerated_stall);
+            // The runner's own errors can lengthen the faulted phase, and so improve its share.
+            let best = (self.check.subject() == Subject::Service)
+                .then(|| saturation::best_case(self.drill.record));
+            let is_helped =
+                || best.flatten().is_some_and(|best| self.evaluate(&best).is_violation());
+            (stall.is_some() || is_helped()).then(|| (Code::RunnerBusy, text::stood_still(stall)))
         };
-    Some((code, reason.into()))
-}
-
-/// Returns the longest stall that may have hidden a failure from a check.
-fn hiding_stall(check: &dyn Requirement, drill: Drill) -> Option<Duration> {
-    let (whole, subject) = (&drill.run.record, check.subject());
-    if matches!(subject, Subject::Results | Subject::Other) {
-        return check.missed_samples(whole);
+        let diluted = || {
+            let added =
+                actions::needed_time(self.drill, average?, measured, |other| self.evaluate(other))?;
+            Some((Code::TooUncertain, text::diluted(added)))
+        };
+        aborted.or_else(stalled).or_else(diluted)
     }
-    let runner = Saturation::from_record(whole);
-    let began = whole.load.map_or(Time::ZERO, |load| load.began);
-    let periods = runner.blind_periods(whole).into_iter().filter(|(_, to)| *to > began);
-    let longest = periods.map(|(from, to)| to.since(from)).max()?;
-    // Any operation can reveal a defect of the data, but the service has a limit that may leave room.
-    let passes = |worst| check.measure(Drill { record: &worst, ..drill }).verdict == Verdict::Pass;
-    let has_room =
-        subject == Subject::Service && runner.worst_case(drill.record).is_none_or(passes);
-    (!has_room).then_some(longest)
-}
 
-/// Says how a stall has made the drill another one than the planned, if that may explain the verdict on its service.
-fn distorting_stall(check: &dyn Requirement, drill: Drill, verdict: Verdict) -> Option<String> {
-    if check.subject() != Subject::Service || verdict == Verdict::Inconclusive {
-        return None;
+    /// Returns the longest of the stalls that can have hidden a violation.
+    fn hiding_stall(&self) -> Option<Duration> {
+        let (whole, stalls) = (&self.drill.run.record, &self.stalls);
+        if self.check.subject() == Subject::Service {
+            let worst = saturation::worst_case(self.drill.record, stalls)?;
+            return (!self.evaluate(&worst).is_met()).then(|| stalls.longest());
+        }
+        let hidden = stalls::hidden_faults(whole, stalls).into_iter().map(|(_, time)| time);
+        // Without load, replicas and queues catch up, so a fault right after a stall has nothing to lose.
+        let starts = Window::all(whole).map(|window| window.injected.issued);
+        let starts = starts.filter(|_| self.check.subject() != Subject::Monitoring);
+        let times = hidden.chain(starts.map(|at| at - MISSED_START..at));
+        let in_faults = times.flat_map(|time| stalls.touching(time.start, time.end)).map(length);
+        // A probe also has limits between the faults.
+        let long = Some(stalls.longest())
+            .filter(|length| self.check.subject() == Subject::Monitoring && *length > SHORT_STALL);
+        in_faults.chain(long).max()
     }
-    let whole = &drill.run.record;
-    let mut stalls = Saturation::from_record(whole).blind_periods(whole);
-    stalls.retain(|(from, to)| to.since(*from) > drill.run.tolerated_stall);
-    let first = *stalls.first()?;
-    let heals = || whole.faults.iter().filter_map(|fault| Some(fault.healed.as_ref()?.issued));
-    // A heal that was due in a stall is issued at its end.
-    let has_heal =
-        |(from, to): &&(Time, Time)| heals().any(|at| (*from..*to + MISSED_START).contains(&at));
-    if let Some(stall) = stalls.iter().find(has_heal) {
-        return Some(text::late_heal(*stall));
-    }
-    let still_fails = || {
-        let best = without_bursts(drill.record, &stalls);
-        check.measure(Drill { record: &best, ..drill }).verdict == Verdict::Fail
-    };
-    (verdict == Verdict::Fail && !still_fails()).then(|| text::burst(first))
-}
 
-/// Whether a check of service passes only because the runner's own errors have lengthened the faulted phase.
-fn is_helped_by_stall(check: &dyn Requirement, drill: Drill) -> bool {
-    let fails = |best| check.measure(Drill { record: &best, ..drill }).verdict == Verdict::Fail;
-    check.subject() == Subject::Service
-        && Saturation::from_record(&drill.run.record).best_case(drill.record).is_some_and(fails)
+    /// Why a violation may say nothing about the system.
+    fn of_failure(&self) -> Option<Doubt> {
+        let whole = &self.drill.run.record;
+        if self.check.subject() == Subject::Service {
+            if !whole.faults.is_empty() && Window::all(whole).next().is_none() {
+                return Some((Code::FaultNotInjected, text::NONE_INJECTED.into()));
+            } else if Load::from_record(whole).is_some_and(|load| overload(&load).is_some()) {
+                return Some((Code::RunnerBusy, text::OVERLOADED.into()));
+            }
+        }
+        self.own_trouble(|evaluation| !evaluation.is_violation())
+    }
+
+    /// Adds the cause to a doubt of the check itself.
+    fn cause_of(&self, code: Code) -> Option<Doubt> {
+        match code {
+            Code::TooUncertain | Code::TooShort => self.own_trouble(Evaluation::is_met),
+            Code::CauseUnknown => Some((code, text::EITHER_FAULT.into())),
+            _ => None,
+        }
+    }
+
+    /// Takes one kind of firedrill's trouble after the other out of the record, and names that which is `enough`.
+    fn own_trouble(&self, is_enough: fn(Evaluation) -> bool) -> Option<Doubt> {
+        let Drill { run, record, .. } = self.drill;
+        let mut best = None;
+        let mut improve = |better: &dyn Fn(&Record) -> Option<Record>, reason: String| {
+            let better = best.insert(better(best.as_ref().unwrap_or(record))?);
+            is_enough(self.evaluate(better)).then_some((Code::RunnerBusy, reason))
+        };
+        if self.check.subject() != Subject::Service {
+            return improve(
+                &|record| self.check.without_stalls(record),
+                text::PROXIES_STALLED.into(),
+            );
+        }
+        let stalls = Intervals::from_iter(
+            self.stalls.iter().filter(|stall| length(stall) > run.tolerated_stall),
+        );
+        let (errors, clients) = (run.calls.proxy_errors(), ClientDelays::from_record(&run.record));
+        improve(
+            &|record| saturation::without_stalls(record, &stalls),
+            text::changed_drill(record, &stalls),
+        )
+        .or_else(|| {
+            improve(&|record| proxy_errors::best_case(&errors, record), text::proxy_failed(&errors))
+        })
+        .or_else(|| improve(&saturation::best_case, text::SATURATED.into()))
+        .or_else(|| improve(&|record| clients.best_case(record), text::CLIENT_SLOW.into()))
+    }
 }

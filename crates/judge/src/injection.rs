@@ -3,12 +3,12 @@
 
 mod text;
 
-use super::{Case, CaseKind, Code, Finding, actions};
+use super::{Case, CaseKind, Code, Finding, RunCheck, actions};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan};
 
 /// Returns the two cases of a fault: its injection and its heal. Without checks, a fault may end at any time.
-pub fn cases(run: &Run, fault: &FaultSpan, has_checks: bool) -> [Case; 2] {
+pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> [Case; 2] {
     let case = |kind, change: Option<&Change>, interference| {
         let summary = text::summary(fault, kind, change);
         let unproven = missing_proof(fault, change).map(|code| (code, summary.clone()));
@@ -34,7 +34,7 @@ pub fn cases(run: &Run, fault: &FaultSpan, has_checks: bool) -> [Case; 2] {
     ] {
         injected.finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
     }
-    let ended_early = actions::ended_early(run, fault).filter(|_| has_checks);
+    let ended_early = crate::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
     [injected, case(CaseKind::Heal, fault.healed.as_ref(), ended_early)]
 }
 

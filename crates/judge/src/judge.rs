@@ -87,7 +87,9 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
         let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
         cases.push(drill_case("faults", Finding::new(code, summary)));
     }
-    cases.extend(record.faults.iter().flat_map(|fault| injection::cases(run, fault, has_checks)));
+    cases.extend(
+        record.faults.iter().flat_map(|fault| injection::cases(run, fault, checks, has_checks)),
+    );
     cases.extend(restores::cases(run));
     cases.extend(disks::cases(run));
     cases.extend(super::calls::cases(run));

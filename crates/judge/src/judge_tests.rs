@@ -27,6 +27,11 @@ pub(super) fn judge_allowed(
     judge_all(&record.clone().into(), &checks, Budget::default(), refuse)
 }
 
+/// A requirement that is met.
+pub(super) fn met() -> crate::Measurement {
+    crate::Measurement::new(crate::claim::Claim::violations(0).judge(Code::Other), "")
+}
+
 pub(super) fn passing_record() -> Record {
     let mut record = record("register");
     whole(&mut record, 10_000.0);
@@ -143,8 +148,8 @@ fn codes_with_stall(until: f64) -> [Code; 3] {
 
 #[test]
 fn stall_of_the_runner_may_hide_an_outage() {
-    assert_eq!(codes_with_stall(6200.0), [Code::Ok; 3]);
-    assert_eq!(codes_with_stall(7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
+    assert_eq!([6200.0, 6900.0].map(codes_with_stall), [[Code::Ok; 3]; 2]);
+    assert_eq!(codes_with_stall(7200.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
 }
 
 /// Generators start their operations in time, but the runner's proxy holds them.
@@ -168,8 +173,8 @@ fn stall_leaves_checks_of_data_without_witnesses() {
     assert_eq!(code(3200.0, 4500.0, false), Code::Ok, "the operations take another way");
     assert_eq!(code(3200.0, 3800.0, true), Code::RunnerBusy, "short");
     assert_eq!(code(3200.0, 3400.0, true), Code::Ok, "below the resolution");
-    assert_eq!(code(300.0, 1500.0, true), Code::RunnerBusy, "long before the fault");
-    assert_eq!(code(8000.0, 9300.0, true), Code::RunnerBusy, "long after the fault");
+    assert_eq!(code(300.0, 1500.0, true), Code::Ok, "long before the fault");
+    assert_eq!(code(8000.0, 9300.0, true), Code::Ok, "long after the fault");
 }
 
 /// A record whose operations in `period` (in ms) time out after 1 s, and whose runner is stalled in `stall`.

@@ -12,7 +12,7 @@ use super::recovery::Recovery;
 pub use super::recovery::RecoveryTime;
 use super::service;
 use super::spec::{self, Since, When};
-use super::{Case, CaseKind, Check, Code, RunCheck, Scope, Spec, Verdict};
+use super::{Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::{Ratio, Span};
@@ -90,7 +90,7 @@ impl KeyFigures {
             self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
         }
         let all = spec::Availability { at_least: Ratio::NONE, when: When::All };
-        let measured = Availability(all).check(record).figures;
+        let measured = Availability(all).measure(record, None).figures;
         let Some(load) = Load::from_record(record) else { return };
         let step = 100.0 / load.points.len().max(1) as f64;
         let availability = measured.get("availability_percent");

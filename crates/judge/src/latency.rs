@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-use super::claim::Claim;
+use super::claim::{Claim, Evaluation};
 use super::load::{Load, Point, is_unanswered};
-use super::saturation::Saturation;
 use super::spec;
+use super::stalls::Saturation;
 use super::timeline::{self, Timeline};
-use super::{Check, Code, Finding};
+use super::{Code, Measurement};
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::Span;
 
@@ -40,18 +40,9 @@ pub enum Timeouts {
 /// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
 const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
 
-/// With more failures for each operation that has a latency, the latencies are not those of the phase.
+/// With more failures for each operation that has a latency, the latencies are not those of the phase. They would stand
+/// for less than a tenth of its operations.
 const FAILURES_PER_ANSWER_MAX: u64 = 9;
-
-impl Check for Latency {
-    fn name(&self) -> &'static str {
-        "latency"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
-        self.check_in(record, None)
-    }
-}
 
 /// The latencies of a phase.
 struct Latencies {
@@ -75,32 +66,32 @@ struct Percentile {
     /// How many operations failed only after the limit.
     slow_failures: usize,
     limit: Span,
-    code: Code,
+    evaluation: Evaluation,
 }
 
 impl Latency {
-    /// Judges a record. If it is a part of a larger record, `phases` has the phases of the whole.
-    pub fn check_in(&self, record: &Record, phases: Option<&Timeline>) -> Finding {
+    /// Measures a record. If it is a part of a larger record, `phases` has the phases of the whole.
+    pub fn measure(&self, record: &Record, phases: Option<&Timeline>) -> Measurement {
         let Some(load) = Load::from_record(record) else {
-            return Finding::new(Code::NoOperations, text::NO_OPERATION);
+            return Measurement::new(Code::NoOperations, text::NO_OPERATION);
         };
         if self.bounds().all(|b| b.2.is_none()) {
-            return Finding::new(Code::NoLimit, text::NO_LIMIT);
+            return Measurement::new(Code::NoLimit, text::NO_LIMIT);
         }
         let phases = match phases {
             Some(phases) => phases,
             None => &Timeline::from_load(&load),
         };
-        phases.judge(self.0.when, |phases| match self.measure(&load, phases) {
-            None => Finding::inconclusive(text::NO_HISTOGRAM),
+        phases.judge(self.0.when, |phases| match self.latencies(&load, phases) {
+            None => Measurement::new(Code::Other, text::NO_HISTOGRAM),
             Some(all) if all.best.is_empty() => {
-                Finding::new(Code::NoSuccess, text::no_success(self.0.when))
+                Measurement::new(Code::NoSuccess, text::no_success(self.0.when))
             }
             Some(all) => self.judge(&load, phases, &all),
         })
     }
 
-    fn measure(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {
+    fn latencies(&self, load: &Load, phases: &Timeline) -> Option<Latencies> {
         let best = Histogram::<u64>::new_with_bounds(1, HIGHEST_US, 3).ok()?;
         let mut all =
             Latencies { worst: best.clone(), best, unanswered: 0, failures: vec![], left_out: 0 };
@@ -117,7 +108,9 @@ impl Latency {
                 }
                 Point::Dropped(due) => Some(range_of_dropped(load, *due, next_started, timeout)),
             };
-            if !phases.is_in_phase(point.at(), self.0.when) {
+            if !phases.is_in_phase(point.at(), self.0.when)
+                || load.quiet.includes(point.due(), point.returned())
+            {
                 continue;
             }
             // Later answers say nothing about the time in which the runner sent nothing.
@@ -149,7 +142,7 @@ impl Latency {
             .chain([("p999", 0.999, s.p999), ("max", 1.0, s.max)])
     }
 
-    fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Finding {
+    fn judge(&self, load: &Load, phases: &Timeline, all: &Latencies) -> Measurement {
         let millis = |micros: u64| micros as f64 / 1e3;
         let unmet = timeline::unmet_fault(load, self.0.when);
         // The few answers around a full outage say nothing about its time.
@@ -167,33 +160,42 @@ impl Latency {
             });
             let (ms, slow_failures) = (millis(best), slow(0).count());
             let bound = (worst < HIGHEST_US).then(|| millis(worst));
-            let code = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
+            let evaluation = Claim::new(ms, bound, limit.0.as_secs_f64() * 1e3)
                 .without_witnesses(unmet.map(|_| Code::NoWitness))
                 .without_witnesses(is_unanswered.then_some(Code::NoSuccess))
                 .without_witnesses(phases.doubt(self.0.when))
                 .judge(Code::LatencyTooHigh);
-            Some(Percentile { name, ms, is_lower_bound: worst > best, slow_failures, limit, code })
+            Some(Percentile {
+                name,
+                ms,
+                is_lower_bound: worst > best,
+                slow_failures,
+                limit,
+                evaluation,
+            })
         });
         let mut reported: Vec<_> = percentiles.collect();
-        let codes = reported.iter().map(|percentile| percentile.code);
-        let mut code = codes.max_by_key(|code| code.verdict()).unwrap_or(Code::NoLimit);
+        let worst =
+            reported.iter().map(|percentile| percentile.evaluation).max_by_key(|one| one.rank());
+        let mut evaluation = worst.unwrap_or(Code::NoLimit.into());
+        let code = evaluation.code();
         let figures = Vec::from_iter(reported.iter().map(|p| (p.name, p.ms)));
-        reported.retain(|percentile| percentile.code == code);
+        reported.retain(|percentile| percentile.evaluation == code);
         let mut summary = text::summary(&reported, self.0.when) + timeline::explain(code);
         if code == Code::TooUncertain && all.unanswered == 0 {
-            (code, summary) = (Code::RunnerBusy, summary + text::STALLED);
+            (evaluation, summary) = (Code::RunnerBusy.into(), summary + text::STALLED);
         } else if code == Code::NoSuccess {
             summary += text::ALL_FAILED;
         } else if code == Code::TooUncertain {
             summary += &text::unanswered(all.unanswered, load.record.header.workload.timeout);
         }
-        let mut finding = Finding::new(code, summary).without_witness(unmet);
+        let mut measured = Measurement::new(evaluation, summary).without_witness(unmet);
         for (name, quantile, _) in self.bounds() {
             let judged = figures.iter().find(|figure| figure.0 == name).map(|figure| figure.1);
             let ms = judged.unwrap_or(millis(all.best.value_at_quantile(quantile)));
-            finding = finding.with_figure(format!("latency_{name}_ms"), ms);
+            measured = measured.with_figure(format!("latency_{name}_ms"), ms);
         }
-        finding
+        measured
             .with_evidence([text::counted(all)])
             .with_figure("latency_operations", all.best.len() as f64)
             .with_figure("latency_left_out", all.left_out as f64)

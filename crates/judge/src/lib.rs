@@ -5,8 +5,8 @@
 //!
 //! - `checks` lists the checks, and `requirement` is their interface. `judge` runs them. `validity`, `injection`,
 //!   [`traffic`] and `guards` judge the drill itself.
-//! - `claim` has the rule by which a measured range becomes a verdict, and `doubts` applies the doubts that checks
-//!   share. `evidence` has the witnesses of the checks of data.
+//! - A check returns a `measurement`. `claim` has the rule for its range, and `doubts` applies the doubts that checks
+//!   share. `evidence` has the witnesses of the checks of data, and `stalls` the times in which firedrill was late.
 //! - `window` has the time of a fault, and `heals` that at which its heal takes effect. `return_time` measures how long
 //!   something takes to come back.
 //! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
@@ -35,6 +35,7 @@ pub mod delivery;
 pub mod deploys;
 mod disks;
 mod doubts;
+pub mod early_end;
 mod evidence;
 mod exec;
 #[cfg(test)]
@@ -47,12 +48,14 @@ mod fixtures;
 mod guards;
 mod heals;
 mod injection;
+mod intervals;
 mod judge;
 #[cfg(test)]
 mod judge_tests;
 pub mod key_figures;
 mod latency;
 mod load;
+mod measurement;
 mod member_status;
 #[cfg(test)]
 mod mutation_tests;
@@ -73,6 +76,7 @@ pub mod scaling;
 mod scope;
 mod service;
 pub mod spec;
+mod stalls;
 pub mod statistics;
 mod timeline;
 pub mod traffic;
@@ -89,9 +93,11 @@ pub use firedrill_consistency::{
 pub use heals::heal_takes_effect;
 pub use judge::judge_all;
 pub use latency::Timeouts;
-pub use saturation::MISSED_START;
+pub use saturation::INJECTION_WAIT_MAX;
 pub use scope::{Scope, ScopedCheck};
 pub use spec::Spec;
+pub use stalls::MISSED_START;
 pub use window::ends_by_itself;
 
 use firedrill_consistency::{describe, legend, names, operations};
+use measurement::Measurement;

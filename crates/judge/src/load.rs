@@ -3,7 +3,8 @@
 //!
 //! An operation counts at the time of its invocation. If no worker was free to start it, it counts at its intended
 //! start and as unsuccessful. Only [`Stage::Load`] is included. An operation succeeds if its outcome is
-//! [`Outcome::Ok`], however late within the client's timeout: the `latency` check judges slow operations.
+//! [`Outcome::Ok`], however late within the client's timeout: the `latency` check judges slow operations. Those
+//! that a [quiet stall](stalls) has left without an answer do not count.
 //!
 //! Figures compare with the steady state. So the drill delays the first fault until the steady state holds, and the
 //! load counts only from then. The load ends with the plan: if the drill continues to observe its probes, that time
@@ -12,21 +13,12 @@
 //! [`Outcome::Ok`]: firedrill_record::history::Outcome::Ok
 //! [`LoadSpan`]: firedrill_record::history::LoadSpan
 
-use std::time::Duration;
+use std::ops::Range;
 
+use super::intervals::Intervals;
 use super::operations::NEVER;
-use firedrill_record::history::{
-    DelaySource, FaultSpan, Operation, RateCurve, Record, Stage, Time,
-};
-
-/// An operation that starts this long after its scheduled time had a free worker, so the runner's machine was busy.
-pub const LATE_START: Duration = Duration::from_millis(100);
-
-/// The engine reports a busy runner in shorter intervals, unless it stood still.
-const MEASURED_STALL: Duration = Duration::from_millis(500);
-
-/// The number of accumulated operations among which the earliest due time is searched.
-pub const MAX_BURST: usize = 16;
+use super::stalls::{self, SHORT_STALL};
+use firedrill_record::history::{FaultSpan, Operation, RateCurve, Record, Stage, Time};
 
 /// An operation that fails after this share of the timeout has timed out. Clients stop a little before the engine does.
 const TIMEOUT_SHARE: f64 = 0.9;
@@ -47,7 +39,14 @@ pub enum Point<'a> {
     Dropped(Time),
 }
 
-impl Point<'_> {
+impl<'a> Point<'a> {
+    /// Returns the operation, if it was started.
+    pub fn operation(&self) -> Option<&'a Operation> {
+        match self {
+            Point::Started(operation) => Some(operation),
+            Point::Dropped(_) => None,
+        }
+    }
     /// Returns the time at which it counts.
     pub fn at(&self) -> Time {
         match self {
@@ -92,8 +91,12 @@ pub struct Load<'a> {
     pub points: Vec<Point<'a>>,
     /// The indexes of the successful points, sorted by `returned`.
     answers: Vec<u32>,
-    /// The intervals in which operations were due, but the runner invoked none. Sorted.
-    stalls: Vec<(Time, Time)>,
+    /// The times in which operations were due, but the runner invoked none.
+    stalls: Intervals,
+    /// The times of the quiet stalls.
+    pub quiet: Intervals,
+    /// When the operations were due that these have left without an answer.
+    pub left_out: Vec<Time>,
     /// When the first fault's injection started; the end of the load if there was none.
     pub first_fault: Time,
     /// The share of operations that succeeded in the steady state; 1 if there was none.
@@ -124,28 +127,48 @@ impl<'a> Load<'a> {
         let (first, last) = (points.first()?.at(), points.last()?.at());
         let started_at = record.load.map_or(first, |l| l.began);
         let ended_at = until.or(record.load.and_then(|l| l.ended)).unwrap_or(last);
-        // A history of more than 2^32 operations does not fit into memory anyway.
-        let indexes = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
-        let mut answers: Vec<u32> = indexes.filter(|&i| points[i as usize].is_ok()).collect();
-        answers.sort_unstable_by_key(|&i| (points[i as usize].returned(), i));
         let issued = record.faults.iter().filter_map(issued).filter(|&at| at >= started_at).min();
         let first_fault = issued.unwrap_or(ended_at);
         let mut load = Load {
             record,
             started_at,
             ended_at,
-            stalls: stalls(record, &points),
+            stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
+            quiet: Intervals::default(),
+            left_out: vec![],
             points,
-            answers,
+            answers: vec![],
             first_fault,
             steady_ratio: 1.0,
             rate: record.header.workload.rate.per_second(),
             curve: record.planned_rate(),
         };
+        load.leave_out_quiet_stalls();
+        // A history of more than 2^32 operations does not fit into memory anyway.
+        let indexes = 0..u32::try_from(load.points.len()).unwrap_or(u32::MAX);
+        load.answers = indexes.filter(|&i| load.points[i as usize].is_ok()).collect();
+        load.answers.sort_unstable_by_key(|&i| (load.points[i as usize].returned(), i));
         load.rate =
             load.curve.as_ref().map_or(load.rate, |curve| curve.mean(started_at, first_fault));
         load.measure_steady();
         Some(load)
+    }
+
+    fn leave_out_quiet_stalls(&mut self) {
+        let is_calm = |time: &Range<Time>| {
+            let is_inside =
+                |point: &Point| time.contains(&point.due()) && time.contains(&point.returned());
+            let around = self.between(time.start - SHORT_STALL, time.end + SHORT_STALL);
+            around.iter().any(Point::is_ok)
+                && around
+                    .iter()
+                    .all(|point| point.is_ok() || is_inside(point) && is_unanswered(self, point))
+        };
+        let all = self.stalls.iter().chain(stalls::blind(self.record).iter()).collect();
+        self.quiet = stalls::quiet(self.record, &all, is_calm);
+        let unanswered =
+            self.points.extract_if(.., |point| !point.is_ok() && self.quiet.contains(point.due()));
+        self.left_out = unanswered.map(|point| point.due()).collect();
     }
 
     /// Measures the steady state. Excludes operations that were in flight at the first fault.
@@ -196,8 +219,7 @@ impl<'a> Load<'a> {
 
     /// Returns the end of the last stall of the runner that overlaps this interval.
     pub fn last_stall_end(&self, from: Time, to: Time) -> Option<Time> {
-        let earlier = &self.stalls[..self.stalls.partition_point(|(start, _)| *start <= to)];
-        earlier.last().map(|(_, end)| *end).filter(|end| *end >= from)
+        self.stalls.touching(from, to).last().map(|stall| stall.end)
     }
 
     /// Whether a stall of the runner may have delayed this operation, so that it is no sign of an outage.
@@ -213,26 +235,6 @@ impl<'a> Load<'a> {
     pub fn next_fault(&self, after: Time) -> Time {
         let all = self.record.faults.iter().filter_map(issued);
         all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
-    }
-}
-
-/// A stall shows as late starts. If all workers were busy, only the engine's own measurement shows it.
-fn stalls(record: &Record, points: &[Point]) -> Vec<(Time, Time)> {
-    let delays: Vec<_> = record.delays(DelaySource::Runner).collect();
-    let mut started = points.iter().filter(|point| !point.is_dropped());
-    let (mut stalls, mut last) = (vec![], started.next().map_or(Time::ZERO, Point::at));
-    loop {
-        let burst = started.clone().take(MAX_BURST);
-        let Some(next) = started.next().map(Point::at) else { return stalls };
-        if next.since(last) > LATE_START {
-            let from = burst.map(Point::due).fold(next, Time::min).max(last);
-            let later = delays[delays.partition_point(|delay| delay.to <= last)..].iter();
-            let overlaps = later.take_while(|delay| delay.from < next);
-            let mut overlaps = overlaps.map(|delay| (delay.from.max(last), delay.to.min(next)));
-            let measured = overlaps.find(|(from, to)| to.since(*from) > MEASURED_STALL);
-            stalls.extend((next.since(from) > LATE_START).then_some((from, next)).or(measured));
-        }
-        last = next;
     }
 }
 

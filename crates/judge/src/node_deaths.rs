@@ -3,25 +3,25 @@
 
 use super::claim::Claim;
 use super::validity::{deaths, text};
-use super::{Check, Code, Finding, spec};
+use super::{Code, Measurement, spec};
 use firedrill_record::history::Record;
 
 /// Compares the number of node deaths with the limit.
 #[derive(Debug)]
 pub struct NodeDeaths(pub spec::NodeDeaths);
 
-impl Check for NodeDeaths {
-    fn name(&self) -> &'static str {
-        "node-deaths"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
+impl NodeDeaths {
+    /// Measures a record.
+    pub fn measure(&self, record: &Record) -> Measurement {
         let deaths = deaths(record);
         let (n, max) = (deaths.len(), self.0.max);
-        let code = Claim::exact(n as u64, max).judge(Code::TooManyNodeDeaths);
+        let evaluation = Claim::exact(n as u64, max).judge(Code::TooManyNodeDeaths);
         let lines = deaths.iter().map(|(event, cause)| text::death(record, event, cause));
         let node = deaths.first().map(|(event, _)| event.node.to_string());
-        let finding = Finding { object: node, ..Finding::new(code, text::deaths_allowed(n, max)) };
-        finding.with_evidence(lines).with_figure("node_deaths", n as f64)
+        let measured = Measurement {
+            object: node,
+            ..Measurement::new(evaluation, text::deaths_allowed(n, max))
+        };
+        measured.with_evidence(lines).with_figure("node_deaths", n as f64)
     }
 }

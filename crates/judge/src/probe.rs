@@ -14,11 +14,15 @@ mod recovery_time;
 mod share;
 mod text;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::figures::Figure;
+use super::intervals::{Intervals, length};
+use super::stalls::{CATCH_UP, Saturation};
 use super::timeline::Timeline;
-use super::{Check, Finding, spec};
+use super::window::{first_injection, next_injection};
+use super::{Measurement, spec};
 use firedrill_record::history::{Record, Time};
 use readings::Readings;
 
@@ -26,14 +30,11 @@ use readings::Readings;
 #[derive(Debug)]
 pub struct Probe(pub spec::Probe);
 
-impl Check for Probe {
-    fn name(&self) -> &'static str {
-        "probe"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
+impl Probe {
+    /// Measures a record.
+    pub fn measure(&self, record: &Record) -> Measurement {
         let (spec, readings) = (&self.0, Readings::from_record(&self.0, record));
-        let finding = match spec.within {
+        let measured = match spec.within {
             _ if readings.lacks_limit(spec) => text::no_limit(spec),
             None => {
                 let share = share::measure(spec, record, &readings);
@@ -46,29 +47,49 @@ impl Check for Probe {
         };
         let lag = readings.timing.lag;
         match lag.is_zero() {
-            true => finding,
-            false => finding.with_figure("probe_lag_ms", lag.as_secs_f64() * 1e3),
+            true => measured,
+            false => measured.with_figure("probe_lag_ms", lag.as_secs_f64() * 1e3),
         }
         .about(&spec.name)
     }
 }
 
-/// The longest stall in the time in which a single bad sample could fail the check. A share has its stalls in its
-/// resolution.
-pub(super) fn missed_samples(spec: &spec::Probe, record: &Record) -> Option<Duration> {
-    if spec.holds.is_some_and(|share| share.fraction() < 1.0) {
-        return None;
-    }
+/// The stalls in the time in which a single bad sample could fail the check. A share has them in its resolution.
+pub(super) fn stalls(spec: &spec::Probe, record: &Record) -> Intervals {
     let (readings, timeline) = (Readings::from_record(spec, record), Timeline::from_record(record));
-    let first_fault = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min();
-    let is_judged = |(from, to): &&(Time, Time)| match spec.within {
-        Some(_) => first_fault.is_some_and(|first| *to > first),
+    let is_judged = |stall: &Range<Time>| match spec.within {
+        _ if spec.holds.is_some_and(|share| share.fraction() < 1.0) => false,
+        Some(_) => first_injection(record).is_some_and(|first| stall.end > first),
         None => {
-            let from = (*from - readings.timing.lag).max(readings.started_at);
-            from < *to && !timeline.spans(spec.when.unwrap_or_default(), from, *to).is_empty()
+            let from = (stall.start - readings.timing.lag).max(readings.started_at);
+            !timeline.spans(spec.when.unwrap_or_default(), from, stall.end).is_empty()
         }
     };
-    readings.stalls.iter().filter(is_judged).map(|(from, to)| to.since(*from)).max()
+    readings.stalls.iter().filter(is_judged).collect()
+}
+
+/// The record without the samples that may show a stall instead of the system. The proxies of local nodes stall with
+/// the runner, and a health check or a burst can make that last, until the next injection.
+pub(super) fn without_stalls(spec: &spec::Probe, record: &Record) -> Option<Record> {
+    let readings = Readings::from_record(spec, record);
+    let (all, lag) = (readings.all(), readings.timing.lag.max(readings.timing.refresh));
+    let was_good = |stall: &Range<Time>| {
+        all.iter()
+            .rfind(|one| one.returned < stall.start)
+            .is_none_or(|one| one.is_good != Some(false))
+    };
+    let of_runner = Saturation::from_record(record).stalls();
+    let stalls = readings.stalls.iter().chain(of_runner.iter());
+    let affected =
+        stalls.filter(|stall| record.header.target == "local" && was_good(stall)).map(|stall| {
+            let end = stall.end + length(&stall) * CATCH_UP;
+            stall.start..next_injection(record, stall.end).map_or(end, |next| next.min(end)) + lag
+        });
+    let affected = Some(Intervals::from_iter(affected)).filter(|all| !all.is_empty())?;
+    let mut best = record.clone();
+    best.samples
+        .retain(|one| one.probe != spec.name || affected.touching(one.at, one.returned).is_empty());
+    Some(best)
 }
 
 /// The time until a probe was back after each fault.

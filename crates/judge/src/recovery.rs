@@ -22,13 +22,14 @@ mod times;
 
 use std::time::Duration;
 
+use super::claim::Evaluation;
 use super::heals::Heals;
 use super::load::Load;
 use super::return_time::{NoStart, Period};
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::{self, Since};
 use super::window::Window;
-use super::{Check, Code, Finding};
+use super::{Code, Measurement};
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 use kinds::Kinds;
 pub(crate) use kinds::WAIT;
@@ -43,7 +44,7 @@ pub struct Recovery(pub spec::Recovery);
 /// The result for one fault.
 struct FaultResult<'a> {
     fault: &'a FaultSpan,
-    code: Code,
+    evaluation: Evaluation,
     outcome: RecoveryOutcome<'a>,
     /// The kind of operation that was the last to come back, if it came later than the load as a whole.
     lagging: Option<String>,
@@ -129,23 +130,13 @@ impl FaultResult<'_> {
     }
 }
 
-impl Check for Recovery {
-    fn name(&self) -> &'static str {
-        "recovery"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
-        self.check_with(record, &Heals::default())
-    }
-}
-
 impl Recovery {
-    /// Like [`Check::check`], for a record whose run shows when its heals took effect.
-    pub fn check_with(&self, record: &Record, heals: &Heals) -> Finding {
+    /// Measures a record. `heals`: when its heals took effect.
+    pub fn measure(&self, record: &Record, heals: &Heals) -> Measurement {
         match self.results(record, heals) {
-            None => Finding::new(Code::NoOperations, text::NO_OPERATION),
+            None => Measurement::new(Code::NoOperations, text::NO_OPERATION),
             Some(results) if results.is_empty() => {
-                Finding::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()))
+                Measurement::new(Code::NoFault, text::no_fault(self.0.fault.as_deref()))
             }
             Some(results) => self.summarize(results),
         }
@@ -154,12 +145,27 @@ impl Recovery {
     /// The results of the selected faults. `None`: the record has no load.
     fn results<'a>(&self, record: &'a Record, heals: &Heals) -> Option<Vec<FaultResult<'a>>> {
         let load = Load::from_record(record)?;
-        let rule = Rule::from_spec(&self.0);
-        let (outages, kinds) =
-            (service::outages(&load, rule.window), Kinds::from_load(&load, rule));
-        let service = Service { load: &load, outages, kinds, rule, within: self.0.within.0 };
+        let service = self.service(&load);
         let faults = record.faults.iter().filter(|fault| self.judges(fault));
         Some(faults.map(|fault| self.check_fault(&service, record, heals, fault)).collect())
+    }
+
+    fn service<'a>(&self, load: &'a Load<'a>) -> Service<'a> {
+        let rule = Rule::from_spec(&self.0);
+        let (outages, kinds) = (service::outages(load, rule.window), Kinds::from_load(load, rule));
+        Service { load, outages, kinds, rule, within: self.0.within.0 }
+    }
+
+    /// Whether service was back at this time of a fault: after an outage, or without one for as long as the limit.
+    pub fn has_survived(&self, record: &Record, fault: &FaultSpan, at: Time) -> bool {
+        let Some((load, injected)) = Load::from_record(record).zip(fault.injected.as_ref()) else {
+            return false;
+        };
+        let (service, origin) = (self.service(&load), injected.effective);
+        let had_outage = service.outages.iter().any(|outage| outage.within(origin, at) > WAIT);
+        let back =
+            service.back(origin, at).latest().filter(|back| service.was_served(origin, *back, at));
+        back.is_some() && (had_outage || at.since(origin) >= service.within)
     }
 
     fn judges(&self, fault: &FaultSpan) -> bool {
@@ -188,9 +194,9 @@ impl Recovery {
         heals: &Heals,
         fault: &'a FaultSpan,
     ) -> FaultResult<'a> {
-        let without_figures = |code, outcome| FaultResult {
+        let without_figures = |code: Code, outcome| FaultResult {
             fault,
-            code,
+            evaluation: code.into(),
             outcome,
             lagging: None,
             since: self.0.from,
@@ -258,7 +264,7 @@ impl Recovery {
         }
         let has_witness = window.has_witness(load);
         let doubt = if has_witness { Code::EndedByHeal } else { Code::NoWitness };
-        result.code = time
+        result.evaluation = time
             .claim
             .unbounded(result.helped_by.map(|_| doubt))
             .unbounded(result.partial.map(|_| Code::TooUncertain))
@@ -267,11 +273,12 @@ impl Recovery {
             )
             .without_witnesses((!has_witness).then_some(Code::NoWitness))
             .judge(if back.is_some() { Code::RecoveryTooSlow } else { Code::NotRecovered });
-        if let Some((code, after)) = result.disturbed_at.and_then(|at| service.after_heal(at, next))
+        if let Some((evaluation, after)) =
+            result.disturbed_at.and_then(|at| service.after_heal(at, next))
         {
             result.after_heal = Some(after);
-            if code.verdict() > result.code.verdict() {
-                result.code = code;
+            if evaluation.rank() > result.evaluation.rank() {
+                result.evaluation = evaluation;
             }
         }
         result

@@ -13,11 +13,11 @@ mod text;
 
 use std::time::Duration;
 
-use super::claim;
+use super::claim::{self, Evaluation};
 use super::member_status::{MemberOutcome, MemberStatuses};
 use super::return_time::{Period, Seen};
 use super::window::{first_injection, next_injection};
-use super::{Check, Code, Finding, Verdict, spec};
+use super::{Code, Measurement, Verdict, spec};
 use firedrill_record::history::{Change, FaultSpan, MemberStatus, NodeEventKind, Record, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -28,7 +28,7 @@ pub struct Redundancy(pub spec::Redundancy);
 /// The result for one fault.
 struct FaultResult<'a> {
     fault: &'a FaultSpan,
-    code: Code,
+    evaluation: Evaluation,
     outcome: RedundancyOutcome<'a>,
 }
 
@@ -107,7 +107,7 @@ impl<'a> FaultResult<'a> {
     /// Returns the members that were not caught up in time.
     fn lost(&self) -> Vec<&'a NodeId> {
         match &self.outcome {
-            RedundancyOutcome::Back { last, .. } if self.code == Code::RedundancyTooSlow => {
+            RedundancyOutcome::Back { last, .. } if self.evaluation == Code::RedundancyTooSlow => {
                 last.iter().map(|(member, _)| *member).collect()
             }
             RedundancyOutcome::NotBack { members, .. } => {
@@ -118,17 +118,14 @@ impl<'a> FaultResult<'a> {
     }
 }
 
-impl Check for Redundancy {
-    fn name(&self) -> &'static str {
-        "redundancy"
-    }
-
-    fn check(&self, record: &Record) -> Finding {
+impl Redundancy {
+    /// Measures a record.
+    pub fn measure(&self, record: &Record) -> Measurement {
         if record.faults.is_empty() {
-            return Finding::new(Code::NoFault, text::NO_FAULT);
+            return Measurement::new(Code::NoFault, text::NO_FAULT);
         }
         let Some(statuses) = MemberStatuses::from_record(record) else {
-            return Finding::new(Code::MembersNotPolled, text::NOT_POLLED);
+            return Measurement::new(Code::MembersNotPolled, text::NOT_POLLED);
         };
         let evaluator = Evaluator { record, statuses, within: self.0.within.0 };
         let results: Vec<FaultResult> =
@@ -145,7 +142,7 @@ struct Evaluator<'a> {
 
 impl<'a> Evaluator<'a> {
     fn check_fault(&self, fault: &'a FaultSpan) -> FaultResult<'a> {
-        let result = |code, outcome| FaultResult { fault, code, outcome };
+        let result = |code: Code, outcome| FaultResult { fault, evaluation: code.into(), outcome };
         if fault.injected.is_none() {
             return result(Code::FaultNotInjected, RedundancyOutcome::NotInjected);
         }
@@ -162,7 +159,8 @@ impl<'a> Evaluator<'a> {
             _ => Code::RedundancyTooSlow,
         };
         let at_most = time.most.filter(|_| time.includes_later_faults);
-        result(time.claim.judge(violation), at_most.map_or(time.detail, RedundancyOutcome::AtMost))
+        let outcome = at_most.map_or(time.detail, RedundancyOutcome::AtMost);
+        FaultResult { fault, evaluation: time.claim.judge(violation), outcome }
     }
 
     /// Examines the first quiet interval since `first` that lasts until `end`.
@@ -265,22 +263,23 @@ impl<'a> Evaluator<'a> {
         })
     }
 
-    fn summarize(&self, results: &[FaultResult]) -> Finding {
+    fn summarize(&self, results: &[FaultResult]) -> Measurement {
         let slowest = results.iter().filter_map(FaultResult::elapsed).max();
-        let (code, deciding) = claim::combine(results, |result| result.code);
+        let (evaluation, deciding) = claim::combine(results, |result| result.evaluation);
         let unknown = |member: &NodeId| {
             let outcome = self.statuses.outcome(member, Time(0), Time(u64::MAX));
             matches!(outcome, MemberOutcome::Unknown(_))
         };
         let lacks_states =
-            code.verdict() == Verdict::Inconclusive && self.statuses.members().any(unknown);
+            evaluation.rank() == Verdict::Inconclusive && self.statuses.members().any(unknown);
         let client = lacks_states.then_some(self.record.header.workload.client.as_str());
         let summary = text::summary(deciding, slowest, self.within, client);
-        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
-        finding.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
+        let mut measured =
+            Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
+        measured.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
         let mut figure = |name: String, (elapsed, margin): (Duration, Duration)| {
-            finding.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);
-            finding.figures.insert(format!("{name}_resolution_ms"), margin.as_secs_f64() * 1e3);
+            measured.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);
+            measured.figures.insert(format!("{name}_resolution_ms"), margin.as_secs_f64() * 1e3);
         };
         slowest.into_iter().for_each(|elapsed| figure("redundancy".into(), elapsed));
         for (result, elapsed) in
@@ -296,7 +295,7 @@ impl<'a> Evaluator<'a> {
             .flat_map(|member| text::member_events(self.record, &self.statuses, member));
         let others =
             results.iter().filter(|result| deciding.is_none_or(|b| b.fault.id != result.fault.id));
-        finding.with_evidence(others.map(|result| text::line(result, self.within)).chain(events))
+        measured.with_evidence(others.map(|result| text::line(result, self.within)).chain(events))
     }
 }
 

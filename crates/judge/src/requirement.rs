@@ -1,10 +1,9 @@
 //! The interface of all checks.
 
-use std::time::Duration;
-
 use super::figures::KeyFigures;
+use super::intervals::Intervals;
 use super::spec::When;
-use super::{Budget, Finding};
+use super::{Budget, Measurement, stalls};
 use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
 use firedrill_record::quantity::Ratio;
@@ -39,10 +38,22 @@ pub enum Subject {
     Service,
     /// What the load causes elsewhere: deliveries to subscribers, calls to dependencies, and what a program checks.
     Effects,
+    /// The samples of a probe.
+    Monitoring,
     /// The results of the other checks.
     Results,
     /// Anything else. The check's own claims have the witnesses.
     Other,
+}
+
+impl Subject {
+    /// The times in which the load had no witnesses, if the subject needs them.
+    pub fn stalls(self, record: &Record) -> Intervals {
+        match self {
+            Subject::Data(_) | Subject::Service | Subject::Effects => stalls::blind(record),
+            Subject::Monitoring | Subject::Results | Subject::Other => Intervals::default(),
+        }
+    }
 }
 
 /// The reads that must have succeeded, in addition to a write.
@@ -75,17 +86,22 @@ pub struct Part {
     pub remark: Option<String>,
 }
 
-/// A check. It only measures: [`Claim`](crate::claim::Claim) turns its range into a code, and
+/// A check. It only measures: [`Claim`](crate::claim::Claim) evaluates its range, and
 /// [`decide`](crate::doubts::decide) applies the doubts that all checks of its subject share.
 pub trait Requirement {
     /// Its name in scenarios and in the catalogue.
     fn name(&self) -> &'static str;
 
     /// Returns the violations, or the result of its claims. Never panics.
-    fn measure(&self, drill: Drill) -> Finding;
+    fn measure(&self, drill: Drill) -> Measurement;
 
-    /// The longest stall of the runner in which it has missed samples that it needs.
-    fn missed_samples(&self, _: &Record) -> Option<Duration> {
+    /// The times in which firedrill stood still, and did not see what the check is about.
+    fn stalls(&self, record: &Record) -> Intervals {
+        self.subject().stalls(record)
+    }
+
+    /// The record without the samples that a stall may have made bad. `None`: there are none.
+    fn without_stalls(&self, _: &Record) -> Option<Record> {
         None
     }
 

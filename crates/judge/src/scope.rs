@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
+use super::traffic::{self, Share};
+use super::window::first_injection;
 use super::{Spec, Timeouts, api_reads};
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Run};
 use firedrill_record::history::{
-    MemberStatus, Membership, NodeEventKind, Operation, Record, Stage,
+    MemberStatus, Membership, NodeEvent, NodeEventKind, Operation, Record, Stage,
 };
 use firedrill_record::inventory::Inventory;
 
 /// The state of a node that is in a group, but that a client does not know as a member.
 const NOT_IDENTIFIED: &str = "it has not identified itself as a member";
+
+/// The clients that cannot poll the members of a group, so that their shares of the load show their states.
+const WITHOUT_MEMBERS: [&str; 4] = ["http", "websocket", "mqtt", "nats"];
 
 /// The part of a run that a check judges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,12 +44,16 @@ pub struct ScopedCheck {
     pub line: Option<u32>,
     /// Which operations `latency` judges.
     pub timeouts: Timeouts,
+    /// How long after the last heal `lost-writes` waits for missing writes. `None`: the client's default.
+    pub wait: Option<Duration>,
+    /// Whether an `alert` must keep firing until the heal.
+    pub until_heal: bool,
 }
 
 impl ScopedCheck {
     /// Creates a check.
     pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
-        ScopedCheck { spec, scope, line, timeouts: Timeouts::Count }
+        ScopedCheck { spec, scope, line, timeouts: Timeouts::Count, wait: None, until_heal: false }
     }
 }
 
@@ -63,7 +72,7 @@ impl Scope {
             Scope::All => Ok(None),
             Scope::VisibleWithin(lag) => Ok(api_reads::adapt(&run.record, *lag)),
             Scope::Group(name) => match run.groups.iter().find(|group| group.name == *name) {
-                Some(group) => Ok(Some(of_group(&run.record, group))),
+                Some(group) => Ok(Some(of_group(run, group))),
                 None => Err(unknown_group(name)),
             },
             Scope::Operation(name) => Ok(Some(of_operation(run, name))),
@@ -90,7 +99,8 @@ fn with_operations(record: &Record, operations: Vec<Operation>) -> Record {
     }
 }
 
-fn of_group(record: &Record, group: &GroupRecord) -> Record {
+fn of_group(run: &Run, group: &GroupRecord) -> Record {
+    let record = &run.record;
     let operations = match group.client {
         Some(_) => {
             let convert = |(id, GroupOperation { node, at, call, outcome, .. })| Operation {
@@ -119,6 +129,11 @@ fn of_group(record: &Record, group: &GroupRecord) -> Record {
         part.nodes.extend(group.events.iter().cloned());
         part.nodes.sort_by_key(|event| event.at);
     }
+    if group.client.is_none() && WITHOUT_MEMBERS.contains(&record.header.workload.client.as_str()) {
+        part.nodes.retain(|event| !matches!(event.kind, NodeEventKind::Stands { .. }));
+        part.nodes.extend(polls_by_load(run, group));
+        part.nodes.sort_by_key(|event| event.at);
+    }
     part.nodes.retain(|event| group.nodes.contains(&event.node));
     // The scenario says that these nodes are members, whatever a client has concluded.
     for event in &mut part.nodes {
@@ -128,6 +143,27 @@ fn of_group(record: &Record, group: &GroupRecord) -> Record {
         }
     }
     part
+}
+
+/// The states of nodes by their shares of the load. They end when the last one that is absent was certainly so.
+fn polls_by_load(run: &Run, group: &GroupRecord) -> Vec<NodeEvent> {
+    let (curve, first_fault) =
+        (run.record.planned_rate(), first_injection(&run.record).unwrap_or_default());
+    let end = run.record.load.and_then(|load| load.ended).unwrap_or(first_fault);
+    let mut polls = Vec::from_iter(group.nodes.iter().map(|node| {
+        let kind = NodeEventKind::Stands {
+            standing: MemberStatus::Unknown(traffic::text::LIGHT_LOAD.into()),
+            after: end,
+        };
+        let share = Share::of(node, &run.traffic, curve.as_ref(), [first_fault, end]);
+        share.map_or_else(
+            || vec![NodeEvent { at: end, node: node.clone(), kind }],
+            |share| share.polls(),
+        )
+    }));
+    let until = polls.iter().filter_map(|all| all.last()).map(|last| last.at).min().unwrap_or(end);
+    polls.iter_mut().flatten().for_each(|poll| poll.at = poll.at.min(until));
+    polls.concat()
 }
 
 /// A dropped operation has no kind, so each kind gets its share of them, rounded up.

@@ -26,8 +26,9 @@
 
 use std::time::Duration;
 
-use super::load::{Load, MAX_BURST, Point};
+use super::load::{Load, Point};
 use super::spec;
+use super::stalls::MAX_BURST;
 use firedrill_record::history::Time;
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -143,7 +144,10 @@ fn outage(
         && waited_for_service(load, last, answer, answer.returned - usual);
     let to = if waited { answer.returned - usual } else { answer.invoked };
     let from = last.returned + runner_stall(load, last.returned, to);
-    if to.since(from) <= normal || is_random_failure_run(load, from, to) {
+    if to.since(from) <= normal
+        || load.quiet.includes(from, to)
+        || is_random_failure_run(load, from, to)
+    {
         return None;
     }
     // The resolution at the start: service may have ended before the last answer returned, or only when the next
@@ -177,7 +181,8 @@ fn waited_for_service(load: &Load, last: Success, answer: Success, late: Time) -
     inside.iter().any(|p| waits(&p))
 }
 
-/// The number of operations on each side of a gap from which the random failure rate is estimated.
+/// The number of operations on each side of a gap from which the random failure rate is estimated. That resolves half a
+/// percent.
 const CONTEXT_OPERATIONS: usize = 200;
 
 /// Whether a gap is only a run of random failures, with a probability of at least 1 % in a load of this length. The
@@ -224,7 +229,7 @@ fn last_sign_of_outage(load: &Load, from: Time, to: Time, max_wait: Option<Durat
     failures.find(|p| !load.has_met_stall(p)).map_or(from, Point::at)
 }
 
-/// A gap of this length can be normal at any rate.
+/// A gap of this length can be normal at any rate. Timers are that late on a shared machine.
 const STEADY_GAP: Duration = Duration::from_millis(100);
 
 /// Returns the longest time between answers in the steady state. The result is at least 2 arrival intervals, and at
@@ -342,7 +347,7 @@ struct WindowScan<'a> {
     points: Vec<&'a Point<'a>>,
     /// Prefix sums of the failed points.
     failed: Vec<u32>,
-    /// The due times of the successful points, sorted.
+    /// The due times of the successful points and of those in quiet stalls, sorted.
     served: Vec<Time>,
     outages: &'a [Outage],
     bound: Time,
@@ -365,6 +370,7 @@ impl<'a> WindowScan<'a> {
             failed.push(failed.last().copied().unwrap_or(0) + u32::from(!p.is_ok()));
         }
         let mut served: Vec<Time> = points.iter().filter(|p| p.is_ok()).map(|p| p.due()).collect();
+        served.extend(&load.left_out);
         served.sort_unstable();
         WindowScan { points, failed, served, outages, bound, rule, steady: load.steady_ratio, load }
     }

@@ -8,22 +8,20 @@
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
-use std::time::Duration;
-
+use super::intervals::Intervals;
 use super::load::{Load, Point};
 use super::recovery::PartialOutage;
 use super::service::{self, Rule, ServiceReturn};
 use super::spec::When;
-use super::window::Window;
-use super::{Code, Finding, Verdict};
+use super::window::{Window, first_injection};
+use super::{Code, Measurement};
 use firedrill_record::history::{FaultSpan, Record, Time};
 
 /// The phases of a load.
 #[derive(Debug)]
 pub struct Timeline {
     first_fault: Time,
-    /// Disjoint intervals in order.
-    faulted: Vec<(Time, Time)>,
+    faulted: Intervals,
     /// Whether service was seen to be back after each fault. Otherwise the last successes are no recovered phase.
     is_back: bool,
     /// The phases if service counts as back with half of its operations, if they differ much.
@@ -35,10 +33,7 @@ impl Timeline {
     pub fn from_load(load: &Load) -> Timeline {
         let mut phases = Timeline::with_rule(load, Rule::default());
         let narrow = Timeline::with_rule(load, Rule { success: 0.5, rate: 0.5, ..Rule::default() });
-        let length = |phases: &Timeline| -> Duration {
-            phases.faulted.iter().map(|(from, to)| to.since(*from)).sum()
-        };
-        if length(&phases) > length(&narrow) + Rule::default().window {
+        if phases.faulted.total() > narrow.faulted.total() + Rule::default().window {
             phases.narrow = Some(Box::new(narrow));
         }
         phases
@@ -46,20 +41,22 @@ impl Timeline {
 
     /// Judges a phase. Errors that continue after a heal lengthen the faulted phase, and the successes between them
     /// must not make up for the fault. So a pass must also hold until half of the operations succeed again.
-    pub fn judge(&self, when: When, check: impl Fn(&Timeline) -> Finding) -> Finding {
-        let finding = check(self);
-        let needs_narrow = when == When::Faulted && finding.verdict == Verdict::Pass;
+    pub fn judge(&self, when: When, check: impl Fn(&Timeline) -> Measurement) -> Measurement {
+        let measured = check(self);
+        let needs_narrow = when == When::Faulted && measured.evaluation.is_met();
         let narrow = self.narrow.as_deref().filter(|_| needs_narrow).map(check);
-        narrow.filter(|narrow| narrow.verdict != Verdict::Pass).unwrap_or(finding)
+        narrow.filter(|narrow| !narrow.evaluation.is_met()).unwrap_or(measured)
     }
 
     /// The phase in which an operation began. One that was in flight at an injection and failed is faulted.
     pub fn phase_of(&self, point: &Point) -> When {
-        let next = self.faulted.partition_point(|(from, _)| *from <= point.at());
-        match self.faulted.get(next) {
-            Some((from, _)) if !point.is_ok() && *from <= point.returned() => When::Faulted,
-            _ => self.phase(point.at()),
-        }
+        let is_broken = || {
+            self.faulted
+                .touching(point.at(), point.returned())
+                .iter()
+                .any(|one| one.start > point.at())
+        };
+        if !point.is_ok() && is_broken() { When::Faulted } else { self.phase(point.at()) }
     }
 
     fn with_rule(load: &Load, rule: Rule) -> Timeline {
@@ -90,9 +87,14 @@ impl Timeline {
                     }
                 }
             });
-            spans.push((injected.issued, end));
+            spans.push(injected.issued..end);
         }
-        Timeline { is_back, ..Timeline::from_spans(load.first_fault, spans) }
+        Timeline {
+            first_fault: load.first_fault,
+            faulted: spans.into_iter().collect(),
+            is_back,
+            narrow: None,
+        }
     }
 
     /// Determines the phases of a drill, which may have no load.
@@ -100,25 +102,8 @@ impl Timeline {
         if let Some(load) = Load::until(record, None) {
             return Timeline::from_load(&load);
         }
-        let never = Time(u64::MAX);
-        let span = |fault: &FaultSpan| {
-            let healed = fault.healed.as_ref().map_or(never, |healed| healed.effective);
-            fault.injected.as_ref().map(|injected| (injected.issued, healed))
-        };
-        let spans: Vec<_> = record.faults.iter().filter_map(span).collect();
-        let first_fault = spans.iter().map(|(from, _)| *from).min().unwrap_or(never);
-        Timeline::from_spans(first_fault, spans)
-    }
-
-    fn from_spans(first_fault: Time, mut spans: Vec<(Time, Time)>) -> Timeline {
-        spans.sort_unstable();
-        let mut faulted: Vec<(Time, Time)> = vec![];
-        for (from, to) in spans {
-            match faulted.last_mut() {
-                Some(last) if from <= last.1 => last.1 = last.1.max(to),
-                _ => faulted.push((from, to)),
-            }
-        }
+        let faulted = Window::all(record).map(|window| window.time()).collect();
+        let first_fault = first_injection(record).unwrap_or(Time(u64::MAX));
         Timeline { first_fault, faulted, is_back: true, narrow: None }
     }
 
@@ -127,25 +112,20 @@ impl Timeline {
         if at < self.first_fault || self.faulted.is_empty() {
             return When::Steady;
         }
-        let after = self.faulted.partition_point(|(from, _)| *from <= at);
-        match after.checked_sub(1).map(|i| self.faulted[i]) {
-            Some((_, to)) if at < to => When::Faulted,
-            _ => When::Recovered,
-        }
+        if self.faulted.contains(at) { When::Faulted } else { When::Recovered }
     }
 
     /// Returns the parts of the time from `from` to `to` that belong to a phase.
-    pub fn spans(&self, when: When, from: Time, to: Time) -> Vec<(Time, Time)> {
-        let next_faults = self.faulted.iter().skip(1).map(|(start, _)| *start);
-        let next_faults = next_faults.chain(self.is_back.then_some(to));
-        let spans = match when {
-            When::All => vec![(from, to)],
-            When::Steady => vec![(from, self.first_fault)],
+    pub fn spans(&self, when: When, from: Time, to: Time) -> Intervals {
+        let next_faults = self.faulted.iter().skip(1).map(|next| next.start);
+        let recovered = self.faulted.iter().zip(next_faults.chain(self.is_back.then_some(to)));
+        let spans: Intervals = match when {
+            When::All => std::iter::once(from..to).collect(),
+            When::Steady => std::iter::once(from..self.first_fault).collect(),
             When::Faulted => self.faulted.clone(),
-            When::Recovered => self.faulted.iter().map(|(_, end)| *end).zip(next_faults).collect(),
+            When::Recovered => recovered.map(|(faulted, next)| faulted.end..next).collect(),
         };
-        let spans = spans.into_iter().map(|(start, end)| (start.max(from), end.min(to)));
-        spans.filter(|(start, end)| start < end).collect()
+        spans.within(from, to)
     }
 
     /// The doubt of a check of this phase, if the phase never began after some fault.

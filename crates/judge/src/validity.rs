@@ -7,15 +7,16 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use super::client_delay::ClientDelays;
-use super::load::{LATE_START, Load, Point, issued};
-use super::saturation::Saturation;
+use super::load::{Load, Point, issued};
 use super::spec::When;
+use super::stalls::{LATE_START, Saturation};
 use super::timeline::Timeline;
 use super::window::Window;
 use super::{Code, Finding, describe};
 use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Record, Time};
 
 /// The minimum number of operations in a phase, or half of those that the configured rate offers, if that is fewer.
+/// With fewer, one of them changes a share by more than a tenth.
 const MIN_OPERATIONS: usize = 10;
 
 /// The share of the highest rate that counts as the peak, and the share of its operations that must be sent.

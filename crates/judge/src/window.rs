@@ -1,5 +1,7 @@
 //! The time of a fault: its injection, its heal, and the faults that overlap it.
 
+use std::ops::Range;
+
 use super::heals::Heals;
 use super::load::Load;
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
@@ -42,8 +44,13 @@ impl<'a> Window<'a> {
         self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective)
     }
 
+    /// From the start of its injection to its end.
+    pub fn time(&self) -> Range<Time> {
+        self.injected.issued..self.end()
+    }
+
     /// Whether the fault would have ended without firedrill.
-    fn ends_by_itself(&self) -> bool {
+    pub fn ends_by_itself(&self) -> bool {
         ends_by_itself(&self.fault.fault, &self.record.header.target)
             || self.fault.fault == "crash" && self.was_restarted_before_heal()
     }

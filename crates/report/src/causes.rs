@@ -47,6 +47,23 @@ impl RunReport {
             }
     }
 
+    /// The case that names firedrill's own trouble, if nothing else prevents a verdict and the target is restored. A
+    /// slow runner can also prevent the steady state, but any other abort is not its trouble.
+    pub fn own_trouble(&self) -> Option<&CaseReport> {
+        let has = |code| self.cases.iter().find(|case| case.code == code);
+        let is_unsteady = has(Code::SteadyStateNotHeld).is_some();
+        let follows = |case: &CaseReport| match case.code {
+            Code::RunnerBusy => true,
+            Code::Undecided => case.name.starts_with("regression"),
+            code => is_unsteady && CONSEQUENCES.contains(&code),
+        };
+        let mut open = self.cases.iter().filter(|case| case.status == Status::Inconclusive);
+        let is_only_cause = self.verdict == Status::Inconclusive
+            && self.left_behind.is_empty()
+            && open.all(follows);
+        has(Code::RunnerBusy).filter(|_| is_only_cause)
+    }
+
     /// The case to show first: the deciding one, or the early end from which it follows.
     pub(crate) fn cause(&self) -> Option<&CaseReport> {
         let case = self.deciding_case()?;

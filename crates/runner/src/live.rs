@@ -1,5 +1,6 @@
 //! The timeline and the checks of a drill that is still running, from its record.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::{assemble, reports};
@@ -32,6 +33,8 @@ pub struct Snapshot {
     pub checks: Vec<LiveCheck>,
     /// The start and the end of each outage.
     pub outages: Vec<(Time, Time)>,
+    /// See [`heal_warnings`].
+    pub heal_warnings: BTreeMap<u32, String>,
 }
 
 /// Whether a check takes little time, and says something before the final reads.
@@ -49,14 +52,38 @@ fn is_quick(check: &RunCheck) -> bool {
     )
 }
 
-/// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
-pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
+/// Reads the record in a run's folder, as if it ended `now`.
+fn read(folder: &Path, now: Time) -> Option<Run> {
     let (mut run, _) = Run::read_intact(&find_history(folder)?).ok()?;
     run.record.load.iter_mut().for_each(|load| load.ended = load.ended.or(Some(now)));
     run.record.end.get_or_insert(End { at: now, aborted: None, left_behind: vec![] });
     // Faults of the future say nothing yet.
     run.record.faults.retain(|fault| fault.injected.is_some());
-    let all = assemble::checks(scenario);
+    Some(run)
+}
+
+/// For each active fault whose heal would now take the verdict from the drill, why. Blocks.
+pub fn heal_warnings(folder: &Path, scenario: &Scenario, now: Time) -> BTreeMap<u32, String> {
+    read(folder, now)
+        .map(|run| warnings(&run, &assemble::checks(scenario), now))
+        .unwrap_or_default()
+}
+
+fn warnings(run: &Run, checks: &[RunCheck], now: Time) -> BTreeMap<u32, String> {
+    let active = run.record.faults.iter().filter(|fault| fault.healed.is_none());
+    let warning = |fault| {
+        Some(format!(
+            "The drill then cannot pass: {}.",
+            check::early_end::loss_by_heal(run, fault, checks, now)?
+        ))
+    };
+    active.filter_map(|fault| Some((fault.id, warning(fault)?))).collect()
+}
+
+/// Reads the record in a run's folder, and judges it as if it ended `now`. Blocks.
+pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapshot> {
+    let (mut run, all) = (read(folder, now)?, assemble::checks(scenario));
+    let heal_warnings = warnings(&run, &all, now);
     let quick: Vec<RunCheck> = all.iter().filter(|check| is_quick(check)).cloned().collect();
     let judgement = check::judge_all(&run, &quick, Budget::default(), &|_| None);
     let mut cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
@@ -86,7 +113,7 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     // The record is a moment behind `now`, so only an outage with an end is certain.
     let mut outages = check::key_figures::outages(&run.record);
     outages.retain(|(_, to)| *to < now);
-    Some(Snapshot { timeline, blind_timeline, checks, outages })
+    Some(Snapshot { timeline, blind_timeline, checks, outages, heal_warnings })
 }
 
 /// Whether people who must not know the faults may see this action.

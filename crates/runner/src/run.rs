@@ -55,6 +55,8 @@ pub struct RunOptions<'a> {
     pub tolerated_stall: Option<Duration>,
     /// Conditions that are never applied, but whose agents the target starts, so that they measure the traffic.
     pub agents_for: BTreeMap<NodeId, Condition>,
+    /// Remarks for the record and the report.
+    pub notes: Vec<String>,
 }
 
 impl RunOptions<'_> {
@@ -72,13 +74,16 @@ impl RunOptions<'_> {
             is_strict: false,
             tolerated_stall: None,
             agents_for: BTreeMap::new(),
+            notes: vec![],
         }
     }
 
-    /// The remark on the override, for the record and the report.
-    fn note(&self) -> Option<String> {
-        let reason = self.override_reason.as_ref()?;
-        Some(format!("windows and blackouts were overridden: {reason}"))
+    /// The remarks, with that on the override.
+    fn all_notes(&self) -> Vec<String> {
+        let reasons = self.override_reason.iter();
+        let overridden =
+            reasons.map(|reason| format!("windows and blackouts were overridden: {reason}"));
+        overridden.chain(self.notes.clone()).collect()
     }
 
     /// Adds a subscriber.
@@ -113,7 +118,8 @@ impl Runner {
         let (subscriber, faults) =
             subscribe(|kind| matches!(kind, EventKind::Injecting { .. } | EventKind::Healed(_)));
         options.subscribers.push(subscriber);
-        let (out, note, stop) = (options.out.clone(), options.note(), commands.stop.clone());
+        let (out, mut notes, stop) =
+            (options.out.clone(), options.all_notes(), commands.stop.clone());
         let (is_strict, end) = (options.is_strict, CancellationToken::new());
         let drill = async {
             let _ends = end.drop_guard_ref();
@@ -134,8 +140,8 @@ impl Runner {
         if is_strict {
             report_of_run = report_of_run.judged_strictly();
         }
-        let note = note.filter(|note| !report_of_run.notes.contains(note));
-        report_of_run.notes.extend(note);
+        notes.retain(|note| !report_of_run.notes.contains(note));
+        report_of_run.notes.extend(notes);
         let report;
         (report, notifier.page) = save(prepared, &paths, report_of_run, run);
         if notifier.publishes() {
@@ -188,7 +194,7 @@ impl Runner {
         commands: &mut Commands,
         notifier: &mut Notifier,
     ) -> Result<End, Error> {
-        let (note, tolerated_stall) = (options.note(), options.tolerated_stall);
+        let (notes, tolerated_stall) = (options.all_notes(), options.tolerated_stall);
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
         on_folder.map_or(Ok(()), |hook| hook(&paths.folder))?;
@@ -198,7 +204,7 @@ impl Runner {
             notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
         }
         let mut options = assemble::options(prepared, paths)?;
-        options.notes.extend(note);
+        options.notes.extend(notes);
         (options.generators, options.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
         let driver = assemble::driver(prepared, &paths.run);

@@ -1,10 +1,19 @@
-//! The fields `group`, `of` and `timeouts` of checks. The released parameters of checks can get no new field, so these
-//! are taken out of the tree before it is decoded.
+//! The fields `group`, `of`, `timeouts`, `wait` and `until` of checks. The released parameters of checks can get no new
+//! field, so these are taken out of the tree before it is decoded.
 
 use crate::Scenario;
 use crate::fault::{At, Place};
 use crate::tree::{Entry, Node, Value};
 use firedrill_judge::{RunCheck, SCOPED, Scope, Timeouts};
+use firedrill_record::quantity::Span;
+
+/// These fields of one check.
+pub(super) struct Options {
+    scope: At<Scope>,
+    timeouts: Timeouts,
+    wait: Option<Span>,
+    until_heal: bool,
+}
 
 impl Scenario {
     /// Each check with its scope.
@@ -14,22 +23,21 @@ impl Scenario {
     }
 
     /// Gives the checks the fields that [`take_options`] has returned.
-    pub(super) fn set_check_options(&mut self, options: Vec<(At<Scope>, Timeouts)>) {
-        for (check, (scope, timeouts)) in self.checks.iter_mut().zip(options) {
-            self.scope_places.push(scope.place);
+    pub(super) fn set_check_options(&mut self, all: Vec<Options>) {
+        for (check, options) in self.checks.iter_mut().zip(all) {
+            self.scope_places.push(options.scope.place);
             if let RunCheck::Record(check) = &mut check.value {
-                (check.scope, check.timeouts) = (scope.value, timeouts);
+                (check.scope, check.timeouts) = (options.scope.value, options.timeouts);
+                (check.wait, check.until_heal) =
+                    (options.wait.map(|wait| wait.0), options.until_heal);
             }
         }
     }
 }
 
-/// Removes `group`, `of` and `timeouts` from the checks in a scenario's tree, and returns them for each check. Adds the
-/// places of invalid `timeouts` to `invalid`.
-pub(super) fn take_options(
-    root: &mut Node,
-    invalid: &mut Vec<Place>,
-) -> Vec<(At<Scope>, Timeouts)> {
+/// Removes these fields from the checks in a scenario's tree, and returns them for each check. Adds the place of each
+/// invalid one to `invalid`, with a message.
+pub(super) fn take_options(root: &mut Node, invalid: &mut Vec<(Place, String)>) -> Vec<Options> {
     let options = |check: &mut Node| {
         let scope = SCOPED.iter().find_map(|(name, field, _)| {
             // Any other value is an empty name, which validation refuses.
@@ -37,15 +45,27 @@ pub(super) fn take_options(
             let value = if *field == "of" { Scope::Operation(text) } else { Scope::Group(text) };
             Some(At { value, place })
         });
-        let timeouts = match take_field(check, "latency", "timeouts") {
-            Some(text) if text.value.eq_ignore_ascii_case("ignore") => Timeouts::Ignore,
-            text => {
-                let other = text.filter(|text| !text.value.eq_ignore_ascii_case("count"));
-                invalid.extend(other.map(|text| text.place));
-                Timeouts::Count
-            }
+        let mut word = |name, field, words: &[&'static str]| {
+            let At { value, place } = take_field(check, name, field)?;
+            let word = words.iter().copied().find(|word| word.eq_ignore_ascii_case(&value));
+            invalid.extend(
+                word.is_none()
+                    .then(|| (place, format!("`{field}` must be `{}`", words.join("` or `")))),
+            );
+            word
         };
-        (scope.unwrap_or_default(), timeouts)
+        let timeouts = match word("latency", "timeouts", &["count", "ignore"]) {
+            Some("ignore") => Timeouts::Ignore,
+            _ => Timeouts::Count,
+        };
+        let until_heal = word("alert", "until", &["heal"]).is_some();
+        let wait = take_field(check, "lost-writes", "wait").and_then(|At { value, place }| {
+            value
+                .parse()
+                .inspect_err(|error| invalid.push((place, format!("invalid `wait`: {error}"))))
+                .ok()
+        });
+        Options { scope: scope.unwrap_or_default(), timeouts, wait, until_heal }
     };
     let Value::Map(fields) = &mut root.value else { return vec![] };
     match fields.iter_mut().find(|entry| is_named(entry, "checks")).map(|e| &mut e.value.value) {

@@ -341,8 +341,7 @@ impl Scenario {
         }
         let mut invalid = vec![];
         let options = check::take_options(&mut root, &mut invalid);
-        let message = "`timeouts` must be `count` or `ignore`";
-        input_errors.extend(invalid.into_iter().map(|at| sources.diagnose(at, message, None)));
+        input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
         let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {

@@ -240,6 +240,11 @@ impl ClientSpec {
         self.models() == [Model::Messages]
     }
 
+    /// Whether the client can poll the members of a group.
+    pub fn knows_members(&self) -> bool {
+        self.http().is_none() && !self.is_only_for_messages()
+    }
+
     /// Whether the client can ask for the leader.
     pub fn can_find_leader(&self) -> bool {
         match self {

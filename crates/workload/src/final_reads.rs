@@ -1,6 +1,7 @@
 //! Final reads: after all faults have healed and the system is quiet, all data that was ever written is read back.
 //! The first reads use the system's normal read path, the second ones use each node's own replica. In between,
-//! reads that lack acknowledged writes are repeated while they gain values, because a queue may still be draining.
+//! reads that lack acknowledged writes are repeated while they gain values, because a queue may still be draining. A
+//! queue may also hold them back until the lease of a dead worker has expired, see [`LateWrites`].
 //!
 //! Each attempt is recorded as a separate operation. The drill waits until the system is quiet, and a check compares
 //! the replicas. This module does neither.
@@ -11,6 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
@@ -41,6 +43,9 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before each such repetition.
 const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 
+/// The delay before each read for late writes. Each of these reads all data again.
+const LATE_PAUSE: Duration = Duration::from_secs(3);
+
 /// How long all reads keep to the interval.
 pub const PACED_TIME: Duration = Duration::from_secs(15);
 
@@ -60,6 +65,20 @@ pub struct Options {
     pub interval: Duration,
     /// No attempt starts after this time, plus the time that the driver takes to prepare.
     pub deadline: Time,
+}
+
+/// How long to wait for writes that are still missing after the backlog.
+pub struct LateWrites<'a> {
+    /// The end of the wait.
+    pub until: Time,
+    /// Whether so many are missing from the recorded reads that the drill would fail.
+    pub are_missing: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
+}
+
+impl std::fmt::Debug for LateWrites<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        self.until.fmt(f)
+    }
 }
 
 /// The results of the final reads.
@@ -88,13 +107,15 @@ pub async fn run(
     sink: Arc<dyn Sink>,
     clock: Clock,
 ) -> Summary {
-    run_expecting(options, &Acknowledged::default(), driver, sink, clock).await
+    run_expecting(options, &Acknowledged::default(), None, driver, sink, clock).await
 }
 
-/// Like [`run`], but repeats the reads that lack any of these writes while they gain values, for at most 30 s.
+/// Like [`run`], but repeats the reads that lack any of these writes while they gain values, for at most 30 s. Then
+/// it waits for `late` ones.
 pub async fn run_expecting(
     options: Options,
     acknowledged: &Acknowledged,
+    late: Option<LateWrites<'_>>,
     driver: Arc<dyn Driver>,
     sink: Arc<dyn Sink>,
     clock: Clock,
@@ -108,7 +129,7 @@ pub async fn run_expecting(
         sink,
         reason: Reason::current(),
         clock,
-        deadline,
+        deadline: Mutex::new(deadline),
         interval,
         paced_until: clock.now() + PACED_TIME,
         next_start: Mutex::default(),
@@ -119,8 +140,11 @@ pub async fn run_expecting(
     // Read the replicas only after the final reads, because a final read may still cause changes.
     Arc::clone(&reader).run_jobs(Session::open).await;
     reader.wait_for_backlog(acknowledged).await;
+    if let Some(late) = late {
+        reader.wait_for_late_writes(late).await;
+    }
     let results = std::mem::take(&mut *reader.results.lock());
-    let catch_up_deadline = deadline.min(clock.now() + CATCH_UP_TIMEOUT);
+    let catch_up_deadline = reader.deadline().min(clock.now() + CATCH_UP_TIMEOUT);
     // Reading from a queue changes it, so the replicas of queues are not read.
     let replicas = results.into_iter().filter(|(call, _)| call.is_read()).flat_map(|expected| {
         let expected = Arc::new(expected);
@@ -152,7 +176,7 @@ struct Reader {
     sessions: Arc<Sessions>,
     sink: Arc<dyn Sink>,
     clock: Clock,
-    deadline: Time,
+    deadline: Mutex<Time>,
     interval: Duration,
     paced_until: Time,
     next_start: Mutex<Time>,
@@ -170,7 +194,10 @@ impl Reader {
         write(&mut self.summary.lock());
     }
     fn has_time_left(&self) -> bool {
-        self.clock.now() < self.deadline
+        self.clock.now() < self.deadline()
+    }
+    fn deadline(&self) -> Time {
+        *self.deadline.lock()
     }
 
     /// Waits for the turn of a read. Returns whether there is time left.
@@ -183,7 +210,7 @@ impl Reader {
                 *next = start + self.interval;
                 start
             };
-            let limit = if follows_failure { self.deadline } else { self.paced_until };
+            let limit = if follows_failure { self.deadline() } else { self.paced_until };
             self.clock.sleep_until(start.min(limit)).await;
         }
         self.has_time_left()
@@ -231,7 +258,7 @@ impl Reader {
             return;
         }
         // The replicas need their time, too.
-        let deadline = (self.clock.now() + BACKLOG_TIMEOUT).min(self.deadline - CATCH_UP_TIMEOUT);
+        let deadline = (self.clock.now() + BACKLOG_TIMEOUT).min(self.deadline() - CATCH_UP_TIMEOUT);
         let mut last_gain = self.clock.now();
         while self.clock.now() < deadline {
             tokio::time::sleep(BACKLOG_PAUSE).await;
@@ -250,6 +277,28 @@ impl Reader {
             if started_at >= last_gain + backlog::QUIET_TIME {
                 break;
             }
+        }
+    }
+
+    /// Repeats all reads that were answered, while writes are missing. Extends the deadline for that.
+    async fn wait_for_late_writes(self: &Arc<Self>, late: LateWrites<'_>) {
+        let mut judged = None;
+        while self.clock.now() < late.until && self.summary.lock().flaw.is_none() {
+            let results = self.results.lock().clone();
+            if judged.as_ref() != Some(&results) && !(late.are_missing)().await {
+                return;
+            }
+            let left = late.until.since(self.clock.now()).as_secs();
+            self.reason
+                .set(format!("writes are missing; a queue may deliver them within {left} s more"));
+            let deadline = self.deadline().max(late.until + BACKLOG_TIMEOUT);
+            *self.deadline.lock() = deadline;
+            self.clock.sleep_until(late.until.min(self.clock.now() + LATE_PAUSE)).await;
+            let answered = results.iter().enumerate().filter(|(_, (_, outcome))| outcome.is_some());
+            *self.jobs.lock() =
+                answered.map(|(position, (call, _))| Job::Repeat(position, call.clone())).collect();
+            Arc::clone(self).run_jobs(Session::open).await;
+            judged = Some(results);
         }
     }
 

@@ -45,4 +45,4 @@ workload:
 faults:
   - {at: 5s, for: 5s, inject: {dependency: {to: db, from: api/all, lose: answer}}}
 
-checks: [set, lost-writes]
+checks: [set, {lost-writes: {wait: 5s}}]

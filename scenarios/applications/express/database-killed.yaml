@@ -43,5 +43,5 @@ faults:
   - {at: 5s, for: 3s, inject: {kill: {nodes: db}}}
 
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - recovery: {within: 10s, from: heal}

@@ -42,5 +42,5 @@ faults:
   - {at: 5s, for: 5s, inject: {restart: {nodes: api1}}}
 
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - availability: {at_least: 100%}

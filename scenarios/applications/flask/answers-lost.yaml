@@ -47,4 +47,4 @@ workload:
 faults:
   - {at: 5s, for: 5s, inject: {dependency: {to: redis, from: api, lose: answer}}}
 
-checks: [set, lost-writes]
+checks: [set, {lost-writes: {wait: 5s}}]

@@ -46,4 +46,4 @@ faults:
   - {at: 5s, for: 1500ms, inject: {pause: {nodes: redis1}}}
   - {at: 10s, for: 1500ms, inject: {pause: {nodes: redis1}}}
 
-checks: [set, lost-writes]
+checks: [set, {lost-writes: {wait: 5s}}]

@@ -28,7 +28,7 @@ faults:
   - {at: 10s, for: 50s, inject: {partition: {isolate: leader}}}
 
 checks:
-  - lost-writes                 # fails
+  - lost-writes: {wait: 5s}     # fails
   - recovery: {within: 45s}
 
 recover: 30s

@@ -27,7 +27,7 @@ faults:
   - {at: 10s, for: 50s, inject: {partition: {isolate: leader}}}
 
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - recovery: {within: 45s}
 
 recover: 30s

@@ -30,7 +30,7 @@ faults:
   - {at: 5s, for: 35s, inject: {partition: {isolate: leader}}}
 
 checks:
-  - lost-writes
+  - lost-writes: {wait: 5s}
   - convergence
   - recovery: {within: 30s}
   - redundancy: {within: 60s}

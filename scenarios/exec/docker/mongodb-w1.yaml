@@ -31,7 +31,7 @@ faults:
   - {at: 5s, for: 35s, inject: {partition: {isolate: leader}}}
 
 checks:
-  - lost-writes                 # fails
+  - lost-writes: {wait: 5s}     # fails
   - convergence
   - recovery: {within: 30s}
   - redundancy: {within: 60s}

@@ -312,6 +312,13 @@ pub struct RunArgs {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub repeat: u32,
+    /// Repeat a drill up to N times if it is inconclusive only because firedrill itself was too slow
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
+    pub retries: u32,
+    /// Exit with code 3 if any drill is skipped [default: only if all are]
+    #[arg(long)]
+    pub no_skip: bool,
     /// Create the folders of the runs in DIR
     #[arg(long, value_name = "DIR", default_value = "reports")]
     pub out: PathBuf,
@@ -330,7 +337,8 @@ pub struct RunArgs {
     /// Serve a page to watch and steer the drill, on this PORT or HOST:PORT [default: a free port of 127.0.0.1]
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1)]
     #[arg(default_missing_value = steering::LOOPBACK)]
-    #[arg(value_parser = steering::address, conflicts_with_all = ["in_cluster", "repeat"])]
+    #[arg(value_parser = steering::address)]
+    #[arg(conflicts_with_all = ["in_cluster", "repeat", "retries"])]
     pub ui: Option<steering::Address>,
     /// Windows and other drills.
     #[command(flatten)]

@@ -123,7 +123,7 @@ impl Job<'_> {
             run.push(path_argument(path)?);
         }
         run.extend(args.recursive.then(|| "--recursive".into()));
-        run.push("--yes".into());
+        run.extend(["--yes".into(), "--no-skip".into()]);
         // A job that names its rules fails without them, instead of drilling at any time.
         let found = scenarios.iter().filter_map(|scenario| scenario.sources.config());
         let rules = found.filter(|config| config.has_rules()).map(|config| config.name.into());

@@ -14,6 +14,7 @@ use super::session::{RequestError, Session};
 use super::state::FaultState;
 use crate::cli::terminal;
 use firedrill_record::history::action::ActionKind;
+use firedrill_runner::live::heal_warnings;
 use firedrill_runner::operator;
 use firedrill_scenario::FaultRequest;
 
@@ -165,18 +166,22 @@ impl Keys {
                     .faults
                     .values()
                     .filter(|f| matches!(f.state, FaultState::Active | FaultState::Unproven));
+                let (folder, scenario) = (self.session.folder.get(), &self.session.scenario);
+                let warnings = folder.map(|folder| heal_warnings(folder, scenario, state.now));
+                let warning = warnings.and_then(|mut all| all.pop_first());
+                let warning = warning.map(|(_, text)| format!(" {text}")).unwrap_or_default();
                 match &Vec::from_iter(active)[..] {
                     [] => return Err("no fault is active"),
                     [only] => (
                         Question::Confirm(ActionKind::Heal { fault: only.span.id }),
-                        format!("[y/N] Heal {}?", only.span.what),
+                        format!("[y/N] Heal {}?{warning}", only.span.what),
                     ),
                     all => {
                         let all =
                             all.iter().map(|f| format!("{} {}", f.span.number(), f.span.what));
                         (
                             Question::Heal,
-                            format!("Heal which one? {}", Vec::from_iter(all).join(", ")),
+                            format!("Heal which one? {}{warning}", Vec::from_iter(all).join(", ")),
                         )
                     }
                 }

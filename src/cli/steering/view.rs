@@ -113,7 +113,7 @@ fn known_parts(session: &Session, state: &State, snapshot: &Snapshot) -> Value {
         "is_open_ended": state.status.is_open_ended,
         "has_plan": !state.status.is_open_ended || all().any(|fault| fault.span.is_planned()),
         "cards": Vec::from_iter(cards),
-        "faults": Vec::from_iter(listed.iter().map(|fault| fault_row(state, fault))),
+        "faults": Vec::from_iter(listed.iter().map(|fault| fault_row(state, snapshot, fault))),
         "more_faults": state.faults.len() - listed.len(),
         "on_demand": Vec::from_iter(on_demand),
         "checks": Vec::from_iter(snapshot.checks.iter().map(check_row)),
@@ -177,7 +177,7 @@ fn next_card(state: &State) -> Value {
     }
 }
 
-fn fault_row(state: &State, fault: &Fault) -> Value {
+fn fault_row(state: &State, snapshot: &Snapshot, fault: &Fault) -> Value {
     let (span, length) = (&fault.span, Span(fault.span.planned_for).to_string());
     let unproven =
         [&span.healed, &span.injected].into_iter().flatten().find_map(|c| c.unproven.as_ref());
@@ -192,6 +192,7 @@ fn fault_row(state: &State, fault: &Fault) -> Value {
     };
     let mut row = fault.json();
     (row["remark"], row["length"]) = (remark.into(), length.into());
+    row["heal_warning"] = snapshot.heal_warnings.get(&span.id).cloned().into();
     row["was_injected"] = span.injected.is_some().into();
     row
 }

@@ -154,6 +154,7 @@ fn drill_controlled(
         requests: vec![],
         notes: vec![],
         tolerated_stall: None,
+        late_writes: None,
         steady: SteadyState {
             window: Duration::from_secs(2),
             success: Ratio::new(0.99),

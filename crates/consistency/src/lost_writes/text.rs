@@ -1,8 +1,8 @@
 //! The sentences about lost writes.
 
 use super::Loss;
-use crate::describe;
 use crate::operations::latest_effect;
+use crate::{backlog, describe};
 use firedrill_record::history::{FaultSpan, Key, Record, Stage};
 
 pub const NONE_ACKNOWLEDGED: &str = "no write was acknowledged";
@@ -40,6 +40,24 @@ pub fn draining(missing: usize, acknowledged: usize, max: u64) -> String {
         "{missing} of {writes} missing, allowed {max}; the final reads were still gaining values, \
          so a queue may hold them: lower `rate`, or raise `recover` or `visible_within`"
     )
+}
+
+/// Says how long the final reads have waited for writes, if that was longer than for a backlog.
+pub fn waited(record: &Record, are_missing: bool) -> String {
+    let (last_gain, last_read) = backlog::last_gain_and_read(record);
+    let first_read = record.operations.iter().find(|o| o.stage == Stage::Final).map(|o| o.invoked);
+    let healed =
+        record.faults.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective)).max();
+    let end = if are_missing { last_read } else { last_gain };
+    let end = end
+        .filter(|end| first_read.is_some_and(|first| end.since(first) > 2 * backlog::QUIET_TIME));
+    let Some(seconds) = end.zip(healed).map(|(end, healed)| end.since(healed).as_secs_f64()) else {
+        return String::new();
+    };
+    match are_missing {
+        true => format!("; still missing {seconds:.0} s after the last heal"),
+        false => format!("; the last ones arrived within {seconds:.0} s of the last heal"),
+    }
 }
 
 /// Says that no read shows anything.

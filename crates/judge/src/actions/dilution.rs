@@ -3,25 +3,27 @@
 use std::time::Duration;
 
 use super::overlap;
+use crate::Measurement;
+use crate::claim::Evaluation;
+use crate::intervals::{Intervals, length};
 use crate::requirement::{Average, Drill};
 use crate::spec::When;
 use crate::timeline::Timeline;
-use crate::{Finding, Verdict};
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{LoadSpan, Record, Time};
 
-/// A step may be this late without any action.
+/// A step may be this late without any action. It waits for the proof of the step before it.
 const SLACK: Duration = Duration::from_millis(500);
-/// At how many instants the load is examined.
+/// At how many instants the load is examined. That resolves a limit of 99.99 %.
 const STEPS: u32 = 10_000;
 
-/// The added time, if a check passes only with it. `verdict_on` repeats the check on another record.
+/// The added time, if a check passes only with it. `evaluate` repeats the check on another record.
 pub(crate) fn needed_time(
     Drill { run, record, .. }: Drill,
     Average { when, share }: Average,
-    finding: &Finding,
-    verdict_on: impl Fn(&Record) -> Verdict,
+    measured: &Measurement,
+    evaluate: impl Fn(&Record) -> Evaluation,
 ) -> Option<Duration> {
     let LoadSpan { began, ended } = run.record.load?;
     let (added, has_plan) =
@@ -37,7 +39,7 @@ pub(crate) fn needed_time(
         let is_demanded = when == When::Faulted
             && has_plan
             && active.map(|f| f.is_planned()).max() == Some(false);
-        is_demanded || added.iter().any(|(from, to)| (*from..*to).contains(&at))
+        is_demanded || added.contains(at)
     };
     let instants = (0..STEPS).map(|step| began + length / STEPS * step);
     let instants = Vec::from_iter(instants.filter(|at| phases.is_in_phase(*at, when)));
@@ -48,14 +50,14 @@ pub(crate) fn needed_time(
     let is_needed = match share {
         _ if (time + merged).is_zero() => false,
         Some((figure, least)) => {
-            let bad = (1.0 - finding.figures.get(figure)? / 100.0) * total.as_secs_f64();
+            let bad = (1.0 - measured.figures.get(figure)? / 100.0) * total.as_secs_f64();
             bad + bad.min(merged.as_secs_f64())
                 > (1.0 - least.fraction()) * (total - time).as_secs_f64()
         }
         None => {
             let mut planned = record.clone();
             planned.operations.retain(|operation| !is_added(operation.invoked));
-            verdict_on(&planned) != Verdict::Pass
+            !evaluate(&planned).is_met()
         }
     };
     is_needed.then_some(time + merged)
@@ -63,7 +65,7 @@ pub(crate) fn needed_time(
 
 /// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no
 /// action changed any time.
-fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
+fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
     use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
     let mut kinds = run.actions.iter().map(|action| &action.kind);
     if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
@@ -80,15 +82,14 @@ fn added(run: &Run, began: Time, end: Time) -> Option<Vec<(Time, Time)>> {
     changes.sort_by_key(|(change, _)| change.issued);
     let (mut all, mut last, mut last_in_plan) = (vec![], began, Duration::ZERO);
     for (change, at) in changes {
-        all.push((last + at.saturating_sub(last_in_plan), change.issued));
+        all.push(last + at.saturating_sub(last_in_plan)..change.issued);
         (last, last_in_plan) = (last.max(change.effective), at);
     }
     let heals =
         demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
     let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
-    all.push((end - held(run, last, end).max(on_demand), end));
-    all.retain(|(from, to)| to.since(*from) > SLACK);
-    Some(all)
+    all.push(end - held(run, last, end).max(on_demand)..end);
+    Some(all.into_iter().filter(|time| length(time) > SLACK).collect())
 }
 
 /// How long the plan was held between two times.

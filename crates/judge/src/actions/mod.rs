@@ -7,12 +7,12 @@ mod dilution;
 mod overlap;
 #[cfg(test)]
 pub(super) mod tests;
-mod text;
+pub(crate) mod text;
 
 use std::time::Duration;
 
-use super::claim::{Claim, Doubt};
-use super::{Case, CaseKind, Code};
+use super::claim::Doubt;
+use super::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::action::{Action, ActionKind};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Time};
@@ -68,9 +68,9 @@ pub(super) fn hypothesis_cases(run: &Run) -> Vec<Case> {
     let cases = run.hypotheses.iter().filter_map(|(id, expected)| {
         let fault = run.record.faults.iter().find(|f| f.id == *id && f.injected.is_some())?;
         let (action, confirmed) = hypothesis_mark(run, *id)?;
-        let finding = Claim::violations(usize::from(!confirmed))
-            .finding(Code::HypothesisRefuted, text::hypothesis(expected, action, confirmed))
-            .during(Some(fault));
+        let code = if confirmed { Code::Ok } else { Code::HypothesisRefuted };
+        let finding =
+            Finding::new(code, text::hypothesis(expected, action, confirmed)).during(Some(fault));
         let (name, line) =
             (format!("hypothesis of fault {}", fault.number()), fault.planned_line());
         Some(Case { name, kind: CaseKind::Check, line, finding, seconds: 0.0 })
@@ -78,7 +78,7 @@ pub(super) fn hypothesis_cases(run: &Run) -> Vec<Case> {
     cases.collect()
 }
 
-fn find(run: &Run, kind: ActionKind) -> Option<&Action> {
+pub(crate) fn find(run: &Run, kind: ActionKind) -> Option<&Action> {
     run.actions.iter().find(|action| action.kind == kind)
 }
 
@@ -99,21 +99,4 @@ pub(super) fn separated(run: &Run, fault: &FaultSpan) -> Option<Doubt> {
         .or(find(run, ActionKind::HoldExpired { fault: fault.id }))?;
     let other = run.record.faults.iter().find(|other| overlap::is_lost(fault, other))?;
     Some((Code::FaultCutShort, text::separated(fault, other, action)))
-}
-
-/// Says that a fault ended before the plan or the tests were done with it.
-pub(super) fn ended_early(run: &Run, fault: &FaultSpan) -> Option<Doubt> {
-    if let Some(action) = find(run, ActionKind::Expired { fault: fault.id }) {
-        return Some((Code::FaultExpired, text::expired(fault, action)));
-    }
-    let action = find(run, ActionKind::Heal { fault: fault.id })?;
-    Some((Code::FaultCutShort, text::cut_short(fault, action, cut_short(fault, action)?)))
-}
-
-/// How long a planned fault lasted, if that is less than planned. For other faults, the duration is only a limit.
-fn cut_short(fault: &FaultSpan, heal: &Action) -> Option<Duration> {
-    let length = heal.at.since(fault.injected.as_ref()?.effective);
-    // `firedrill inject` plans a day for a fault that lasts until a person heals it.
-    let is_planned = fault.is_planned() && fault.planned_for < Duration::from_secs(24 * 3600);
-    (is_planned && length < fault.planned_for).then_some(length)
 }

@@ -2,9 +2,7 @@
 
 use super::*;
 use crate::requirement::{Average, Drill};
-use crate::{
-    Budget, Finding, RunCheck, Scope, ScopedCheck, Spec, Verdict, fixtures, judge_all, spec,
-};
+use crate::{Budget, Finding, RunCheck, Scope, ScopedCheck, Spec, fixtures, judge_all, spec};
 use firedrill_record::history::{
     Call, Change, Evidence, LoadSpan, Operation, Outcome, Record, Reply, Sample, SampleValue, Stage,
 };
@@ -62,7 +60,7 @@ pub(crate) fn all() -> Vec<Finding> {
 fn skipped_and_shortened_faults_are_not_survived() {
     let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
     insta::assert_snapshot!(lines.collect::<String>(), @r#"
-    fault-cut-short: kill n1: healed by ops at 12.000 s, after 2.0 s of the planned 10s
+    fault-cut-short: kill n1: healed by ops at 12.000 s, after 2.0 s of the planned 10s; nothing shows yet that the service survives the fault
     ok: kill n1: healed in 0.0 ms
     fault-skipped: kill n1: skipped by ops at 46.000 s, so it was not tested
     hypothesis-refuted: "nobody is logged out": refuted by ops at 14.000 s
@@ -220,8 +218,8 @@ fn merged_faults_and_faults_on_demand_dilute_no_share() {
         let mut run = Run::from(record);
         run.actions.push(Action::new(second(5), None, ActionKind::InjectNow { fault: 1 }));
         let average = Average { when, share: Some(("availability_percent", Ratio::new(least))) };
-        let finding = Finding::pass("").with_figure("availability_percent", percent);
-        dilution::needed_time(Drill::of(&run), average, &finding, |_| Verdict::Pass).is_some()
+        let finding = crate::judge_tests::met().with_figure("availability_percent", percent);
+        dilution::needed_time(Drill::of(&run), average, &finding, |_| finding.evaluation).is_some()
     };
     let merged = [20, 30].map(|at| is_diluted(planned(1, 30, at), spec::When::All, (90.0, 0.85)));
     let demanded = FaultSpan { line: 0, ..planned(1, 5, 5) };
@@ -249,4 +247,27 @@ fn served_drill_needs_a_fault() {
     assert_eq!(served(vec![], ActionKind::Finish, CaseKind::Drill).unwrap().code, Code::NoFault);
     let heal = served(vec![planned(0, 10, 10)], ActionKind::Finish, CaseKind::Heal);
     assert_eq!(heal.unwrap().code, Code::Ok);
+}
+
+#[test]
+fn heal_after_the_service_is_back_cuts_nothing_short() {
+    let loss = |healed_at, spec| {
+        let mut run = Run::from(crate::judge_tests::passing_record());
+        let down = run
+            .record
+            .operations
+            .iter_mut()
+            .filter(|o| (second(3)..second(4)).contains(&o.invoked));
+        down.for_each(|operation| operation.outcome = Outcome::Fail("down".into()));
+        let fault = &mut run.record.faults[0];
+        (fault.healed, fault.planned_for) = (None, Duration::from_secs(30));
+        run.record.operations.retain(|operation| operation.invoked < second(healed_at));
+        let checks = [RunCheck::Record(ScopedCheck::new(spec, Scope::All, None))];
+        crate::early_end::loss_by_heal(&run, &run.record.faults[0], &checks, second(healed_at))
+    };
+    let recovery = || Spec::Recovery(spec::Recovery::within(Span::secs(10)));
+    assert_eq!(loss(4, recovery()).as_deref(), Some(text::NOT_BACK));
+    assert_eq!([loss(7, recovery()), loss(7, Spec::Linearizable)], [None, None]);
+    let probe = Spec::Probe(spec::Probe { name: "lag".into(), ..Default::default() });
+    assert!(loss(7, probe).unwrap().ends_with("needs the whole fault for a verdict"));
 }

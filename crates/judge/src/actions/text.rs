@@ -6,26 +6,45 @@ use firedrill_record::history::FaultSpan;
 use firedrill_record::history::action::Action;
 use firedrill_record::quantity::Span;
 
-pub(super) const NO_FAULT: &str = "the drill was finished before any fault was injected";
+pub(crate) const NO_FAULT: &str = "the drill was finished before any fault was injected";
+
+pub(crate) const NOT_BACK: &str = "nothing shows yet that the service survives the fault";
+
+pub(crate) fn need_whole_fault(checks: &[String]) -> String {
+    match checks {
+        [only] => format!("`{only}` needs the whole fault for a verdict"),
+        [] => "a verdict needs the whole fault".into(),
+        _ => format!("`{}` need the whole fault for a verdict", checks.join("`, `")),
+    }
+}
 
 fn by(action: &Action) -> String {
     format!("by {} at {}", action.by.as_deref().unwrap_or("firedrill"), action.at)
 }
 
-pub(super) fn hypothesis(expected: &str, action: &Action, confirmed: bool) -> String {
+pub(crate) fn hypothesis(expected: &str, action: &Action, confirmed: bool) -> String {
     format!("\"{expected}\": {} {}", if confirmed { "confirmed" } else { "refuted" }, by(action))
 }
 
-pub(super) fn skipped(fault: &FaultSpan, action: &Action) -> String {
+pub(crate) fn skipped(fault: &FaultSpan, action: &Action) -> String {
     format!("{}: skipped {}, so it was not tested", fault.what, by(action))
 }
 
-pub(super) fn cut_short(fault: &FaultSpan, action: &Action, length: Duration) -> String {
+pub(crate) fn cut_short(
+    fault: &FaultSpan,
+    action: &Action,
+    length: Duration,
+    loss: &str,
+) -> String {
     let (length, planned) = (length.as_secs_f64(), Span(fault.planned_for));
-    format!("{}: healed {}, after {length:.1} s of the planned {planned}", fault.what, by(action))
+    format!(
+        "{}: healed {}, after {length:.1} s of the planned {planned}; {loss}",
+        fault.what,
+        by(action)
+    )
 }
 
-pub(super) fn expired(fault: &FaultSpan, action: &Action) -> String {
+pub(crate) fn expired(fault: &FaultSpan, action: &Action) -> String {
     let (what, limit, at) = (&fault.what, Span(fault.planned_for), action.at);
     format!(
         "{what}: ended at its limit of {limit}, but the tests relied on it until {at}; raise `for` \
@@ -33,17 +52,17 @@ pub(super) fn expired(fault: &FaultSpan, action: &Action) -> String {
     )
 }
 
-pub(super) fn held(fault: &FaultSpan, time: Duration) -> String {
+pub(crate) fn held(fault: &FaultSpan, time: Duration) -> String {
     format!("a hold lengthened fault {} by {:.1} s", fault.number(), time.as_secs_f64())
 }
 
-pub(super) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
+pub(crate) fn separated(fault: &FaultSpan, other: &FaultSpan, action: &Action) -> String {
     let (what, other) = (&fault.what, other.number());
     let verb = if action.by.is_some() { "started" } else { "healed" };
     format!("{what}: {verb} {}, so it did not overlap fault {other} as planned", by(action))
 }
 
-pub(super) fn joined((fault, other, _): (&FaultSpan, &FaultSpan, Duration)) -> String {
+pub(crate) fn joined((fault, other, _): (&FaultSpan, &FaultSpan, Duration)) -> String {
     format!(
         "fault {} was started during fault {}, unlike in the plan",
         fault.number(),

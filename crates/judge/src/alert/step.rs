@@ -7,11 +7,17 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::Code;
+use crate::claim::Evaluation;
 use crate::return_time::{Period, Seen};
 use crate::spec::Since;
-use firedrill_record::history::{Detail, FaultSpan, Record, Sample, SampleValue, Time};
+use crate::window;
+use firedrill_record::history::{
+    Detail, FaultSpan, NodeEventKind, Record, Sample, SampleValue, Time,
+};
+use firedrill_record::inventory::NodeId;
 
-/// How long before the limit the last answer of Prometheus may be, which firedrill asks each second.
+/// How long before the limit the last answer of Prometheus may be, which firedrill asks each second. So one answer may
+/// be missing.
 const TOLERANCE: Duration = Duration::from_secs(2);
 
 /// A required change of the alert.
@@ -37,6 +43,15 @@ pub enum Outcome {
     After(Duration, Duration),
     /// It did not happen within this time.
     TimedOut(Duration),
+}
+
+/// An alert that was not seen to fire until the heal of its fault.
+pub struct EarlyEnd<'a> {
+    pub fault: &'a FaultSpan,
+    /// The time from then until the heal.
+    pub lead: Duration,
+    /// Why its state is unknown. `None`: it was resolved.
+    pub doubt: Option<String>,
 }
 
 /// The state of an alert over time, from one source.
@@ -97,6 +112,29 @@ impl<'a> States<'a> {
         self.active_since.get(&sample.at).filter(|at| **at < time).map(|at| time.since(*at))
     }
 
+    /// Returns when the alert stopped firing although its fault went on.
+    pub fn early_end<'r>(
+        &self,
+        record: &Record,
+        window: window::Window<'r>,
+    ) -> Option<EarlyEnd<'r>> {
+        let (fault, injected) = (window.fault, window.injected.issued);
+        let (healed, fired) =
+            (fault.healed.as_ref()?.issued, self.firing(injected, window.end()).next()?.at);
+        let mut during = self.between(fired, healed).filter(|sample| sample.returned < healed);
+        let end = during.find(|sample| is_firing(sample) != Some(true))?;
+        let is_back = |node: &NodeId| {
+            let mut starts =
+                record.nodes.iter().filter(|event| event.kind == NodeEventKind::Started);
+            starts.any(|event| event.node == *node && (injected..=end.returned).contains(&event.at))
+        };
+        // A pod's replacement can have another name.
+        let is_replaced = record.header.target == "kubernetes" && window.ends_by_itself();
+        let is_over = is_replaced || !fault.nodes.is_empty() && fault.nodes.iter().all(is_back);
+        let doubt = is_firing(end).is_none().then(|| self.gap(end.at, end.returned)).flatten();
+        (!is_over).then(|| EarlyEnd { fault, lead: healed.since(end.returned), doubt })
+    }
+
     /// Returns why Prometheus did not answer at some time in this interval.
     fn gap(&self, from: Time, to: Time) -> Option<String> {
         let overlapping = self.samples.iter().filter(|s| s.returned >= from && s.at <= to);
@@ -115,7 +153,7 @@ pub fn measure(
     fault: &FaultSpan,
     (step, limit): (Step, Duration),
     [states, polled]: [&States; 2],
-) -> (Code, Outcome) {
+) -> (Evaluation, Outcome) {
     let last = record.samples.iter().map(|sample| sample.returned).max().unwrap_or_default();
     let until = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
     let period = match step {
@@ -125,7 +163,7 @@ pub fn measure(
         }
     };
     let (Ok(period), Some(injected)) = (period, &fault.injected) else {
-        return (Code::FaultNotProven, Outcome::NoProvenChange);
+        return (Code::FaultNotProven.into(), Outcome::NoProvenChange);
     };
     let time = period.time_until_back(limit, |origin, end| {
         let window =

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{kill, ms, record};
-use firedrill_record::history::LoadSpan;
+use firedrill_record::history::{LoadSpan, NodeEvent, NodeEventKind};
 use firedrill_record::quantity::Span;
 
 /// The alert fires from `from` to `to`, in ms.
@@ -29,7 +29,8 @@ fn alert() -> spec::Alert {
 
 fn code(fires: u64, resolves: u64, record: &Record) -> Code {
     let (fires, resolves) = (Some(Span::millis(fires)), Some(Span::millis(resolves)));
-    let finding = Alert(spec::Alert { fires, resolves, ..alert() }).check(record);
+    let finding =
+        Alert(spec::Alert { fires, resolves, ..alert() }).measure(record, false).into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
     finding.code
 }
@@ -71,9 +72,9 @@ fn other_alerts_are_errors_only_if_they_are_new() {
         for sample in record.samples.iter_mut().filter(|s| s.value == SampleValue::Holds) {
             sample.value = SampleValue::Fails(names(at(sample)).into());
         }
-        only().check(&record).code
+        only().measure(&record, false).evaluation.code()
     };
-    assert_eq!(only().check(&drill(3500, 5500)).code, Code::Ok);
+    assert_eq!(only().measure(&drill(3500, 5500), false).evaluation.code(), Code::Ok);
     assert_eq!(code_with(|_| "Watchdog"), Code::Ok, "it fires all the time");
     assert_eq!(
         code_with(|at| if at < 4000 { "Watchdog" } else { "DiskFull, Watchdog" }),
@@ -93,7 +94,7 @@ fn notification_must_arrive_in_time() {
         let spec =
             spec::Alert { delivered: Some(Span::millis(limit)), prometheus, receiver, ..alert() };
         assert_eq!(spec.conflict(), None);
-        Alert(spec).check(&record).code
+        Alert(spec).measure(&record, false).evaluation.code()
     };
     assert_eq!(delivered(Some(3700), 800), Code::Ok);
     assert_eq!(delivered(Some(3700), 600), Code::AlertTooSlow);
@@ -131,7 +132,10 @@ fn notification_of_an_earlier_alert_is_no_pass() {
         active_since(&mut record, 0, pending_since);
         active_since(&mut record, 2, firing_since);
         let (delivered, receiver) = (Some(Span::secs(1)), Some("0.0.0.0:9099".into()));
-        Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() }).check(&record).code
+        Alert(spec::Alert { delivered, receiver, prometheus: None, ..alert() })
+            .measure(&record, false)
+            .evaluation
+            .code()
     };
     assert_eq!(delivered(3100, 3500), Code::Ok);
     assert_eq!(delivered(3100, 1000), Code::AlertAlreadyFiring, "it was repeated");
@@ -149,14 +153,17 @@ fn prometheus_that_is_down_does_not_fail_or_resolve_the_alert() {
     assert_eq!(code(1000, 1000, &down(drill(0, 0), 3200.0, 9000.0)), Code::AlertUnknown);
     assert_eq!(code(1000, 1000, &down(drill(3500, 5500), 5200.0, 5600.0)), Code::AlertUnknown);
     let only = Alert(spec::Alert { no_other_alerts: true, ..alert() });
-    assert_eq!(only.check(&down(drill(0, 0), 3200.0, 9000.0)).code, Code::AlertUnknown);
+    assert_eq!(
+        only.measure(&down(drill(0, 0), 3200.0, 9000.0), false).evaluation,
+        Code::AlertUnknown
+    );
 }
 
 #[test]
 fn alert_that_never_fired_is_not_resolved() {
     let resolves = Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() });
-    assert_eq!(resolves.check(&drill(0, 0)).code, Code::AlertUnknown);
-    assert_eq!(resolves.check(&drill(3500, 4500)).code, Code::Ok);
+    assert_eq!(resolves.measure(&drill(0, 0), false).evaluation.code(), Code::AlertUnknown);
+    assert_eq!(resolves.measure(&drill(3500, 4500), false).evaluation.code(), Code::Ok);
 }
 
 #[test]
@@ -164,7 +171,23 @@ fn alert_is_too_slow_only_after_the_last_of_overlapping_faults() {
     let code = |resolved| {
         let mut record = drill(3500, resolved);
         record.faults.push(kill(1, ms(4000.0), ms(7000.0)));
-        Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() }).check(&record).code
+        Alert(spec::Alert { resolves: Some(Span::secs(1)), ..alert() })
+            .measure(&record, false)
+            .evaluation
+            .code()
     };
     assert_eq!([5500, 7500, 8500].map(code), [Code::Ok, Code::CauseUnknown, Code::AlertTooSlow]);
+}
+
+#[test]
+fn all_clear_during_the_fault_is_named_and_fails_until_heal() {
+    let alert = Alert(spec::Alert { fires: Some(Span::secs(1)), ..alert() });
+    let (mut early, whole) = (drill(3500, 4000), drill(3500, 5500));
+    let named = alert.measure(&early, false);
+    assert!(named.evaluation.is_met() && named.summary.contains("gave the all-clear"), "{named:?}");
+    let code = |record: &Record| alert.measure(record, true).evaluation.code();
+    assert_eq!([code(&early), code(&whole)], [Code::AlertClearedEarly, Code::Ok]);
+    let node = early.faults[0].nodes[0].clone();
+    early.nodes.push(NodeEvent { at: ms(3900.0), node, kind: NodeEventKind::Started });
+    assert_eq!(code(&early), Code::Ok, "the platform has brought the node back");
 }

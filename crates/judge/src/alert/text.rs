@@ -1,7 +1,7 @@
 //! The sentences about an alert.
 
 use super::StepResult;
-use super::step::{Outcome, Step};
+use super::step::{EarlyEnd, Outcome, Step};
 use crate::spec::Alert;
 use crate::{Code, describe};
 use firedrill_record::history::{Record, Sample, SampleValue, Time};
@@ -50,6 +50,22 @@ pub fn describe_step(spec: &Alert, result: &StepResult) -> String {
     format!("{}: {} {}", describe::fault(result.fault), spec.selector(), outcome(result))
 }
 
+/// Follows the summary. `is_required`: the check has `until: heal`.
+pub fn early_end(EarlyEnd { fault, lead, doubt }: &EarlyEnd, is_required: bool) -> String {
+    let (lead, fault) = (describe::millis(lead.as_secs_f64() * 1e3), describe::fault(fault));
+    match doubt {
+        Some(reason) => {
+            format!("; but its state was unknown {lead} before the heal of {fault}: {reason}")
+        }
+        None if is_required => {
+            format!("; but it gave the all-clear {lead} before the heal of {fault}")
+        }
+        None => format!(
+            "; it gave the all-clear {lead} before the heal of {fault}, which `until: heal` forbids"
+        ),
+    }
+}
+
 /// Describes another alert that fired.
 pub fn other(spec: &Alert, name: &str, record: &Record, at: Time) -> String {
     let place = describe::place(record, at);
@@ -89,7 +105,7 @@ fn outcome(result: &StepResult) -> String {
                 Step::Resolves => "was not resolved",
             };
             let end = match result.step {
-                _ if result.code != Code::TooShort => "",
+                _ if result.evaluation != Code::TooShort => "",
                 Step::Resolves => ", when the next fault began or the drill ended",
                 _ => ", when the fault ended",
             };

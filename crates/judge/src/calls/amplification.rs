@@ -10,13 +10,15 @@ use super::measures::{Expected, Period};
 use super::{Facts, text};
 use crate::claim::{Claim, combine};
 use crate::window::{Window, next_injection};
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::Time;
 
+/// The distance between two periods. Waves of retries follow backoffs, which are seconds long.
 const STEP: Duration = Duration::from_secs(1);
 /// The most periods for each fault. Later ones are further apart.
 const PERIODS_MAX: u32 = 200;
-/// A period after a heal counts if it has this many expected calls.
+/// A period after a heal counts if it has this many expected calls. With fewer, one call changes the factor by more
+/// than a tenth.
 const EXPECTED_MIN: f64 = 10.0;
 
 fn periods<'a>(facts: &Facts, baseline: &Baseline, window: Window<'a>) -> Vec<Period<'a>> {
@@ -40,9 +42,9 @@ fn periods<'a>(facts: &Facts, baseline: &Baseline, window: Window<'a>) -> Vec<Pe
     all.filter(|period| !period.is_after || period.expected.middle >= EXPECTED_MIN).collect()
 }
 
-pub(super) fn judge(facts: &Facts, limit: f64) -> Finding {
+pub(super) fn judge(facts: &Facts, limit: f64) -> Measurement {
     let Some(baseline) = Baseline::of(facts) else {
-        return Finding::new(Code::NoCalls, text::no_baseline(&facts.check.to));
+        return Measurement::new(Code::NoCalls, text::no_baseline(&facts.check.to));
     };
     let mut all = Vec::from_iter(
         Window::all(facts.load.record).flat_map(|window| periods(facts, &baseline, window)),
@@ -55,13 +57,14 @@ pub(super) fn judge(facts: &Facts, limit: f64) -> Finding {
             .unbounded(doubt)
             .judge(Code::TooManyCalls)
     };
-    let (code, deciding) = combine(&all, judge);
+    let (evaluation, deciding) = combine(&all, judge);
     let Some(period) = deciding.or(all.first()) else {
-        return Finding::new(Code::FaultNotInjected, text::NONE_INJECTED);
+        return Measurement::new(Code::FaultNotInjected, text::NONE_INJECTED);
     };
     let summary = reason
-        .filter(|_| Some(code) == doubt)
-        .unwrap_or_else(|| text::amplification(period, limit, code));
-    let finding = Finding::new(code, summary).during(deciding.map(|period| period.fault));
-    finding.with_figure("factor", period.factor(period.expected.middle))
+        .filter(|_| Some(evaluation.code()) == doubt)
+        .unwrap_or_else(|| text::amplification(period, limit, evaluation.code()));
+    let measured =
+        Measurement::new(evaluation, summary).during(deciding.map(|period| period.fault));
+    measured.with_figure("factor", period.factor(period.expected.middle))
 }

@@ -13,9 +13,10 @@ use crate::load::Point;
 use firedrill_record::history::calls::value_of;
 use firedrill_record::history::{Operation, Time};
 
-/// How long after the start of its operation a call may come, without counting as an irregularity.
+/// How long after the start of its operation a call may come, without counting as an irregularity. A service needs a
+/// moment to make its call.
 const LAG: Duration = Duration::from_millis(100);
-/// All combinations of up to this many kinds of operations are tried.
+/// All combinations of up to this many kinds of operations are tried. Their number doubles with each kind.
 const KINDS_MAX: usize = 8;
 /// The fewest operations from which a fixed number follows, and by how many calls they may miss it. Otherwise a rare
 /// kind of operation with a high factor would fit by chance.
@@ -71,11 +72,7 @@ impl Baseline {
     /// `None`: the steady state has no call or no operation.
     pub fn of(facts: &Facts) -> Option<Baseline> {
         let (from, to) = (facts.load.started_at, facts.load.first_fault);
-        let started = facts.load.points.iter().filter_map(|point| match point {
-            Point::Started(operation) => Some(*operation),
-            Point::Dropped(_) => None,
-        });
-        let all: Vec<&Operation> = started.collect();
+        let all = Vec::from_iter(facts.load.points.iter().filter_map(Point::operation));
         let delay = delay(facts, &all);
         let (steady, calls) = (
             &all[..all.partition_point(|operation| operation.invoked + delay < to)],

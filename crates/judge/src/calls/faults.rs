@@ -1,8 +1,8 @@
 //! Whether a fault `dependency` has met the system's own calls.
 
-use super::{conclude, text};
+use super::text;
 use crate::window::Window;
-use crate::{Case, CaseKind, Code};
+use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::calls::DependencyCall;
 use firedrill_record::history::run::Run;
 use firedrill_record::inventory::NodeId;
@@ -52,12 +52,12 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
             (!has_met).then(|| (Code::NoCalls, text::unmatched(one.to, one.calls.len())))
         });
         let resets = run.calls.resets(one.to, one.window.injected.issued, one.window.end());
-        let finding = conclude(0, Code::Undecided, text::matched(one.to, count, resets), doubt);
+        let (code, summary) = doubt.unwrap_or((Code::Ok, text::matched(one.to, count, resets)));
         Case {
             name: format!("fault {} {}: calls", fault.number(), fault.fault),
             kind: CaseKind::Drill,
             line: fault.planned_line(),
-            finding: finding
+            finding: Finding::new(code, summary)
                 .during(Some(fault))
                 .with_figure("matched_calls", count as f64)
                 .with_figure("reset_connections", resets as f64),

@@ -9,7 +9,7 @@ use crate::claim::Doubt;
 use crate::delivery::DeliveryGuarantee;
 use crate::describe;
 use crate::window::{Window, last_active};
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::calls::{Acceptance, DependencyCall, Value, value_of};
 use firedrill_record::history::{Operation, Stage, Time};
 
@@ -136,9 +136,9 @@ fn missing_witness(facts: &Facts, acknowledged: usize) -> Option<Doubt> {
     reason.map(|reason| (Code::NoWitness, reason))
 }
 
-pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Finding {
+pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Measurement {
     if facts.calls.iter().all(|call| call.values.is_empty()) {
-        return Finding::new(
+        return Measurement::new(
             Code::CallsUnreadable,
             text::no_values(&facts.check.to, facts.calls.len()),
         );
@@ -180,10 +180,10 @@ pub(super) fn judge(facts: &Facts, guarantee: DeliveryGuarantee) -> Finding {
             write.calls.last().map_or(facts.ended, |call| call.ended),
         )
     });
-    let finding = conclude(violations.len(), code, summary, doubt)
+    let measured = conclude(violations.len(), code, summary, doubt)
         .during(fault)
         .with_evidence(shown().map(|write| text::example(record, write)));
     figures
         .into_iter()
-        .fold(finding, |finding, (name, count)| finding.with_figure(name, count as f64))
+        .fold(measured, |measured, (name, count)| measured.with_figure(name, count as f64))
 }

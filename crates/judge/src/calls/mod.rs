@@ -27,17 +27,19 @@ use crate::delivery::DeliveryGuarantee;
 use crate::load::Load;
 use crate::requirement::{Drill, Requirement, Subject};
 use crate::window::Window;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 pub(crate) use faults::cases;
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
 use firedrill_record::history::run::Run;
 use firedrill_record::quantity::Span;
 
-/// The longest pause before a repetition that a drill waits for, unless `within` is longer.
+/// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
+/// backoff there.
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
-/// The calls for several recipients of a write begin within this time.
+/// The calls for several recipients of a write begin within this time. A loop over recipients does not pause, but a
+/// retry does.
 const TOGETHER: Duration = Duration::from_secs(1);
 
 /// The parameters of `calls`.
@@ -189,10 +191,18 @@ impl<'a> Facts<'a> {
 }
 
 /// The result of a count of violations. A doubt replaces the summary of a pass.
-fn conclude(violations: usize, violation: Code, summary: String, doubt: Option<Doubt>) -> Finding {
+fn conclude(
+    violations: usize,
+    violation: Code,
+    summary: String,
+    doubt: Option<Doubt>,
+) -> Measurement {
     let (code, reason) = doubt.unzip();
     let summary = reason.filter(|_| violations == 0).unwrap_or(summary);
-    Claim::violations(violations).without_witnesses(code).finding(violation, summary)
+    Measurement::new(
+        Claim::violations(violations).without_witnesses(code).judge(violation),
+        summary,
+    )
 }
 
 impl Requirement for CallsCheck {
@@ -212,15 +222,15 @@ impl Requirement for CallsCheck {
         self.guarantee.is_none() && !self.retry_after
     }
 
-    fn measure(&self, drill: Drill) -> Finding {
+    fn measure(&self, drill: Drill) -> Measurement {
         let Some(facts) = Facts::new(self, drill.run) else {
-            return Finding::new(Code::CallsMissed, text::not_recorded(&self.to));
+            return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
         };
         if facts.calls.is_empty() {
             let (code, summary) = facts.blind.unwrap_or_else(|| {
                 (Code::NoCalls, text::no_calls(self, drill.run.calls.to(&self.to).len()))
             });
-            return Finding::new(code, summary);
+            return Measurement::new(code, summary);
         }
         // Health checks and other calls without a value dilute the storm of those that have one.
         let of_writes = Facts::new(self, drill.run).map(|mut own| {
@@ -229,11 +239,11 @@ impl Requirement for CallsCheck {
         });
         let amplification = |limit| {
             let mut own = of_writes.iter().map(|own| amplification::judge(own, limit));
-            let storm = own.find(|finding| finding.code == Code::TooManyCalls);
-            let is_part = |_: &Finding| facts.calls.iter().any(|call| call.values.is_empty());
+            let storm = own.find(|measured| measured.evaluation == Code::TooManyCalls);
+            let is_part = |_: &Measurement| facts.calls.iter().any(|call| call.values.is_empty());
             let storm = storm
                 .filter(is_part)
-                .map(|storm| Finding { summary: text::of_writes(&storm.summary), ..storm });
+                .map(|storm| Measurement { summary: text::of_writes(&storm.summary), ..storm });
             storm.unwrap_or_else(|| amplification::judge(&facts, limit))
         };
         let parts = [
@@ -244,13 +254,14 @@ impl Requirement for CallsCheck {
             self.retry_after.then(|| waits::judge(&facts)),
         ];
         let parts = Vec::from_iter(parts.into_iter().flatten());
-        let (code, deciding) = combine(&parts, |part| part.code);
-        let worst = parts.iter().filter(|part| part.verdict == code.verdict());
-        let mut finding = deciding.cloned().unwrap_or_else(|| Finding::new(code, String::new()));
+        let (evaluation, deciding) = combine(&parts, |part| part.evaluation);
+        let worst = parts.iter().filter(|part| part.evaluation.rank() == evaluation.rank());
+        let mut measured =
+            deciding.cloned().unwrap_or_else(|| Measurement::new(evaluation, String::new()));
         let resets = drill.run.calls.resets(&self.to, Time::ZERO, facts.load.started_at);
-        finding.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
-        finding.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
-        finding.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
-        finding.with_figure("calls", facts.calls.len() as f64)
+        measured.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
+        measured.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
+        measured.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
+        measured.with_figure("calls", facts.calls.len() as f64)
     }
 }

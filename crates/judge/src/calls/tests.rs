@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::fixtures::{add, done, kill, ms, record, whole};
-use crate::{Budget, RunCheck};
+use crate::{Budget, Finding, RunCheck};
 use firedrill_record::history::Call;
 use firedrill_record::history::calls::{Acceptance, Answer, CallFact};
 
@@ -115,13 +115,14 @@ fn each_caller_has_its_verdict() {
 }
 
 #[test]
-fn stall_prevents_a_pass_unless_it_is_tolerated() {
+fn stall_before_a_fault_prevents_a_pass_unless_it_is_tolerated() {
     let (mut run, once) = (run(&[(0.0, 200)], |_, _| ()), r#""guarantee": "exactly-once""#);
     assert_eq!(judge(once, &run).code, Code::Ok);
-    for late in
-        run.record.operations.iter_mut().filter(|o| (ms(7e3)..ms(7.6e3)).contains(&o.invoked))
+    let resumed = run.record.faults[0].injected.as_ref().unwrap().issued;
+    let stopped = resumed - Duration::from_millis(600);
+    for late in run.record.operations.iter_mut().filter(|o| (stopped..resumed).contains(&o.invoked))
     {
-        (late.invoked, late.returned) = (ms(7.6e3), Some(ms(7.601e3)));
+        (late.invoked, late.returned) = (resumed, Some(resumed + Duration::from_millis(1)));
     }
     for (tolerated, code) in [(0, Code::RunnerBusy), (500, Code::RunnerBusy), (600, Code::Ok)] {
         run.tolerated_stall = Duration::from_millis(tolerated);

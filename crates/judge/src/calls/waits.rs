@@ -10,11 +10,11 @@ use super::baseline::Baseline;
 use super::measures::Retry;
 use super::{Facts, conclude, text};
 use crate::describe;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::Time;
 use firedrill_record::history::calls::{DependencyCall, Value};
 
-/// By how much a caller's timer may be early.
+/// By how much a caller's timer may be early. Timers round, and may count from the start of their event loop.
 const TOLERANCE: Duration = Duration::from_millis(20);
 /// How many contents may recur without a retry, as those of health checks do.
 const RECURRING_MAX: usize = 2;
@@ -58,7 +58,7 @@ fn end_of_wait(told: &DependencyCall) -> Time {
     told.ended + told.retry_after.unwrap_or_default().saturating_sub(TOLERANCE)
 }
 
-pub(super) fn judge(facts: &Facts) -> Finding {
+pub(super) fn judge(facts: &Facts) -> Measurement {
     let told = facts.calls.iter().copied().filter(|call| call.retry_after.is_some());
     let told = Vec::from_iter(told.filter(|call| call.at >= facts.load.started_at));
     let uses_values = !facts.can_have_several_calls();
@@ -67,12 +67,15 @@ pub(super) fn judge(facts: &Facts) -> Finding {
     if let Some(first) = early.first() {
         let fault = describe::overlapping(facts.load.record, first.0.at, first.0.ended);
         let summary = text::too_early(early.len(), told.len(), first);
-        return Finding::new(Code::RetriedTooEarly, summary)
+        return Measurement::new(Code::RetriedTooEarly, summary)
             .during(fault)
             .with_figure("early_retries", early.len() as f64);
     }
     let Some(first) = told.iter().find(|call| end_of_wait(call) <= facts.ended) else {
-        return Finding::new(Code::NoCalls, text::nobody_told(&facts.check.to, !told.is_empty()));
+        return Measurement::new(
+            Code::NoCalls,
+            text::nobody_told(&facts.check.to, !told.is_empty()),
+        );
     };
     let mut doubt = facts.doubt(first.at, facts.ended);
     if retries.is_empty() && told.iter().any(|call| !uses_values || call.values.is_empty()) {
@@ -80,7 +83,7 @@ pub(super) fn judge(facts: &Facts) -> Finding {
         let (baseline, calls) = (Baseline::of(facts), facts.between(from, to).len());
         let expected = baseline.as_ref().map(|baseline| baseline.expected(from, to));
         if let Some(expected) = expected.filter(|expected| calls as f64 > expected.high + 1.0) {
-            return Finding::new(
+            return Measurement::new(
                 Code::RetriedTooEarly,
                 text::too_many_in_wait(first, calls, expected.middle),
             );

@@ -1,7 +1,7 @@
 //! Reads a check by its name, and gives the schema of all checks.
 //!
-//! [`Spec`] is released and exhaustive, so its parameters can get no new field. The schema has `group`, `of` and
-//! `timeouts`, but the scenario's parser takes them out of a check before it is read.
+//! [`Spec`] is released and exhaustive, so its parameters can get no new field. The schema has further fields, but the
+//! scenario's parser takes them out of a check before it is read.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -15,6 +15,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Listed, MessageCheck, ProtectionCheck, RunCheck, Scope, ScopedCheck, Spec};
 use crate::spec;
+use firedrill_record::quantity::Span;
 
 const GROUP: &str = "The group to check. Default: the nodes of the workload.";
 const OF: &str =
@@ -22,6 +23,12 @@ const OF: &str =
 
 const TIMEOUTS: &str =
     "Whether operations that timed out or found no worker count with the time that they waited.";
+
+const WAIT: &str = "How long after the last heal missing writes are awaited, because a queue may \
+                    still hold them. Default: 90s with the clients `http` and `exec`, else 0s.";
+
+const UNTIL: &str = "Fail if the alert is resolved before the heal, unless the platform has \
+                     brought the nodes back.";
 
 /// The checks that can be limited, each with the field and its description.
 pub const SCOPED: [(&str, &str, &str); 5] = [
@@ -145,11 +152,23 @@ impl JsonSchema for RunCheck {
                 }
             }
         }
-        let latency = generator.subschema_for::<spec::Latency>();
-        let name = latency.get("$ref").and_then(|path| path.as_str()?.rsplit('/').next());
-        if let Some(latency) = name.and_then(|name| generator.definitions_mut().get_mut(name)) {
-            latency["properties"]["timeouts"] =
-                json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
+        let timeouts =
+            json!({"enum": ["count", "ignore"], "default": "count", "description": TIMEOUTS});
+        let mut wait = generator.subschema_for::<Span>().to_value();
+        wait["description"] = WAIT.into();
+        for (check, field, property) in [
+            (generator.subschema_for::<spec::Latency>(), "timeouts", timeouts),
+            (generator.subschema_for::<spec::LostWrites>(), "wait", wait),
+            (
+                generator.subschema_for::<spec::Alert>(),
+                "until",
+                json!({"enum": ["heal"], "description": UNTIL}),
+            ),
+        ] {
+            let name = check.get("$ref").and_then(|path| path.as_str()?.rsplit('/').next());
+            if let Some(fields) = name.and_then(|name| generator.definitions_mut().get_mut(name)) {
+                fields["properties"][field] = property;
+            }
         }
         for mut others in [
             MessageCheck::json_schema(generator),

@@ -13,7 +13,8 @@ use super::arrivals::{Kind, Problem};
 use crate::window::first_injection;
 use firedrill_record::history::deliveries::Cursor;
 
-/// Two messages around an injection may share a cursor that is a time.
+/// Two messages around an injection may share a cursor that is a time. Clocks of servers have steps, and differ a
+/// little.
 const SAME_TIME: Duration = Duration::from_millis(100);
 
 /// Reports the messages that have the cursor of one that arrived before a fault.

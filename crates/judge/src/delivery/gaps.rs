@@ -10,7 +10,8 @@ use foldhash::HashMap;
 use super::publications::Publication;
 use firedrill_record::history::Time;
 
-/// How far the messages of different publishers may overtake each other just before a gap.
+/// How far the messages of different publishers may overtake each other just before a gap. They take different paths,
+/// each with its own queue.
 const OVERTAKING: Duration = Duration::from_secs(1);
 
 const NEVER: Time = Time(u64::MAX);

@@ -16,7 +16,8 @@ use crate::window::Window;
 use firedrill_record::history::deliveries::Subscriber;
 use firedrill_record::history::{FaultSpan, Time};
 
-/// A subscriber that receives again this soon after the next message was sent has not been interrupted.
+/// A subscriber that receives again this soon after the next message was sent has not been interrupted. That leaves
+/// room for the lag of a delivery on a busy machine.
 pub const UNINTERRUPTED: Duration = Duration::from_millis(500);
 
 const NEVER: Time = Time(u64::MAX);
@@ -54,14 +55,14 @@ impl Recovery<'_> {
     }
 }
 
-pub struct Measurement<'a> {
+pub struct Observer<'a> {
     pub facts: &'a Facts<'a>,
     pub spec: &'a ReconnectCheck,
     /// The end of the load, after which no message is sent.
     pub load_end: Time,
 }
 
-impl<'a> Measurement<'a> {
+impl<'a> Observer<'a> {
     /// Measures from `from` to the first new message. `lost`: when the subscriber was disconnected.
     fn interruption(
         &self,

@@ -44,9 +44,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::heals::Heals;
+use super::intervals::Intervals;
 use super::requirement::{Drill, Requirement, Subject};
 use super::spec::Since;
-use super::{Code, Finding};
+use super::{Code, Finding, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::Run;
@@ -160,33 +161,33 @@ impl MessageCheck {
 
     /// Judges a run. Never panics.
     pub fn check(&self, run: &Run) -> Finding {
+        self.measure(Drill::of(run)).into_finding()
+    }
+}
+
+impl Requirement for MessageCheck {
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
         let record = &run.record;
         if record.header.workload.model != MODEL {
             let model = &record.header.workload.model;
-            return Finding::new(Code::ModelUnsupported, text::other_model(self.name(), model));
+            return Measurement::new(Code::ModelUnsupported, text::other_model(self.name(), model));
         }
         let Some(subscriptions) = run.subscriptions.as_ref().filter(|s| !s.subscribers.is_empty())
         else {
-            return Finding::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
+            return Measurement::new(Code::NoDeliveries, text::NO_SUBSCRIBERS);
         };
         let facts = Facts::new(run, record, subscriptions);
-        let finding = match self {
+        let measured = match self {
             MessageCheck::Delivery(spec) => verdict::judge(&facts, spec),
             MessageCheck::Reconnect(spec) => {
                 newcomers::fail_if_silent(&facts, spec, reconnect::judge(&facts, spec))
             }
         };
-        reconnect::with_interruption(&facts, finding, Span(self.within()))
+        reconnect::with_interruption(&facts, measured, Span(self.within()))
     }
-}
 
-impl Requirement for MessageCheck {
     fn name(&self) -> &'static str {
         self.name()
-    }
-
-    fn measure(&self, drill: Drill) -> Finding {
-        self.check(drill.run)
     }
 
     fn subject(&self) -> Subject {
@@ -206,12 +207,9 @@ struct Facts<'a> {
     heals: Heals,
     subscriptions: &'a Subscriptions,
     publications: Publications<'a>,
-    /// The disjoint intervals in which the runner or the client program was slow, in order.
-    stalls: Vec<(Time, Time)>,
+    /// The times in which the runner or the client program was slow.
+    stalls: Intervals,
 }
-
-/// A client program counts as stalled if it may have added this delay.
-const CLIENT_STALL: Duration = Duration::from_millis(400);
 
 /// The restored and added nodes at which no new subscriber has received a message.
 pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
@@ -231,17 +229,10 @@ impl<'a> Facts<'a> {
             .filter(|step| step.node().is_some() || step.fact == DeployFact::Settled);
         let replacements = steps.map(|step| [step.from, step.to]).collect();
         let delays = record.delays(DelaySource::Client);
-        let delays = delays.filter(|delay| delay.length >= CLIENT_STALL);
-        let mut all: Vec<_> = delays.map(|delay| (delay.from, delay.to)).collect();
-        all.extend(&subscriptions.stalls);
-        all.sort_unstable();
-        let mut stalls: Vec<(Time, Time)> = vec![];
-        for (from, to) in all {
-            match stalls.last_mut() {
-                Some(last) if from <= last.1 => last.1 = last.1.max(to),
-                _ => stalls.push((from, to)),
-            }
-        }
+        let delays =
+            delays.filter(|delay| delay.length > MISSED_START).map(|delay| delay.from..delay.to);
+        let stalls =
+            delays.chain(subscriptions.stalls.iter().map(|(from, to)| *from..*to)).collect();
         Facts {
             replacements,
             heals: Heals::of(run),
@@ -270,8 +261,6 @@ impl<'a> Facts<'a> {
 
     /// How long the runner or the client program was slow between two times.
     fn stalled(&self, from: Time, to: Time) -> Duration {
-        let first = self.stalls.partition_point(|(_, end)| *end <= from);
-        let overlapping = self.stalls[first..].iter().take_while(|(start, _)| *start < to);
-        overlapping.map(|(start, end)| to.min(*end).since(from.max(*start))).sum()
+        self.stalls.within(from, to).total()
     }
 }

@@ -9,7 +9,7 @@ use super::arrivals::{Arrivals, Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::interruptions::UNINTERRUPTED;
 use super::{DeliveryCheck, Facts, ReconnectCheck, text};
-use crate::{Code, Finding, Verdict};
+use crate::{Code, Measurement};
 use firedrill_record::history::Time;
 use firedrill_record::history::deliveries::{NEWCOMER_GRACE, Role, Subscriber};
 
@@ -80,8 +80,8 @@ pub fn locked_out(facts: &Facts, spec: &DeliveryCheck) -> Vec<Problem> {
     all.filter_map(problem).collect()
 }
 
-/// Fails a finding of `reconnect` if a newcomer or a late joiner stayed without messages.
-pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, finding: Finding) -> Finding {
+/// Fails a measurement of `reconnect` if a newcomer or a late joiner stayed without messages.
+pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, measured: Measurement) -> Measurement {
     let spec = &DeliveryCheck { within: spec.within, ..DeliveryCheck::default() };
     let mut newcomers = facts
         .subscribers()
@@ -93,13 +93,15 @@ pub fn fail_if_silent(facts: &Facts, spec: &ReconnectCheck, finding: Finding) ->
         problem.filter(|problem| problem.kind == Kind::Silent)
     });
     let silent = silent.or_else(|| locked_out(facts, spec).pop());
-    let Some(silent) = silent.filter(|_| finding.verdict != Verdict::Fail) else { return finding };
+    let Some(silent) = silent.filter(|_| !measured.evaluation.is_violation()) else {
+        return measured;
+    };
     let summary = text::problem(facts, spec, &silent);
     let mut failed = match silent.is_local || facts.is_overloaded() {
-        true => Finding::new(Code::RunnerBusy, summary + text::MAY_BE_LOCAL),
-        false => Finding::new(Code::NotReconnected, summary),
+        true => Measurement::new(Code::RunnerBusy, summary + text::MAY_BE_LOCAL),
+        false => Measurement::new(Code::NotReconnected, summary),
     };
-    (failed.figures, failed.evidence) = (finding.figures, finding.evidence);
+    (failed.figures, failed.evidence) = (measured.figures, measured.evidence);
     failed.during(text::fault_of(facts, &silent))
 }
 

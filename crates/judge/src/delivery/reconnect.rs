@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::connections::Connections;
-use super::interruptions::{Measurement, Recovery, UNINTERRUPTED};
+use super::interruptions::{Observer, Recovery, UNINTERRUPTED};
 use super::{Facts, ReconnectCheck, text};
 use crate::claim::combine;
 use crate::return_time::ReturnTime;
 use crate::spec::Since;
 use crate::window::{Window, first_injection};
-use crate::{Code, Finding, describe};
+use crate::{Code, Measurement, describe};
 use firedrill_record::history::Time;
 use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent};
 use firedrill_record::quantity::Span;
@@ -28,20 +28,20 @@ fn peak(facts: &Facts, from: Time) -> (usize, Time) {
 }
 
 /// Judges a run.
-pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
+pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let record = facts.record;
     let last_sent = record.operations.last().map(|operation| operation.invoked);
     let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
-    let measurement = Measurement { facts, spec, load_end };
+    let observer = Observer { facts, spec, load_end };
     let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
     let (mut times, mut unmeasured) = (vec![], None);
     for window in Window::all(record) {
-        match measurement.time_until_back(window, &all) {
+        match observer.time_until_back(window, &all) {
             Ok(time) => times.push(time),
             Err(no) => {
                 let summary = format!("{}: {no}", describe::fault(window.fault));
                 unmeasured
-                    .get_or_insert(Finding::new(no.code(), summary).during(Some(window.fault)));
+                    .get_or_insert(Measurement::new(no.code(), summary).during(Some(window.fault)));
             }
         }
     }
@@ -51,7 +51,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
     let first_fault = first_injection(record);
     let worst = interruptions().max_by_key(|(_, i)| (i.to.is_none(), i.length));
     let Some((first_fault, (recovery, longest))) = first_fault.zip(worst) else {
-        return unmeasured.unwrap_or_else(|| Finding::new(Code::NoFault, text::NO_FAULT));
+        return unmeasured.unwrap_or_else(|| Measurement::new(Code::NoFault, text::NO_FAULT));
     };
     let (within, (attempts, peak_at)) = (spec.within.0, peak(facts, first_fault));
     let too_slow = interruptions().filter(|(_, i)| i.least > within);
@@ -60,14 +60,13 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
     let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
     let has_interrupted = {
         let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
-        let measurement = Measurement { facts, spec, load_end };
-        let effects =
-            Window::all(record).flat_map(|window| measurement.time_until_back(window, &all));
+        let observer = Observer { facts, spec, load_end };
+        let effects = Window::all(record).flat_map(|window| observer.time_until_back(window, &all));
         effects
             .map(|time| time.detail)
             .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
     };
-    let (code, deciding) = combine(&times, |time: &ReturnTime<Recovery>| {
+    let (evaluation, deciding) = combine(&times, |time: &ReturnTime<Recovery>| {
         let helped = time.detail.helped_by.filter(|_| has_interrupted);
         time.claim
             .unbounded(helped.map(|_| Code::EndedByHeal))
@@ -75,64 +74,66 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Finding {
             .judge(Code::ReconnectTooSlow)
     });
     let helped = deciding.and_then(|time| Some((time.detail.fault, time.detail.helped_by?)));
-    let finding = match (code, too_slow, helped, unmeasured) {
+    let code = evaluation.code();
+    let measured = match (code, too_slow, helped, unmeasured) {
         _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
-            Finding::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
+            Measurement::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
         }
         (Code::ReconnectTooSlow, Some((recovery, slow)), ..) => {
             let code = slow.to.map_or(Code::NotReconnected, |_| code);
-            Finding::new(code, summary(recovery, slow)).during(Some(recovery.fault))
+            Measurement::new(code, summary(recovery, slow)).during(Some(recovery.fault))
         }
         _ if spec.max_rate.is_some_and(|max| attempts as f64 > max.per_second().ceil()) => {
-            Finding::new(Code::ReconnectStorm, text::storm(spec, attempts))
+            Measurement::new(Code::ReconnectStorm, text::storm(spec, attempts))
                 .during(text::latest_fault(record, peak_at))
         }
         (_, Some((recovery, slow)), ..) => {
-            Finding::new(Code::RunnerBusy, summary(recovery, slow) + text::MAY_BE_LOCAL)
+            Measurement::new(Code::RunnerBusy, summary(recovery, slow) + text::MAY_BE_LOCAL)
         }
         _ if facts.subscriptions.drained.is_none() => {
-            Finding::new(Code::NotDrained, text::NOT_DRAINED)
+            Measurement::new(Code::NotDrained, text::NOT_DRAINED)
         }
         (.., Some(unmeasured)) => unmeasured,
-        (Code::TooShort, ..) => Finding::new(code, text::unfinished(recovery, longest)),
+        (Code::TooShort, ..) => Measurement::new(code, text::unfinished(recovery, longest)),
         (Code::TooUncertain, ..) => {
-            Finding::new(code, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
+            Measurement::new(code, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
         }
-        (Code::NotInterrupted, ..) => Finding::new(code, text::NOT_INTERRUPTED),
+        (Code::NotInterrupted, ..) => Measurement::new(code, text::NOT_INTERRUPTED),
         (Code::EndedByHeal, _, Some((fault, healed)), _) => {
             let reason = describe::ended_by_heal(healed, spec.within);
-            Finding::new(code, summary(recovery, longest) + &reason).during(Some(fault))
+            Measurement::new(code, summary(recovery, longest) + &reason).during(Some(fault))
         }
         _ => {
             let remarks =
                 text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
             let delay = text::own_delay(facts, &all, longest);
-            Finding::new(code, summary(recovery, longest) + delay + &remarks)
+            Measurement::new(evaluation, summary(recovery, longest) + delay + &remarks)
         }
     };
-    let finding = finding
+    let measured = measured
         .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(&all, recovery)))
         .with_evidence(text::unpublished(facts, longest))
         .with_evidence((attempts > 0).then(|| text::peak(attempts, peak_at)))
         .with_figure("peak_connections_per_s", attempts as f64);
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
     match longest.to {
-        None => finding.with_figure("not_reconnected_ms", milliseconds(longest.length)),
-        Some(_) => finding
+        None => measured.with_figure("not_reconnected_ms", milliseconds(longest.length)),
+        Some(_) => measured
             .with_figure("reconnect_ms", milliseconds(longest.length))
             .with_figure("reconnect_resolution_ms", milliseconds(longest.length - longest.least)),
     }
 }
 
 /// Adds the longest time for which a subscriber received nothing new, counted from the injection.
-pub fn with_interruption(facts: &Facts, mut finding: Finding, within: Span) -> Finding {
-    let measured = judge(facts, &ReconnectCheck { within, from: Since::Injection, max_rate: None });
+pub fn with_interruption(facts: &Facts, mut measured: Measurement, within: Span) -> Measurement {
+    let of_injection =
+        judge(facts, &ReconnectCheck { within, from: Since::Injection, max_rate: None });
     for (name, own) in [
         ("reconnect_ms", "interruption_ms"),
         ("reconnect_resolution_ms", "interruption_resolution_ms"),
         ("not_reconnected_ms", "not_reconnected_ms"),
     ] {
-        finding.figures.extend(measured.figures.get(name).map(|ms| (own.into(), *ms)));
+        measured.figures.extend(of_injection.figures.get(name).map(|ms| (own.into(), *ms)));
     }
-    finding
+    measured
 }

@@ -327,5 +327,6 @@ fn stall_of_the_publishers_prevents_a_pass() {
     {
         operation.intended = operation.invoked - Duration::from_millis(700);
     }
+    run.record.faults = vec![crate::fixtures::kill(0, ms(5500.0), ms(7500.0))];
     assert_eq!([400, 2000].map(|millis| code(&run, millis)), [Code::RunnerBusy; 2]);
 }

@@ -7,10 +7,10 @@ use super::totals::{PHASES, Tally, Totals, count};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, resuming, stored, text};
 use crate::claim::Claim;
 use crate::timeline::phase_name;
-use crate::{Code, Finding, describe};
+use crate::{Code, Measurement, describe};
 
 /// Judges a run.
-pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
+pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
     let mut totals = count(facts, spec);
     newcomers::locked_out(facts, spec).into_iter().for_each(|problem| totals.add(problem));
     let violations = || totals.problems.iter().filter(|(kind, _)| kind.violates(spec));
@@ -25,35 +25,35 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Finding {
     let summary = || text::summary(facts, spec, &totals);
     let unsure = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
     let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
-    let finding = if let Some((kind, tally)) = violations().find(is_certain) {
-        about(facts, Finding::new(code(*kind), summary()), tally.examples.first())
+    let measured = if let Some((kind, tally)) = violations().find(is_certain) {
+        about(facts, Measurement::new(code(*kind), summary()), tally.examples.first())
     } else if let Some((key, _)) = totals.cycles.first() {
-        Finding::new(Code::OrdersDiffer, summary()).about(text::channel(*key))
+        Measurement::new(Code::OrdersDiffer, summary()).about(text::channel(*key))
     } else if let Some((_, at, _)) =
         totals.gaps.first().filter(|_| has_too_many_gaps && !is_overloaded)
     {
-        Finding::new(Code::TooManyGaps, summary()).during(text::latest_fault(facts.record, *at))
+        Measurement::new(Code::TooManyGaps, summary()).during(text::latest_fault(facts.record, *at))
     } else if violations().next().is_some() || has_too_many_gaps {
-        Finding::new(Code::RunnerBusy, summary() + text::MAY_BE_LOCAL)
+        Measurement::new(Code::RunnerBusy, summary() + text::MAY_BE_LOCAL)
     } else if let Some(problem) = unsure(Kind::NeverReceived) {
-        Finding::new(Code::NoDeliveries, text::problem(facts, spec, problem))
+        Measurement::new(Code::NoDeliveries, text::problem(facts, spec, problem))
     } else if facts.subscriptions.drained.is_none() {
-        Finding::new(Code::NotDrained, text::NOT_DRAINED)
+        Measurement::new(Code::NotDrained, text::NOT_DRAINED)
     } else if let Some(problem) = unsure(Kind::Pending).filter(|_| !may_lose) {
-        Finding::new(Code::NotDrained, text::problem(facts, spec, problem))
+        Measurement::new(Code::NotDrained, text::problem(facts, spec, problem))
     } else if let Some(problem) = unsure(Kind::Untested) {
-        Finding::new(Code::TooShort, text::problem(facts, spec, problem))
+        Measurement::new(Code::TooShort, text::problem(facts, spec, problem))
     } else if let Some(listing) = stored::incomplete(facts).filter(|_| !may_lose) {
-        Finding::new(Code::HistoryUnread, text::incomplete_history(listing))
+        Measurement::new(Code::HistoryUnread, text::incomplete_history(listing))
     } else if !may_lose && resuming::is_untested(facts) {
-        Finding::new(Code::ResumeUntested, text::NO_REPLAY)
+        Measurement::new(Code::ResumeUntested, text::NO_REPLAY)
     } else {
         let summary = summary() + &text::highest_lags(&totals) + text::undisturbed(facts);
         let summary = summary + &text::untested_nodes(newcomers::untested(facts));
-        Claim::violations(violations().count()).finding(Code::LostMessage, summary)
+        Measurement::new(Claim::violations(violations().count()).judge(Code::LostMessage), summary)
     };
     with_figures(
-        finding.with_evidence(text::evidence(facts, spec, &totals)),
+        measured.with_evidence(text::evidence(facts, spec, &totals)),
         facts,
         &totals,
         may_lose,
@@ -82,17 +82,22 @@ fn code(kind: Kind) -> Code {
 }
 
 /// Adds the channel, the operation and the fault of a problem.
-fn about(facts: &Facts, finding: Finding, problem: Option<&Problem>) -> Finding {
-    let Some(problem) = problem else { return finding };
+fn about(facts: &Facts, measured: Measurement, problem: Option<&Problem>) -> Measurement {
+    let Some(problem) = problem else { return measured };
     let key = facts.subscriber(problem.subscriber).key;
-    let mut finding = finding.about(text::channel(key)).during(text::fault_of(facts, problem));
+    let mut measured = measured.about(text::channel(key)).during(text::fault_of(facts, problem));
     let publication =
         problem.message.and_then(|(key, message)| facts.publications.get(key, message));
-    finding.add_operations(publication.map(|publication| publication.operation));
-    finding
+    measured.operations.extend(publication.map(|publication| publication.operation.id));
+    measured
 }
 
-fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals, may_lose: bool) -> Finding {
+fn with_figures(
+    mut measured: Measurement,
+    facts: &Facts,
+    totals: &Totals,
+    may_lose: bool,
+) -> Measurement {
     let tally = |kind| totals.problems.get(&kind);
     let count = |kind| tally(kind).map_or(0, |tally| tally.count);
     let messages = |kind| tally(kind).map_or(0, |tally| tally.messages.len());
@@ -124,16 +129,16 @@ fn with_figures(mut finding: Finding, facts: &Facts, totals: &Totals, may_lose: 
         ("announced_gaps", totals.gaps.len()),
         ("missing_in_gaps", count(Kind::InGap)),
     ] {
-        finding = finding.with_figure(name, value as f64);
+        measured = measured.with_figure(name, value as f64);
     }
     for (phase, lags) in PHASES.iter().zip(&totals.lags).filter(|(_, lags)| !lags.is_empty()) {
         let percentiles = [("p50", 0.5), ("p99", 0.99), ("max", 1.0)]
             .map(|(name, share)| (name, lags.value_at_quantile(share) as f64 / 1e3));
         for (name, lag) in percentiles {
-            finding = finding.with_figure(format!("lag_{}_{name}_ms", phase_name(*phase)), lag);
+            measured = measured.with_figure(format!("lag_{}_{name}_ms", phase_name(*phase)), lag);
         }
         let lags = percentiles.map(|(name, lag)| format!("{name} {}", describe::millis(lag)));
-        finding = finding.with_evidence([text::lag(*phase, &lags)]);
+        measured = measured.with_evidence([text::lag(*phase, &lags)]);
     }
-    finding
+    measured
 }

@@ -7,7 +7,6 @@ pub(crate) mod tests;
 pub(crate) mod text;
 mod usage;
 
-use crate::claim::Claim;
 use crate::window::Window;
 use crate::{Case, CaseKind, Code, Finding};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
@@ -171,9 +170,10 @@ impl<'a> Deploy<'a> {
             self.failure(counts_deaths)
         else {
             let unused = usage::unused(self).filter(|_| has_checks);
-            let claim = Claim::violations(0)
-                .without_witnesses(unused.as_ref().map(|_| Code::VersionUnused));
-            return claim.finding(Code::DeployFailed, unused.unwrap_or_else(|| text::done(self)));
+            return unused.map_or_else(
+                || Finding::pass(text::done(self)),
+                |why| Finding::new(Code::VersionUnused, why),
+            );
         };
         let other =
             self.other_faults().find(|other| other.injected.issued < to && from < other.end());

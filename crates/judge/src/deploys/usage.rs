@@ -13,7 +13,8 @@ use firedrill_record::history::traffic::{Party, Route};
 use firedrill_record::history::{NodeEventKind, Operation, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
-/// The last part of a node's time in one version, in which it must still be in use.
+/// The last part of a node's time in one version, in which it must still be in use. Until then, a load balancer may
+/// still have to notice that it is broken.
 const LAST_PART: Duration = Duration::from_secs(5);
 
 /// How late the drill may notice that a node is ready.

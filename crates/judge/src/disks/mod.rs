@@ -5,14 +5,15 @@
 pub(crate) mod tests;
 pub(crate) mod text;
 
-use crate::claim::Claim;
+use std::collections::HashMap;
+
 use crate::doubts::decide;
 use crate::requirement::Drill;
 use crate::window::Window;
-use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict};
+use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict, legend};
 use firedrill_record::history::disks::DiskFact;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, NodeEventKind, Operation, Stage};
+use firedrill_record::history::{FaultSpan, NodeEventKind, Operation, Outcome, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 /// The end of the names of these cases.
@@ -30,6 +31,8 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
     let case = |fault: &FaultSpan| {
         let facts = facts(run, fault);
         let finding = judge(run, &facts)?;
+        let is_open = finding.verdict != Verdict::Fail;
+        let finding = unreadable(run, fault).filter(|_| is_open).unwrap_or(finding);
         let evidence = facts.iter().flat_map(|(node, fact)| text::evidence(node, fact));
         Some(Case {
             name: format!("fault {} {}{DISKS_CASE_SUFFIX}", fault.number(), fault.fault),
@@ -61,9 +64,10 @@ fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
             _ => {}
         }
     }
-    let passed = |summary| Claim::violations(0).finding(Code::NodeNotStarted, summary);
     if !damaged.is_empty() {
-        return Some(wrong_replica(run, &damaged).unwrap_or_else(|| passed(text::damaged(facts))));
+        return Some(
+            wrong_replica(run, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
+        );
     }
     let about = |node: &NodeId, finding: Finding| finding.about(node.to_string());
     Some(match (down, elsewhere, lost, syncs) {
@@ -75,16 +79,58 @@ fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
             about(node, Finding::new(Code::DataElsewhere, text::elsewhere(node, file)))
         }
         (.., Some(0)) => Finding::new(Code::NoSyncs, text::NO_SYNCS),
-        (.., Some(count)) => passed(text::syncs(count)).with_figure("syncs", count as f64),
+        (.., Some(count)) => Finding::pass(text::syncs(count)).with_figure("syncs", count as f64),
         _ if !has_written => Finding::new(Code::DataElsewhere, text::NOTHING_WRITTEN),
         _ if facts.iter().any(|(_, fact)| **fact == DiskFact::OtherSyncs) => {
             Finding::new(Code::SyncsNotHeld, text::OTHER_SYNCS)
         }
         (_, _, Some(lost), _) => {
             let bytes: u64 = lost.iter().map(|(_, (_, bytes))| bytes).sum();
-            passed(text::lost(&lost, bytes)).with_figure("lost_bytes", bytes as f64)
+            Finding::pass(text::lost(&lost, bytes)).with_figure("lost_bytes", bytes as f64)
         }
     })
+}
+
+/// Finds data that only errors answered at the end, while the same node or system answered other operations.
+fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
+    let (record, healed) = (&run.record, fault.healed.as_ref()?.effective);
+    record.end.as_ref().filter(|end| end.aborted.is_none())?;
+    let later = || record.operations.iter().filter(|operation| operation.invoked > healed);
+    let is_at_victim =
+        |read: &Operation| read.node.as_ref().is_some_and(|node| fault.nodes.contains(node));
+    let mut attempts = HashMap::<_, Vec<&Operation>>::new();
+    for read in later().filter(|read| {
+        read.stage == Stage::Final || read.stage == Stage::Replica && is_at_victim(read)
+    }) {
+        let replica = read.node.as_ref().filter(|_| read.stage == Stage::Replica);
+        attempts.entry((replica, legend::key(&read.call))).or_default().push(read);
+    }
+    let timeout = record.header.workload.timeout.0;
+    let is_error = |read: &&Operation| {
+        !read.outcome.is_ok()
+            && read.returned.is_some_and(|at| at.since(read.invoked) < timeout / 2)
+    };
+    let has_answered = |replica: Option<&NodeId>, since: Time| {
+        later().any(|o| {
+            o.outcome.is_ok()
+                && o.invoked >= since
+                && replica.is_none_or(|node| o.node.as_ref() == Some(node))
+        })
+    };
+    // With a single key, only the last writes of the load can show that the system runs.
+    let since = record.load.and_then(|load| load.ended)? - timeout;
+    let refused = attempts.iter().filter(|((replica, _), all)| {
+        all.len() > 1 && all.iter().all(is_error) && has_answered(*replica, since)
+    });
+    let (key, last) = refused
+        .filter_map(|((_, key), all)| Some(((*key)?, *all.last()?)))
+        .min_by_key(|(key, last)| (*key, last.id))?;
+    let (Outcome::Fail(error) | Outcome::Unknown(error)) = &last.outcome else { return None };
+    Some(
+        Finding::new(Code::DataUnreadable, text::unreadable(key, error))
+            .about(format!("k{key}"))
+            .with_operations(record, [last]),
+    )
 }
 
 /// Compares the replicas of damaged nodes with the system's answers, also if the scenario has no `convergence`. Another

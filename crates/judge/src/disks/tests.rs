@@ -31,6 +31,19 @@ fn damaged() -> DiskFact {
     DiskFact::Damaged { file: "1.blk".into(), length: 900, offset: 17, how: DamageKind::Flip }
 }
 
+fn with_unreadable_key(has_other_answer: bool) -> Finding {
+    let mut run = run(&[damaged()]);
+    for at in [11e3, 11.1e3] {
+        let error = Outcome::Fail("database disk image is malformed".into());
+        add(&mut run.record, 1, Call::Elements { key: 1 }, ms(at), ms(at + 1.0), error);
+        run.record.operations.last_mut().unwrap().stage = Stage::Final;
+    }
+    if has_other_answer {
+        read(&mut run, Stage::Final, &[1]);
+    }
+    cases(&run).remove(0).finding
+}
+
 /// The finding of each kind of facts.
 pub(crate) fn all() -> Vec<Finding> {
     let usage = |has_written, elsewhere: &[&str]| DiskFact::Usage {
@@ -55,7 +68,8 @@ pub(crate) fn all() -> Vec<Finding> {
         vec![damaged()],
         vec![damaged(), down()],
     ];
-    all.map(|facts| cases(&run(&facts)).remove(0).finding).into()
+    let all = all.map(|facts| cases(&run(&facts)).remove(0).finding);
+    all.into_iter().chain([with_unreadable_key(true)]).collect()
 }
 
 #[test]
@@ -72,6 +86,7 @@ fn each_kind_of_facts_has_its_verdict() {
     syncs-not-held: data kept reaching the disks while firedrill held back syncs, as with io_uring or AIO, so a sync that follows its answer would go unnoticed; cut the power during a `disk-stall`, which holds back these syncs, too
     ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 runs again
     ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 refuses to run
+    data-unreadable: the system runs, but at the end it answers each read of k1 with an error: database disk image is malformed
     ");
     assert_eq!(cases(&run(&[DiskFact::Usage { has_written: true, elsewhere: vec![] }])), []);
 }
@@ -96,4 +111,9 @@ fn damaged_node_is_unread_unless_it_leads_at_the_end() {
         run.record.nodes.push(NodeEvent { at: ms(7e3), node: node.into(), kind });
         assert_eq!((unread_nodes(&run, true).len(), unread_nodes(&run, false).len()), (unread, 1));
     }
+}
+
+#[test]
+fn errors_of_a_system_that_answers_nothing_are_no_unreadable_data() {
+    assert_eq!(with_unreadable_key(false).code, Code::Ok);
 }

@@ -3,6 +3,7 @@
 use super::Facts;
 use crate::describe::count;
 use crate::traffic::text::{bytes, names};
+use firedrill_record::history::Key;
 use firedrill_record::history::disks::{DamageKind, DiskFact};
 use firedrill_record::inventory::NodeId;
 
@@ -35,6 +36,10 @@ pub fn elsewhere(node: &NodeId, file: &str) -> String {
 
 pub fn down(node: &NodeId, log: &str) -> String {
     format!("{node} cannot run on its own files: {}", cause(log))
+}
+
+pub fn unreadable(key: Key, error: &str) -> String {
+    format!("the system runs, but at the end it answers each read of k{key} with an error: {error}")
 }
 
 /// The first line of a failure, without the announcement of the log.

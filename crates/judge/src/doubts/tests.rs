@@ -1,9 +1,9 @@
-//! Tests the verdicts on service after a stall. The drill has 100 operations a second, and a fault from 3 s to 5 s.
+//! Tests the verdicts after a stall. The drill has 100 operations a second, and a fault from 3 s to 5 s.
 
 use std::ops::Range;
 
 use super::*;
-use crate::fixtures::ms;
+use crate::fixtures::{kill, ms};
 use crate::judge_tests::passing_record;
 use crate::{Budget, RunCheck};
 use firedrill_record::history::calls::{CallFact, ProxyError};
@@ -31,11 +31,43 @@ fn code(run: &Run, check: &str) -> Code {
 }
 
 #[test]
-fn stall_below_the_limit_can_hide_slower_answers() {
-    let run = stalled(7000.0..7700.0, 0.0..0.0);
-    assert_eq!(code(&run, r#"{"latency": {"max": "1s"}}"#), Code::RunnerBusy);
-    assert_eq!(code(&run, r#"{"latency": {"p99": "1s", "when": "recovered"}}"#), Code::RunnerBusy);
-    assert_eq!(code(&run, r#"{"latency": {"p90": "1s"}}"#), Code::Ok);
+fn only_a_long_stall_between_successes_can_hide_slower_answers() {
+    let (short, long) = (stalled(7000.0..7700.0, 0.0..0.0), stalled(7000.0..8500.0, 0.0..0.0));
+    for check in [r#"{"latency": {"max": "2s"}}"#, r#"{"availability": {"at_least": "100%"}}"#] {
+        assert_eq!([code(&short, check), code(&long, check)], [Code::Ok, Code::RunnerBusy]);
+    }
+    assert_eq!(code(&long, r#"{"latency": {"p50": "1s"}}"#), Code::Ok);
+}
+
+#[test]
+fn many_short_stalls_leave_too_little_of_the_load() {
+    let mut run = stalled(6000.0..6700.0, 0.0..0.0);
+    let other = stalled(8000.0..8700.0, 0.0..0.0).record;
+    run.record.operations[800..870].clone_from_slice(&other.operations[800..870]);
+    run.record.samples.extend(other.samples);
+    assert_eq!(code(&run, r#"{"availability": {"at_least": "99%"}}"#), Code::RunnerBusy);
+}
+
+#[test]
+fn data_needs_witnesses_for_most_of_each_fault() {
+    let code = |stall, healed| {
+        let mut run = stalled(stall, 0.0..0.0);
+        run.record.faults = vec![kill(0, ms(3000.0), ms(healed))];
+        code(&run, r#""linearizable""#)
+    };
+    let (passes, is_open) = (Code::Ok, Code::RunnerBusy);
+    assert_eq!([code(500.0..2000.0, 5000.0), code(6000.0..9000.0, 5000.0)], [passes; 2]);
+    assert_eq!([code(3500.0..4300.0, 6000.0), code(3500.0..4300.0, 5000.0)], [passes, is_open]);
+    assert_eq!(code(3500.0..4800.0, 6000.0), is_open);
+    assert_eq!(code(2400.0..3000.0, 6000.0), is_open, "replicas may have caught up");
+}
+
+#[test]
+fn late_heal_hides_no_failure_of_another_time() {
+    let code =
+        |errors| code(&stalled(4400.0..5000.0, errors), r#"{"availability": {"at_least": "99%"}}"#);
+    assert_eq!(code(3000.0..3600.0), Code::AvailabilityTooLow);
+    assert_eq!(code(4500.0..5100.0), Code::RunnerBusy);
 }
 
 #[test]
@@ -49,8 +81,11 @@ fn errors_fail_unless_the_burst_after_a_stall_can_have_caused_them() {
 
 #[test]
 fn late_heal_prevents_a_verdict_unless_the_stall_is_tolerated() {
-    let (mut run, check) =
-        (stalled(4400.0..5000.0, 0.0..0.0), r#"{"recovery": {"within": "1s", "from": "heal"}}"#);
+    let (mut run, check) = (
+        stalled(4400.0..5000.0, 3000.0..5600.0),
+        r#"{"recovery": {"within": "1s", "from": "heal"}}"#,
+    );
+    run.record.faults[0].planned_for = Duration::from_millis(1400);
     assert_eq!(code(&run, check), Code::RunnerBusy);
     run.tolerated_stall = Duration::from_secs(1);
     assert_eq!(code(&run, check), Code::Ok);

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use firedrill_record::history::Time;
+use crate::intervals::Intervals;
+use crate::saturation::late_heal;
 use firedrill_record::history::calls::ProxyError;
+use firedrill_record::history::{Record, Time};
 
 const REPEAT: &str = "stop other programs on its machine, and repeat the drill";
 
@@ -18,6 +20,9 @@ pub const ABORTED: &str = "; but the drill was aborted, and its rest might have 
 
 pub const CLIENT_SLOW: &str = "; the client program was too slow or had to be restarted, or a \
                                generator's link was slow: see firedrill's log, or lower `rate`";
+
+pub const PROXIES_STALLED: &str = "; but firedrill stood still just before that, and with it the \
+                                   proxies of the local nodes: repeat the drill";
 
 pub const EITHER_FAULT: &str = "; but another fault overlapped this one, and the outage may be due \
                                 to either: inject them one after the other, or heal them together";
@@ -44,15 +49,28 @@ pub fn tolerated(length: Duration) -> String {
     )
 }
 
-pub fn late_heal((from, to): (Time, Time)) -> String {
-    format!("; but firedrill stood still from {from} to {to}, which delayed a heal: {REPEAT}")
+/// Names the stalls that a pass has survived.
+pub fn stalls(all: &Intervals) -> String {
+    match all.is_empty() {
+        true => String::new(),
+        false => format!("; firedrill stood still {}", times(all)),
+    }
 }
 
-pub fn burst((from, to): (Time, Time)) -> String {
-    format!(
-        "; but firedrill or a generator stood still from {from} to {to}, and then sent the overdue \
-         operations at once: {REPEAT}"
-    )
+fn times(all: &Intervals) -> String {
+    let (seconds, first) = (all.total().as_secs_f64(), all.iter().next().unwrap_or_default().start);
+    match all.iter().count() {
+        1 => format!("for {seconds:.1} s at {first}"),
+        count => format!("{count} times since {first}, for {seconds:.1} s in all"),
+    }
+}
+
+pub fn changed_drill(record: &Record, stalls: &Intervals) -> String {
+    let effect = match record.faults.iter().any(|fault| late_heal(fault, stalls).is_some()) {
+        true => "which delayed a heal",
+        false => "and then sent the overdue operations at once",
+    };
+    format!("; but firedrill or a generator stood still {}, {effect}: {REPEAT}", times(stalls))
 }
 
 pub fn proxy_failed(errors: &[(Time, ProxyError)]) -> String {

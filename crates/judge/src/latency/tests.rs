@@ -18,7 +18,10 @@ fn drill(time: f64, outcome: &Outcome) -> Record {
 }
 
 fn code(record: &Record, limits: &str, timeouts: Timeouts) -> Code {
-    Latency(serde_yaml::from_str(limits).unwrap(), timeouts).check(record).code
+    Latency(serde_yaml::from_str(limits).unwrap(), timeouts)
+        .measure(record, None)
+        .into_finding()
+        .code
 }
 
 #[test]
@@ -51,7 +54,7 @@ fn stall_of_the_runner_is_no_latency() {
     for operation in &mut record.operations[500..530] {
         (operation.invoked, operation.returned) = (ms(5300.0), Some(ms(5302.0)));
     }
-    assert_eq!(code(&record, "max: 50ms", Timeouts::Count), Code::RunnerBusy);
+    assert_eq!(code(&record, "max: 50ms", Timeouts::Count), Code::Ok);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! Invariant: an entry never replaces a verdict. If the record would look the same for a system that misses a
 //! requirement, the check is inconclusive instead.
 
+pub(crate) mod caches;
 mod messages;
 #[cfg(test)]
 mod tests;
@@ -45,7 +46,7 @@ pub enum NotTestedCode {
     IdleLink,
     /// No query met a DNS fault.
     NoDnsQueries,
-    /// Nothing used a node before its fault, or after its return.
+    /// Nothing used a node before its fault, or after the heal.
     UnusedNode,
     /// The traffic of some nodes could not be measured.
     UnmeasuredTraffic,
@@ -61,6 +62,8 @@ pub enum NotTestedCode {
     UnreadDamage,
     /// A deploy has replaced the nodes with the version that they already ran.
     SameVersion,
+    /// Reads went on while a whole group that writes need was down, so they may come from a cache.
+    CachedReads,
 }
 
 impl NotTestedCode {
@@ -82,6 +85,7 @@ impl NotTestedCode {
             NotTestedCode::PartOfTls => "part-of-tls",
             NotTestedCode::UnreadDamage => "unread-damage",
             NotTestedCode::SameVersion => "same-version",
+            NotTestedCode::CachedReads => "cached-reads",
         }
     }
 }
@@ -115,6 +119,13 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::PartOfTls, part_of_tls(run)),
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
+        (
+            NotTestedCode::CachedReads,
+            passed
+                .iter()
+                .find(|(check, _)| needs_durability(check))
+                .and_then(|_| caches::cached_reads(run)),
+        ),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
     ];
     let all =

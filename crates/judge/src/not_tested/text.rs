@@ -59,6 +59,15 @@ pub fn unknown_additions(count: usize) -> String {
     format!("small losses: {additions} of unknown outcome can make up for lost ones in a total")
 }
 
+pub fn cached_reads(group: &str, fault: &FaultSpan, others: &[&str]) -> String {
+    format!(
+        "the data in {group}: during {}, writes failed but reads went on, so a cache may have \
+         answered the final reads, too; to empty it, add a `restart` of {} after that fault",
+        describe::fault(fault),
+        others.join(" and ")
+    )
+}
+
 pub fn service_path(reason: &str) -> String {
     format!(
         "the path through the Service, with kube-proxy's delays, traffic policies, session \
@@ -104,7 +113,7 @@ pub fn unmeasured(question: &str, nodes: BTreeSet<&NodeId>) -> String {
 pub fn unused_nodes(before: BTreeSet<&str>, after: BTreeSet<&str>) -> String {
     let parts = [
         (before, "the loss of a node in use", "got little or none of the load before the fault"),
-        (after, "a node after its return", "got little or none of the load after the heal"),
+        (after, "a node after the fault", "got little or none of the load after the heal"),
     ];
     let parts = parts.into_iter().filter(|(nodes, ..)| !nodes.is_empty());
     let parts = parts.map(|(nodes, what, why)| format!("{what}: {} {why}", names(nodes)));

@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use super::{NotTestedCode, text};
 use crate::delivery::untested_nodes;
-use crate::traffic::{NetworkFault, Reach, busy_at_times, reach};
+use crate::traffic::{NetworkFault, Reach, busy_at_times, reach, steady};
 use crate::window::Window;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::traffic::Route;
-use firedrill_record::history::{FaultSpan, Stage, Time};
+use firedrill_record::history::traffic::{Period, Route};
+use firedrill_record::history::{FaultSpan, NodeEventKind, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
-/// A load balancer may need this long to use a node again.
+/// A load balancer may need this long to use a node again. That is the default interval of the health checks of
+/// HAProxy.
 const RETURN_TIME: Duration = Duration::from_secs(2);
-/// The traffic of this time before a fault shows whether its nodes were in use.
+/// The traffic of this time before a fault shows whether its nodes were in use. A shorter time does not tell a light
+/// load from health checks.
 const RECENT: Duration = Duration::from_secs(4);
 
 pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
@@ -36,7 +38,7 @@ pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
 
 fn unmeasured(run: &Run) -> Option<String> {
     if reach(run) == Reach::Unknown {
-        let steady = crate::traffic::steady(run);
+        let steady = steady(run);
         let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
         return Some(text::unmeasured("the load reached the nodes", nodes.collect()));
     }
@@ -99,7 +101,38 @@ fn unused_nodes(run: &Run) -> Option<String> {
             }
         }
     }
+    after.extend(dropped_out(run).into_iter().flatten().map(NodeId::as_str));
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
+}
+
+/// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
+fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
+    let healed = Window::all(&run.record).map(|window| window.end()).max()?;
+    let ended = run.record.load?.ended?;
+    let later =
+        Some(run.traffic.within(healed, ended)).filter(|later| later.length() > RETURN_TIME)?;
+    let servers = |period| {
+        BTreeSet::from_iter(
+            busy_at_times(run, period).into_iter().filter_map(|route| route.server.node()),
+        )
+    };
+    // A leader that has been replaced, and a node that an autoscaler has removed, are meant to get no load.
+    let is_exempt = |node: &NodeId| {
+        let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
+        events.any(|event| {
+            matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
+        }) || Window::all(&run.record)
+            .any(|window| stopped(run, window.fault).any(|other| other == node))
+    };
+    let gone = &servers(steady(run)) - &servers(later);
+    // Irregular background traffic, such as that of a leader election, can look busy at any time.
+    let rate = |period: Period, node| {
+        let flows =
+            period.flows().into_iter().filter(|(route, _)| route.server.node() == Some(node));
+        flows.map(|(_, volume)| volume.messages as f64).sum::<f64>() / period.length().as_secs_f64()
+    };
+    let gone = gone.into_iter().filter(|node| 2.0 * rate(later, *node) < rate(steady(run), *node));
+    Some(gone.filter(|node| later.measures(node) && !is_exempt(node)).collect())
 }
 
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {

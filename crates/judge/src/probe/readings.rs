@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use crate::intervals::Intervals;
 use crate::spec;
+use crate::window::first_injection;
 use firedrill_record::history::{Detail, Record, Sample, SampleValue, Time, Timing};
 
 /// A resolution that is fine enough for any fault and limit. It allows for the default interval on a busy machine.
@@ -28,7 +30,7 @@ pub struct Readings<'a> {
     samples: Vec<&'a Sample>,
     pub timing: Timing,
     /// The times in which the runner stood still although a sample was due, unless the next sample covers them.
-    pub stalls: Vec<(Time, Time)>,
+    pub stalls: Intervals,
     /// When the observation began to count.
     pub started_at: Time,
     /// When it ended.
@@ -37,7 +39,7 @@ pub struct Readings<'a> {
 
 impl<'a> Readings<'a> {
     pub fn from_record(spec: &'a spec::Probe, record: &'a Record) -> Readings<'a> {
-        let samples: Vec<_> = record.samples.iter().filter(|s| s.probe == spec.name).collect();
+        let mut samples: Vec<_> = record.samples.iter().filter(|s| s.probe == spec.name).collect();
         let first = samples.first().map_or(Time::ZERO, |sample| sample.at);
         let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
         let started_at = record.load.map_or(first, |load| load.began);
@@ -47,17 +49,18 @@ impl<'a> Readings<'a> {
         let stalls = stalls.filter_map(|sample| {
             let length =
                 sample.duration().filter(|time| *time > timing.refresh.max(timing.min_lag))?;
-            Some((sample.at, sample.at + length))
+            Some(sample.at..sample.at + length)
         });
-        // A stall is recorded twice if it has also spoiled a sample.
-        let mut stalls = Vec::from_iter(stalls);
-        stalls.sort_unstable();
-        stalls.dedup_by(|next, last| {
-            let overlaps = next.0 <= last.1;
-            last.1 = if overlaps { last.1.max(next.1) } else { last.1 };
-            overlaps
-        });
-        Readings { spec, samples, timing, stalls, started_at, ended_at }
+        // A new query has no result until its metrics exist, which says nothing about the system.
+        let is_empty = |sample: &Sample| matches!(sample.value, SampleValue::Unknown(_));
+        let first_result = samples.iter().find(|sample| !is_empty(sample)).map(|sample| sample.at);
+        let first_result =
+            first_result.filter(|at| first_injection(record).is_none_or(|first| *at < first));
+        let ready_at =
+            first_result.max(record.steady.map(|steady| steady.from)).unwrap_or_default();
+        let started_at = started_at.max(first_result.filter(|at| *at > first).unwrap_or_default());
+        samples.retain(|sample| sample.at >= ready_at || !is_empty(sample));
+        Readings { spec, samples, timing, stalls: stalls.collect(), started_at, ended_at }
     }
 
     /// Returns the readings in order of time.

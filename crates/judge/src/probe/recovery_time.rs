@@ -6,16 +6,18 @@
 use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
+use crate::claim::Evaluation;
 use crate::return_time::{NoStart, Period, Seen};
 use crate::spec::{self, Since};
 use crate::window::first_injection;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::{FaultSpan, Record, SampleValue, Time, Timing};
 use firedrill_record::quantity::Level;
 
-/// The part of its rise that an average may still have when it counts as back at its usual level.
+/// The part of its rise that an average may still have when it counts as back at its usual level. An exponential
+/// average never gets there entirely.
 const REMAINDER: f64 = 0.02;
-/// A sample that takes longer may be waiting for the heal.
+/// A sample that takes longer may be waiting for the heal. A healthy node answers a probe far sooner.
 const HANG: Duration = Duration::from_millis(500);
 
 /// How a probe developed after each fault.
@@ -24,7 +26,7 @@ pub struct Recoveries<'a>(pub Vec<Recovery<'a>>);
 /// How a probe developed after a fault.
 pub struct Recovery<'a> {
     pub fault: &'a FaultSpan,
-    pub code: Code,
+    pub evaluation: Evaluation,
     pub outcome: Outcome<'a>,
 }
 
@@ -80,7 +82,7 @@ pub fn measure<'a>(
     let after = |fault: &'a FaultSpan| {
         let period = match Period::after(record, fault, from, readings.ended_at) {
             Ok(period) => period,
-            Err(no) => return (no.code(), Outcome::NoStart(no)),
+            Err(no) => return (no.code().into(), Outcome::NoStart(no)),
         };
         let heal = fault.healed.as_ref().filter(|_| from == Since::Injection).map(|h| h.issued);
         let time = period.time_until_back(within, |origin, next| {
@@ -94,7 +96,7 @@ pub fn measure<'a>(
         };
         let (result, next) = ((time.claim.judge(Code::ProbeTooSlow), outcome), time.end);
         // An outage that the heal causes has the same limit.
-        let heal = heal.filter(|heal| result.0 == Code::Ok && was_good && *heal < next);
+        let heal = heal.filter(|heal| result.0.is_met() && was_good && *heal < next);
         let after_heal = heal.map(|heal| {
             let period = Period::between(heal, next);
             let time = period.time_until_back(within, |origin, next| observe(origin, next, next));
@@ -103,20 +105,20 @@ pub fn measure<'a>(
         // If the next fault comes before the limit, its own time includes the rest.
         let is_due = next == readings.ended_at || heal.is_some_and(|heal| heal + within < next);
         match after_heal {
-            Some((code, outcome @ Outcome::Back(..))) if code != Code::Ok => {
-                (code, Outcome::AfterHeal(outcome.into()))
+            Some((evaluation, outcome @ Outcome::Back(..))) if !evaluation.is_met() => {
+                (evaluation, Outcome::AfterHeal(outcome.into()))
             }
-            Some((code, outcome @ (Outcome::NotBack(..) | Outcome::NoData(Some(_)))))
-                if is_due || code == Code::ProbeTooSlow =>
+            Some((evaluation, outcome @ (Outcome::NotBack(..) | Outcome::NoData(Some(_)))))
+                if is_due || evaluation == Code::ProbeTooSlow =>
             {
-                (code, Outcome::AfterHeal(outcome.into()))
+                (evaluation, Outcome::AfterHeal(outcome.into()))
             }
             _ => result,
         }
     };
     let recoveries = record.faults.iter().map(|fault| {
-        let (code, outcome) = after(fault);
-        Recovery { fault, code, outcome }
+        let (evaluation, outcome) = after(fault);
+        Recovery { fault, evaluation, outcome }
     });
     Recoveries(recoveries.collect())
 }
@@ -272,9 +274,9 @@ impl Recoveries<'_> {
         })
     }
 
-    pub fn add_figures(&self, finding: Finding) -> Finding {
-        let Some((elapsed, resolution)) = self.longest() else { return finding };
-        finding
+    pub fn add_figures(&self, measured: Measurement) -> Measurement {
+        let Some((elapsed, resolution)) = self.longest() else { return measured };
+        measured
             .with_figure("probe_return_ms", elapsed.as_secs_f64() * 1e3)
             .with_figure("probe_return_resolution_ms", resolution.as_secs_f64() * 1e3)
     }

@@ -4,18 +4,20 @@
 //! between good ones may hide an outage. Without `holds`, each reading must be good, and the readings must be close
 //! enough to notice an outage that lasts as long as a fault.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::readings::{FINE_RESOLUTION, Reading, Readings};
-use crate::claim::Claim;
+use crate::claim::{Claim, Evaluation};
+use crate::intervals::Intervals;
 use crate::spec::{self, When};
 use crate::timeline::Timeline;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::{FaultSpan, Record, SampleValue, Time};
 
 /// The readings of a phase.
 pub struct Share<'a> {
-    pub code: Code,
+    pub evaluation: Evaluation,
     /// The readings that show the phase.
     pub inside: Vec<Reading<'a>>,
     /// The bad reading that is farthest from the limit.
@@ -53,9 +55,7 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     // A sample that is still in flight when a fault begins may show that fault.
     let excludes_faults = matches!(when, When::Steady | When::Recovered);
     let shows_phase = |Reading { at, returned, .. }: &Reading| {
-        windows
-            .iter()
-            .any(|(from, to)| (from..to).contains(&at) && (returned <= to || !excludes_faults))
+        windows.contains(*at) && (windows.includes(*at, *returned) || !excludes_faults)
     };
     let inside: Vec<_> = all.iter().copied().filter(shows_phase).collect();
     let times = StateDurations::measure(&all, &windows, readings);
@@ -63,13 +63,15 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     let bad = inside.iter().rev().filter(|reading| reading.is_good == Some(false));
     let worst = bad.max_by(|a, b| spec.excess(a.value).total_cmp(&spec.excess(b.value))).copied();
     let is_complete = record.load.is_none() || record.end.as_ref().is_some_and(is_regular);
-    let length: Duration = phase.iter().map(|(from, to)| to.since(*from)).sum();
+    let length = phase.total();
     let budget = length.min(times.all).mul_f64(allowed);
     let fits = |time: Duration| time.min(length) <= budget;
     let possibly_bad = times.bad + times.changing + resolution;
-    let mut code = match () {
-        () if inside.is_empty() && !lag.is_zero() && !all.is_empty() => Code::TooShort,
-        () if inside.iter().all(|reading| reading.is_good.is_none()) => Code::ProbeWithoutData,
+    let mut evaluation = match () {
+        () if inside.is_empty() && !lag.is_zero() && !all.is_empty() => Code::TooShort.into(),
+        () if inside.iter().all(|reading| reading.is_good.is_none()) => {
+            Code::ProbeWithoutData.into()
+        }
         () if allowed <= 0.0 => {
             let count = |state| inside.iter().filter(|reading| reading.is_good == state).count();
             Claim::violations(count(Some(false)))
@@ -77,16 +79,18 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
                 .judge(Code::ProbeFailed)
         }
         // The rest of the drill could have made up for the bad time.
-        () if !is_complete && !fits(possibly_bad + times.unknown) => Code::Aborted,
-        () if times.bad > times.all.mul_f64(allowed) => Code::ProbeFailed,
+        () if !is_complete && !fits(possibly_bad + times.unknown) => Code::Aborted.into(),
+        () if times.bad > times.all.mul_f64(allowed) => Code::ProbeFailed.into(),
         () => Claim::new(Duration::ZERO, Some(possibly_bad.min(length)), budget)
             .unbounded((!fits(possibly_bad + times.unknown)).then_some(Code::ProbeWithoutData))
             .judge(Code::ProbeFailed),
     };
     let mut unobserved = None;
-    if code == Code::Ok && matches!(when, When::All | When::Faulted) {
-        let doubt = |fault| Some((sampling_doubt(fault, &all, readings, resolution)?, Some(fault)));
-        (code, unobserved) = record.faults.iter().find_map(doubt).unwrap_or((code, None));
+    if evaluation.is_met() && matches!(when, When::All | When::Faulted) {
+        let doubt =
+            |fault| Some((sampling_doubt(fault, &all, readings, resolution)?.into(), Some(fault)));
+        (evaluation, unobserved) =
+            record.faults.iter().find_map(doubt).unwrap_or((evaluation, None));
     }
     let figures = inside.iter().flat_map(|reading| reading.samples).filter_map(|s| match s.value {
         SampleValue::Number(figure) => Some((figure, figure)),
@@ -95,7 +99,7 @@ pub fn measure<'a>(spec: &spec::Probe, record: &'a Record, readings: &'a Reading
     let range = figures.reduce(|(low, high), (figure, _)| (low.min(figure), high.max(figure)));
     let not_good = (times.bad + times.changing / 2 + times.unknown).as_secs_f64();
     let good = if inside.is_empty() { 0.0 } else { 1.0 - not_good / times.all.as_secs_f64() };
-    Share { code, inside, worst, range, good: good.max(0.0), resolution, unobserved }
+    Share { evaluation, inside, worst, range, good: good.max(0.0), resolution, unobserved }
 }
 
 fn is_regular(end: &firedrill_record::history::End) -> bool {
@@ -105,24 +109,19 @@ fn is_regular(end: &firedrill_record::history::End) -> bool {
 /// Returns the times of the readings that show a phase. A fault shows until `lag` after its end, and the recovered
 /// system only after that.
 fn windows(
-    phase: &[(Time, Time)],
+    phase: &Intervals,
     when: When,
     lag: Duration,
     end_of_phase: Time,
     ended_at: Time,
-) -> Vec<(Time, Time)> {
-    let mut windows: Vec<(Time, Time)> = vec![];
-    for &(from, to) in phase {
-        let (from, to) = match when {
-            When::Steady => (from, to),
-            When::All | When::Faulted => (from, to + lag),
-            When::Recovered if to == end_of_phase => (from + lag, to + lag),
-            When::Recovered => (from + lag, to),
-        };
-        let from = from.max(windows.last().map_or(from, |(_, to)| *to));
-        windows.extend(Some((from, to.min(ended_at))).filter(|(from, to)| from < to));
-    }
-    windows
+) -> Intervals {
+    let windows = phase.iter().map(|Range { start, end }| match when {
+        When::Steady => start..end,
+        When::All | When::Faulted => start..end + lag,
+        When::Recovered if end == end_of_phase => start + lag..end + lag,
+        When::Recovered => start + lag..end,
+    });
+    Intervals::from_iter(windows).within(Time::ZERO, ended_at)
 }
 
 /// Returns why good readings do not show that the probe was good during a fault.
@@ -142,12 +141,11 @@ fn sampling_doubt(
 }
 
 impl StateDurations {
-    fn measure(all: &[Reading], windows: &[(Time, Time)], readings: &Readings) -> StateDurations {
-        let all_windows = windows.iter().map(|(from, to)| to.since(*from)).sum();
-        let mut times = StateDurations { all: all_windows, ..StateDurations::default() };
-        let overlaps = |from: Time, to: Time| {
-            windows.iter().map(move |(start, end)| to.min(*end).since(from.max(*start)))
-        };
+    fn measure(all: &[Reading], windows: &Intervals, readings: &Readings) -> StateDurations {
+        let mut times = StateDurations { all: windows.total(), ..StateDurations::default() };
+        let stalls = Vec::from_iter(
+            readings.stalls.iter().map(|stall| windows.within(stall.start, stall.end)),
+        );
         // Before the first reading and after the last one, the state may have been good.
         let mut previous = (readings.started_at, Some(true));
         let last = (readings.ended_at, readings.ended_at, Some(true));
@@ -155,21 +153,19 @@ impl StateDurations {
             all.iter().map(|r| (r.at, r.returned, r.is_good)).chain([last])
         {
             // A stall may also have delayed a heal, so its time does not count against the system.
-            let stalls =
-                readings.stalls.iter().map(|(from, to)| (previous.0.max(*from), at.min(*to)));
-            let stalled = stalls.filter(|_| [previous.1, is_good] == [Some(false); 2]);
-            let stalled: Duration = stalled.flat_map(|(from, to)| overlaps(from, to)).sum();
+            let is_bad = [previous.1, is_good] == [Some(false); 2];
+            let stalled =
+                stalls.iter().filter(|_| is_bad).map(|stall| stall.within(previous.0, at).total());
+            let (stalled, between) = (stalled.sum(), windows.within(previous.0, at));
             times.changing += stalled;
-            let between: Duration = overlaps(previous.0, at).sum();
-            times.add([previous.1, is_good], between.saturating_sub(stalled));
-            times.add([is_good, is_good], overlaps(at, returned).sum());
-            let gap = overlaps(previous.0, at).max().unwrap_or_default();
-            times.longest_gap = times.longest_gap.max(gap);
+            times.add([previous.1, is_good], between.total().saturating_sub(stalled));
+            times.add([is_good, is_good], windows.within(at, returned).total());
+            times.longest_gap = times.longest_gap.max(between.longest());
             previous = (returned, is_good);
         }
         // A stall can also lie within a sample.
-        let stalls = readings.stalls.iter().flat_map(|(from, to)| overlaps(*from, *to));
-        times.longest_gap = stalls.fold(times.longest_gap, Duration::max);
+        times.longest_gap =
+            stalls.iter().map(Intervals::longest).fold(times.longest_gap, Duration::max);
         times
     }
 
@@ -185,14 +181,14 @@ impl StateDurations {
 }
 
 impl Share<'_> {
-    pub fn add_figures(&self, mut finding: Finding) -> Finding {
+    pub fn add_figures(&self, mut measured: Measurement) -> Measurement {
         if let Some((low, high)) = self.range {
-            finding = finding.with_figure("probe_min", low).with_figure("probe_max", high);
+            measured = measured.with_figure("probe_min", low).with_figure("probe_max", high);
         }
         if !self.inside.is_empty() {
-            finding = finding.with_figure("probe_good_percent", self.good * 100.0);
+            measured = measured.with_figure("probe_good_percent", self.good * 100.0);
         }
-        finding
+        measured
             .with_figure("probe_samples", self.inside.len() as f64)
             .with_figure("probe_resolution_ms", self.resolution.as_secs_f64() * 1e3)
     }

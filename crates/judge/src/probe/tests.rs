@@ -6,7 +6,7 @@ use super::*;
 use crate::Code;
 use crate::fixtures::{kill, ms, record};
 use crate::spec::{Since, When};
-use firedrill_record::history::{Sample, SampleValue, Time, Timing};
+use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
 use firedrill_record::quantity::{Level, Ratio, Span};
 
 /// A drill in which the probe `p` has these values, by the time in ms.
@@ -36,7 +36,7 @@ fn below() -> spec::Probe {
 }
 
 fn code(spec: spec::Probe, record: &Record) -> Code {
-    let finding = Probe(spec).check(record);
+    let finding = Probe(spec).measure(record).into_finding();
     assert_eq!(finding.verdict, finding.code.verdict(), "{finding:?}");
     finding.code
 }
@@ -53,7 +53,7 @@ fn each_sample_of_the_phase_must_meet_the_limit() {
     assert_eq!(code(variant(When::Faulted), &record), Code::ProbeFailed);
     assert_eq!(code(variant(When::Recovered), &record), Code::Ok);
     assert_eq!(code(variant(When::Steady), &record), Code::Ok);
-    let finding = Probe(below()).check(&record);
+    let finding = Probe(below()).measure(&record).into_finding();
     assert_eq!((finding.fault, finding.figures["probe_max"]), (Some(0), 0.3));
 }
 
@@ -90,7 +90,7 @@ fn condition_must_hold() {
     };
     assert_eq!(code(spec(), &drill(|_| SampleValue::Holds)), Code::Ok);
     assert_eq!(code(spec(), &drill(down)), Code::ProbeFailed);
-    assert!(Probe(spec()).check(&drill(down)).summary.contains("status 502"));
+    assert!(Probe(spec()).measure(&drill(down)).into_finding().summary.contains("status 502"));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn return_after_a_fault_is_compared_with_the_limit() {
     assert_eq!(code(within(2, Heal), &raised(3200, 6500)), Code::Ok);
     assert_eq!(code(within(1, Heal), &raised(3200, 6500)), Code::ProbeTooSlow);
     assert_eq!(code(within(2, Heal), &raised(3200, 9000)), Code::ProbeTooSlow);
-    let finding = Probe(within(2, Heal)).check(&raised(3200, 6500));
+    let finding = Probe(within(2, Heal)).measure(&raised(3200, 6500)).into_finding();
     assert_eq!(finding.figures["probe_return_ms"], 1510.0);
 }
 
@@ -183,7 +183,10 @@ fn limit_within_the_resolution_is_inconclusive() {
     assert_eq!(code(holds(0.9), &record), Code::TooUncertain);
     assert_eq!(code(below(), &record), Code::TooUncertain, "the gaps are longer than the fault");
     assert_eq!(code(within(1, Since::Injection), &record), Code::TooUncertain);
-    assert_eq!(Probe(holds(0.9)).check(&record).figures["probe_resolution_ms"], 3990.0);
+    assert_eq!(
+        Probe(holds(0.9)).measure(&record).into_finding().figures["probe_resolution_ms"],
+        3990.0
+    );
     let mut unsampled = raised(0, 0);
     unsampled.faults[0] = kill(0, ms(3020.0), ms(3080.0));
     assert_eq!(code(below(), &unsampled), Code::TooUncertain);
@@ -288,11 +291,11 @@ fn probe_that_goes_blind_at_the_heal_is_no_pass() {
 }
 
 #[test]
-fn stall_prevents_a_pass_of_the_phase_in_which_it_lies() {
+fn stall_prevents_a_pass_if_it_covers_much_of_a_fault() {
     let code = |spec, at, refresh| {
         let mut record = raised(0, 0);
         let stall = Duration::from_millis(600);
-        record.samples.push(firedrill_record::history::Detail::Stall.sample("p", ms(at), stall));
+        record.samples.push(Detail::Stall.sample("p", ms(at), stall));
         let timing = Timing::new(Duration::ZERO, Duration::ZERO, Duration::from_millis(refresh));
         record.samples.extend(timing.samples("p", Time::ZERO));
         let checks = [(crate::Spec::Probe(spec), None)];
@@ -300,12 +303,12 @@ fn stall_prevents_a_pass_of_the_phase_in_which_it_lies() {
     };
     let faulted = || spec::Probe { when: Some(When::Faulted), ..below() };
     let share = |share| spec::Probe { holds: Some(Ratio::new(share)), ..below() };
-    assert_eq!(code(below(), 7000.0, 0), Code::RunnerBusy);
-    assert_eq!(code(below(), 7000.0, 1000), Code::Ok, "the source measures less often");
+    assert_eq!([7000.0, 4000.0].map(|at| code(below(), at, 0)), [Code::Ok, Code::RunnerBusy]);
+    assert_eq!(code(below(), 4000.0, 1000), Code::Ok, "the source measures less often");
     assert_eq!([1000.0, 4000.0].map(|at| code(faulted(), at, 0)), [Code::Ok, Code::RunnerBusy]);
     let back = |at| code(within(1, Since::Heal), at, 0);
-    assert_eq!([1000.0, 5500.0].map(back), [Code::Ok, Code::RunnerBusy]);
-    assert_eq!([0.9, 0.97].map(|s| code(share(s), 7000.0, 0)), [Code::Ok, Code::TooUncertain]);
+    assert_eq!([1000.0, 4000.0].map(back), [Code::Ok, Code::RunnerBusy]);
+    assert_eq!([0.9, 0.97].map(|s| code(share(s), 7000.0, 0)), [Code::Ok, Code::RunnerBusy]);
 }
 
 #[test]
@@ -315,6 +318,40 @@ fn bad_time_in_a_stall_does_not_fail_a_share() {
     let share = || spec::Probe { holds: Some(Ratio::new(0.8)), ..below() };
     assert_eq!(code(share(), &record), Code::ProbeFailed);
     let stall = Duration::from_millis(2500);
-    record.samples.push(firedrill_record::history::Detail::Stall.sample("p", ms(3300.0), stall));
+    record.samples.push(Detail::Stall.sample("p", ms(3300.0), stall));
     assert_eq!(code(share(), &record), Code::TooUncertain);
+}
+
+#[test]
+fn empty_samples_count_only_from_the_steady_state_on() {
+    let code = |empty: std::ops::Range<u64>| {
+        let value = |at| {
+            if empty.contains(&at) {
+                SampleValue::Unknown("no result".into())
+            } else {
+                SampleValue::Number(0.0)
+            }
+        };
+        let mut record = drill(value);
+        crate::fixtures::whole(&mut record, 9000.0);
+        record.steady.as_mut().unwrap().from = ms(1000.0);
+        code(below(), &record).verdict()
+    };
+    assert_eq!(
+        [code(0..500), code(3500..4000)],
+        [crate::Verdict::Pass, crate::Verdict::Inconclusive]
+    );
+}
+
+#[test]
+fn stall_of_local_proxies_fails_no_probe() {
+    let code = |target: &str, bad: u64| {
+        let mut record = raised(bad, bad + 300);
+        record.header.target = target.into();
+        record.samples.push(Detail::Stall.sample("p", ms(7000.0), Duration::from_millis(400)));
+        let checks = [(crate::Spec::Probe(below()), None)];
+        crate::judge_tests::judge(&record, &checks).cases.pop().unwrap().finding.code
+    };
+    assert_eq!(code("local", 7400), Code::RunnerBusy);
+    assert_eq!([code("docker", 7400), code("local", 4000)], [Code::ProbeFailed; 2]);
 }

@@ -6,7 +6,7 @@ use super::readings::{Reading, Readings};
 use super::recovery_time::{Outcome, Recoveries, Recovery};
 use super::share::Share;
 use crate::spec::{Probe, Since};
-use crate::{Code, Finding, describe, timeline};
+use crate::{Code, Measurement, describe, timeline};
 use firedrill_record::history::{Record, SampleValue};
 use firedrill_record::quantity::{Level, Ratio};
 
@@ -16,24 +16,26 @@ const EVIDENCE: usize = 5;
 const OBSERVE_LONGER: &str = "observe longer (`recover`, `duration`), or set the probe's `lag`";
 
 /// Says that a number has no limit.
-pub fn no_limit(spec: &Probe) -> Finding {
+pub fn no_limit(spec: &Probe) -> Measurement {
     let name = &spec.name;
     let summary =
         format!("{name} returns a number, which needs a limit: add `at_most` or `at_least`");
-    Finding::new(Code::NoLimit, summary)
+    Measurement::new(Code::NoLimit, summary)
 }
 
 /// Describes the readings of a phase: the measured value first, then the requirement.
-pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> Finding {
+pub fn share(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> Measurement {
     let not_good = share.inside.iter().filter(|reading| reading.is_good != Some(true));
     let evidence = not_good.take(EVIDENCE).map(|reading| {
         let place = describe::place(record, reading.at);
         format!("{}: {}, {place}", reading.at, value(spec, reading))
     });
-    let failed = share.worst.filter(|_| share.code == Code::ProbeFailed);
+    let failed = share.worst.filter(|_| share.evaluation == Code::ProbeFailed);
     let active = failed.and_then(|worst| describe::overlapping(record, worst.at, worst.at));
     let summary = format!("{}: {}", spec.name, phase_summary(spec, record, readings, share));
-    Finding::new(share.code, summary).with_evidence(evidence).during(active.or(share.unobserved))
+    Measurement::new(share.evaluation, summary)
+        .with_evidence(evidence)
+        .during(active.or(share.unobserved))
 }
 
 fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Share) -> String {
@@ -46,7 +48,7 @@ fn phase_summary(spec: &Probe, record: &Record, readings: &Readings, share: &Sha
         false => "take samples more often (`every`)",
     };
     let mut unknown = share.inside.iter().filter(|reading| reading.is_good.is_none());
-    match (share.code, share.unobserved.map(describe::fault), unknown.next()) {
+    match (share.evaluation.code(), share.unobserved.map(describe::fault), unknown.next()) {
         (Code::TooShort, None, _) => {
             format!("no sample{phase} after the probe's lag of {lag}: {OBSERVE_LONGER}")
         }
@@ -103,9 +105,9 @@ fn lag_remark(readings: &Readings) -> String {
 }
 
 /// Describes the time until the probe returned to its limits.
-pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) -> Finding {
+pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) -> Measurement {
     if recoveries.0.is_empty() {
-        return Finding::new(Code::NoFault, "no fault in the plan: nothing to return from");
+        return Measurement::new(Code::NoFault, "no fault in the plan: nothing to return from");
     }
     let (name, within) = (&spec.name, spec.within.unwrap_or_default());
     let since = match spec.from.unwrap_or_default() {
@@ -116,7 +118,8 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         Some(_) => format!("{} ", requirement(spec)),
         None => String::new(),
     };
-    let (code, deciding) = crate::claim::combine(&recoveries.0, |recovery| recovery.code);
+    let (evaluation, deciding) =
+        crate::claim::combine(&recoveries.0, |recovery| recovery.evaluation);
     let has_left = |recovery: &Recovery| matches!(recovery.outcome, Outcome::Back(..));
     let measured = match (deciding, recoveries.longest()) {
         (Some(deciding), _) => after_fault(spec, deciding),
@@ -129,7 +132,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
         (None, _) => format!("{name}: always within its limits"),
     };
     let lag = lag_remark(readings);
-    let remedy = match deciding.map(|recovery| (recovery.code, &recovery.outcome)) {
+    let remedy = match deciding.map(|recovery| (recovery.evaluation.code(), &recovery.outcome)) {
         Some((Code::TooShort, Outcome::NotBack(..))) if !lag.is_empty() && since == "injection" => {
             "; let the fault last longer than `within` and the lag together"
         }
@@ -137,7 +140,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
     };
     let summary =
         format!("{measured}{lag}; required {limits}within {within} of the {since}{remedy}");
-    Finding::new(code, summary)
+    Measurement::new(evaluation, summary)
         .during(deciding.map(|recovery| recovery.fault))
         .with_evidence(recoveries.0.iter().map(|recovery| after_fault(spec, recovery)))
 }

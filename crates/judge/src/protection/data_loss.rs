@@ -11,38 +11,41 @@ use super::restores;
 use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
 use crate::claim::Claim;
-use crate::{Code, Finding, Verdict};
+use crate::{Code, Measurement};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Outcome, Stage, Time};
 
-/// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit.
+/// Without a loss, a restore counts only if clients wrote within this time before it, or within the limit. After a
+/// longer pause, even an old backup has all writes.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
-/// A short backup may take this much longer than usual without hanging.
+/// A short backup may take this much longer than usual without hanging. A multiple of a few milliseconds would be only
+/// noise.
 const HANG_MARGIN: Duration = Duration::from_secs(1);
 
-pub(super) fn check(run: &Run, spec: &DataLoss) -> Finding {
+pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
     let faults = injected(&run.record);
     let of_system = writes::follow(run, &faults, None);
     if let Some(Missing { write, .. }) = of_system.missing.iter().find(|m| m.faults.is_none()) {
-        let finding = Finding::new(Code::LostWrite, text::lost_without_fault(write));
-        return finding.with_operations(&run.record, [write.operation]);
+        let measured = Measurement::new(Code::LostWrite, text::lost_without_fault(write));
+        return measured.with_operations(&run.record, [write.operation]);
     }
     let judge = |fault: &Injected| match fault.is_copy() {
         true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec),
         false => judge(run, &of_system, *fault, spec),
     };
-    let findings: Vec<Finding> = faults.iter().map(judge).collect();
-    let figure = |finding: &Finding, name| finding.figures.get(name).copied();
-    let rank =
-        |finding: &&Finding| (finding.verdict, figure(finding, "data_loss_ms").map(|ms| ms as u64));
-    let Some(mut worst) = findings.iter().max_by_key(rank).cloned() else {
-        return Finding::new(Code::FaultNotInjected, text::NO_FAULT);
+    let results: Vec<Measurement> = faults.iter().map(judge).collect();
+    let figure = |measured: &Measurement, name| measured.figures.get(name).copied();
+    let rank = |measured: &&Measurement| {
+        (measured.evaluation.rank(), figure(measured, "data_loss_ms").map(|ms| ms as u64))
     };
-    let others = findings.iter().filter(|other| other.fault != worst.fault);
+    let Some(mut worst) = results.iter().max_by_key(rank).cloned() else {
+        return Measurement::new(Code::FaultNotInjected, text::NO_FAULT);
+    };
+    let others = results.iter().filter(|other| other.fault != worst.fault);
     let others: Vec<String> = others.take(20).map(|other| other.summary.clone()).collect();
-    let lost = findings.iter().filter_map(|finding| figure(finding, "lost_writes"));
+    let lost = results.iter().filter_map(|measured| figure(measured, "lost_writes"));
     worst.figures.extend(lost.reduce(|a, b| a + b).map(|lost| ("lost_writes".into(), lost)));
     worst.with_evidence(text::unequal_nodes(&writes::items_by_node(run))).with_evidence(others)
 }
@@ -81,60 +84,62 @@ fn measure<'a>(writes: &Writes<'a>, fault: Injected<'a>, side: usize) -> Loss<'a
     }
 }
 
-fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Finding {
+fn judge(run: &Run, writes: &Writes, fault: Injected, spec: &DataLoss) -> Measurement {
     let limit = spec.at_most;
     if fault.is_disaster() && fault.span.injected.iter().any(|change| change.unproven.is_some()) {
-        return Finding::new(Code::FaultNotProven, text::not_restored(fault))
+        return Measurement::new(Code::FaultNotProven, text::not_restored(fault))
             .during(Some(fault.span));
     }
     let (loss, worst) = (measure(writes, fault, 0), measure(writes, fault, 1));
     let (summary, is_restore) = (text::loss(&loss, limit), fault.is_disaster() || fault.is_copy());
     let exceeds = loss.time > limit.0 || limit.0.is_zero() && !loss.missing.is_empty();
-    let finding = match (loss.hole, loss.newest_kept, writes.unread.first()) {
-        (Some(hole), ..) => Finding::new(Code::HoleInData, text::hole(&loss, hole))
+    let measured = match (loss.hole, loss.newest_kept, writes.unread.first()) {
+        (Some(hole), ..) => Measurement::new(Code::HoleInData, text::hole(&loss, hole))
             .about(format!("k{}", hole[0].key))
             .with_operations(&run.record, hole.map(|write| write.operation)),
-        (_, None, None) if exceeds && is_restore => Finding::new(Code::NothingRestored, summary),
-        _ if exceeds => Finding::new(Code::DataLossTooHigh, summary),
+        (_, None, None) if exceeds && is_restore => {
+            Measurement::new(Code::NothingRestored, summary)
+        }
+        _ if exceeds => Measurement::new(Code::DataLossTooHigh, summary),
         (.., Some(key)) => return unread(run, fault, *key).during(Some(fault.span)),
         (_, None, _) if loss.missing.is_empty() => {
-            Finding::new(Code::NoSuccess, text::no_write_before(fault))
+            Measurement::new(Code::NoSuccess, text::no_write_before(fault))
         }
         (_, None, _) => {
-            Finding::new(Code::TooShort, summary).with_evidence([text::too_early(limit)])
+            Measurement::new(Code::TooShort, summary).with_evidence([text::too_early(limit)])
         }
         _ if !worst.missing.is_empty() && worst.time + worst.resolution > limit.0 => {
-            Finding::new(Code::TooUncertain, summary).with_evidence([text::at_most(&worst)])
+            Measurement::new(Code::TooUncertain, summary).with_evidence([text::at_most(&worst)])
         }
         _ if is_restore && loss.missing.is_empty() && loss.resolution > limit.0.max(IDLE_MAX) => {
-            Finding::new(Code::TooUncertain, text::idle(&loss))
+            Measurement::new(Code::TooUncertain, text::idle(&loss))
         }
         _ if facts::loads_nothing(run, fault) => {
-            Finding::new(Code::DataNotDestroyed, text::nothing_loaded(fault))
+            Measurement::new(Code::DataNotDestroyed, text::nothing_loaded(fault))
         }
         (_, Some(kept), _) if restores::is_unexplained(run, fault, kept.operation.invoked) => {
-            Finding::new(Code::DataNotDestroyed, text::not_destroyed(fault))
+            Measurement::new(Code::DataNotDestroyed, text::not_destroyed(fault))
         }
         _ => match fault.is_copy().then(|| writes::age_of_newer_copy(run, fault)).flatten() {
             // A slow restore must not improve the result.
             Some(age) if age > limit.0 => {
-                Finding::new(Code::TooUncertain, text::newer_copy(fault, age))
+                Measurement::new(Code::TooUncertain, text::newer_copy(fault, age))
             }
             age => {
                 let unlucky = unlucky_loss(run, &loss, spec);
                 let (best, most) =
                     unlucky.map_or((loss.time, Some(worst.time)), |u| (u.best, u.worst));
-                let code = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
+                let evaluation = Claim::new(best, most, limit.0).judge(Code::DataLossTooHigh);
                 let remark = unlucky.map(text::unlucky);
-                let finding = Finding::new(code, summary + &remark.unwrap_or_default());
-                finding.with_evidence(age.map(|age| text::newer_copy(fault, age)))
+                let measured = Measurement::new(evaluation, summary + &remark.unwrap_or_default());
+                measured.with_evidence(age.map(|age| text::newer_copy(fault, age)))
             }
         },
     };
     let oldest =
-        loss.missing.first().filter(|_| finding.verdict == Verdict::Fail && loss.hole.is_none());
+        loss.missing.first().filter(|_| measured.evaluation.is_violation() && loss.hole.is_none());
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
-    finding
+    measured
         .during(Some(fault.span))
         .with_evidence(is_restore.then(|| text::causes(run, &loss)).into_iter().flatten())
         .with_operations(&run.record, oldest.map(|write| write.operation))
@@ -171,7 +176,10 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
     let start = facts::latest_backup(run, loss.fault.span).unwrap_or(latest).from;
     let (least, most) = (lag(start, loss.missing.first()), lag(start, loss.newest_kept.as_ref()));
     let previous = backups().filter(|backup| backup.to <= start).last();
-    let is_latest_fresh = previous.is_some_and(|previous| written_at > Some(previous.to));
+    let is_latest_fresh = previous.as_ref().is_some_and(|previous| written_at > Some(previous.to));
+    let since_previous = previous.filter(|_| !is_latest_fresh).map(|previous| previous.to..start);
+    let is_frozen = since_previous
+        .is_some_and(|time| loss.missing.iter().any(|w| time.contains(&w.acknowledged_at)));
     let stale = stale_backups_in_a_row(backups(), is_latest_fresh);
     // A backup that took far longer than all others before it was interrupted may never have ended.
     let has_hung = interrupted.any(|b| b.end.since(b.start) > 2 * longest + HANG_MARGIN);
@@ -183,7 +191,8 @@ fn unlucky_loss(run: &Run, loss: &Loss, spec: &DataLoss) -> Option<UnluckyLoss> 
         None if stale > 0 => (worst, Cause::Stale(stale)),
         None => (worst, Cause::Schedule),
     };
-    Some(UnluckyLoss { best, worst: Some(worst).filter(|_| !has_hung), cause })
+    let cause = if is_frozen { Cause::Frozen } else { cause };
+    Some(UnluckyLoss { best, worst: Some(worst).filter(|_| !has_hung && !is_frozen), cause })
 }
 
 /// The longest series of backups that may have saved no new data: they wrote far less than the latest one, or about as
@@ -211,16 +220,18 @@ fn stale_backups_in_a_row<'a>(
 }
 
 /// A restored system that answers none of the final reads has failed.
-fn unread(run: &Run, fault: Injected, key: Key) -> Finding {
+fn unread(run: &Run, fault: Injected, key: Key) -> Measurement {
     let after = || run.record.operations.iter().filter(|o| o.invoked >= fault.to);
     let error = after().rfind(|o| o.stage == Stage::Final).map(|o| &o.outcome);
     let is_aborted = run.record.end.as_ref().is_none_or(|end| end.aborted.is_some());
     let is_dead = fault.to < Time(u64::MAX) && !is_aborted && !after().any(|o| o.outcome.is_ok());
     match error {
         Some(Outcome::Fail(why) | Outcome::Unknown(why)) if fault.is_disaster() && is_dead => {
-            Finding::new(Code::RestoreFailed, text::unreadable(fault, why))
+            Measurement::new(Code::RestoreFailed, text::unreadable(fault, why))
                 .with_evidence(text::backup_of(run, fault))
         }
-        _ => Finding::new(Code::NotReadAtEnd, text::unread(fault, key)).about(format!("k{key}")),
+        _ => {
+            Measurement::new(Code::NotReadAtEnd, text::unread(fault, key)).about(format!("k{key}"))
+        }
     }
 }

@@ -6,7 +6,7 @@ use super::facts::{self, Sighting};
 use super::{Injected, have_ceased, injected, last_before, text, writes};
 use crate::claim::Claim;
 use crate::operations::reply;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, Key, Outcome, Reply, Time};
@@ -49,7 +49,7 @@ fn reads(run: &Run) -> Vec<Read<'_>> {
     all
 }
 
-pub(super) fn check(run: &Run, within: Span) -> Finding {
+pub(super) fn check(run: &Run, within: Span) -> Measurement {
     let (faults, reads) = (injected(&run.record), reads(run));
     let (mut erased, mut failures) = (BTreeMap::new(), vec![]);
     for observation in &run.protection {
@@ -104,32 +104,41 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
         let Call::Insert { key, element } = operation.call else { return None };
         Some((operation.returned?, *erased.get(&(key, element))?))
     });
-    let finding = match (sightings.first(), unread, faults.iter().find(|fault| !is_tested(fault))) {
-        (Some(first), ..) => Finding::new(
+    let measured = match (sightings.first(), unread, faults.iter().find(|fault| !is_tested(fault)))
+    {
+        (Some(first), ..) => Measurement::new(
             Code::ErasedDataFound,
             text::erased_found(first, sightings.len(), erased.len(), within),
         )
         .about(format!("k{}", first.key))
         .during(first.fault.map(|fault| fault.span))
         .with_evidence(sightings.iter().skip(1).take(10).map(text::sighting)),
-        _ if erased.is_empty() => Finding::new(Code::NoSuccess, text::no_removal(failure)),
-        (_, Some(((key, _), _)), _) => Finding::new(Code::NotReadAtEnd, text::erasure_unread(*key)),
-        (.., Some(fault)) => Finding::new(Code::TooShort, text::untested(text::REMOVAL, *fault))
-            .during(Some(fault.span)),
-        _ if is_altered => Finding::new(Code::TooUncertain, text::ALTERED),
-        _ if has_empty_restore(run, &faults) => Finding::new(Code::NoSuccess, text::EMPTY_RESTORE),
+        _ if erased.is_empty() => Measurement::new(Code::NoSuccess, text::no_removal(failure)),
+        (_, Some(((key, _), _)), _) => {
+            Measurement::new(Code::NotReadAtEnd, text::erasure_unread(*key))
+        }
+        (.., Some(fault)) => {
+            Measurement::new(Code::TooShort, text::untested(text::REMOVAL, *fault))
+                .during(Some(fault.span))
+        }
+        _ if is_altered => Measurement::new(Code::TooUncertain, text::ALTERED),
+        _ if has_empty_restore(run, &faults) => {
+            Measurement::new(Code::NoSuccess, text::EMPTY_RESTORE)
+        }
         _ if have_ceased(&faults, erased.values().copied(), failures.iter().map(|(at, _)| *at)) => {
-            Finding::new(Code::NoSuccess, text::ceased(text::REMOVAL, failure))
+            Measurement::new(Code::NoSuccess, text::ceased(text::REMOVAL, failure))
         }
         _ => match facts::harmless_restore(run, &faults, &lives.collect::<Vec<_>>()) {
             Some(fault) => {
-                Finding::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault))
+                Measurement::new(Code::TooShort, text::harmless_restore(text::REMOVAL, fault))
             }
-            None => Claim::violations(sightings.len())
-                .finding(Code::ErasedDataFound, text::erased(erased.len(), failures.len(), within)),
+            None => Measurement::new(
+                Claim::violations(sightings.len()).judge(Code::ErasedDataFound),
+                text::erased(erased.len(), failures.len(), within),
+            ),
         },
     };
-    finding
+    measured
         .with_figure("erased_elements", erased.len() as f64)
         .with_figure("erased_elements_found", sightings.len() as f64)
 }

@@ -26,7 +26,7 @@ pub(super) struct Loss<'a> {
 #[derive(Clone, Copy)]
 pub(super) struct UnluckyLoss {
     pub best: Duration,
-    /// `None`: a backup hung.
+    /// `None`: a backup hung, or is frozen.
     pub worst: Option<Duration>,
     pub cause: Cause,
 }
@@ -37,6 +37,8 @@ pub(super) enum Cause {
     Schedule,
     /// This many backups in a row may have saved no new data.
     Stale(u32),
+    /// The restore has none of the writes between the last two backups.
+    Frozen,
     /// The restore may have used a backup that the fault interrupted.
     Interrupted,
 }

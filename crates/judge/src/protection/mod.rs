@@ -23,7 +23,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use super::requirement::{Drill, Requirement};
-use super::{Code, Finding};
+use super::{Code, Finding, Measurement};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Record, Time};
@@ -146,18 +146,7 @@ impl ProtectionCheck {
 
     /// Judges a run.
     pub fn check(&self, run: &Run) -> Finding {
-        let model = run.record.header.workload.model.as_str();
-        match self {
-            _ if !self.models().contains(&model) => {
-                Finding::new(Code::ModelUnsupported, text::other_model(self, model))
-            }
-            ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
-            ProtectionCheck::Erasure(check) => {
-                remains::add(run, check, erasure::check(run, check.within))
-            }
-            ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
-            ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
-        }
+        self.measure(Drill::of(run)).into_finding()
     }
 }
 
@@ -166,8 +155,19 @@ impl Requirement for ProtectionCheck {
         self.name()
     }
 
-    fn measure(&self, drill: Drill) -> Finding {
-        self.check(drill.run)
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        let model = run.record.header.workload.model.as_str();
+        match self {
+            _ if !self.models().contains(&model) => {
+                Measurement::new(Code::ModelUnsupported, text::other_model(self, model))
+            }
+            ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
+            ProtectionCheck::Erasure(check) => {
+                remains::add(run, check, erasure::check(run, check.within))
+            }
+            ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
+            ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
+        }
     }
 }
 

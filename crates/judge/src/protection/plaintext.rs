@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{facts, text};
 use crate::claim::Claim;
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::history::run::Run;
 
 /// No protocol replicates a write in fewer bytes.
 const WRITE_SIZE_MIN: u64 = 8;
 
-pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
+pub(super) fn check(run: &Run, places: &[Place]) -> Measurement {
     let mut examined: BTreeMap<Place, u64> = places.iter().map(|place| (*place, 0)).collect();
     let (mut all_found, mut all_skipped) = (BTreeSet::new(), BTreeSet::new());
     for observation in &run.protection {
@@ -31,26 +31,30 @@ pub(super) fn check(run: &Run, places: &[Place]) -> Finding {
     let is_interrupted =
         |observation: &Observation| matches!(observation, Observation::BackupInterrupted { .. });
     let is_cut = places.contains(&Place::Backups) && run.protection.iter().any(is_interrupted);
-    let finding = match (all_skipped.first(), empty) {
+    let measured = match (all_skipped.first(), empty) {
         _ if !all_found.is_empty() => {
-            Finding::new(Code::PlaintextFound, text::plaintext(&all_found))
+            Measurement::new(Code::PlaintextFound, text::plaintext(&all_found))
         }
-        _ if writes == 0 => Finding::new(Code::NoSuccess, text::NO_WRITE),
+        _ if writes == 0 => Measurement::new(Code::NoSuccess, text::NO_WRITE),
         _ if is_cut && facts::backups(run).next().is_none() => {
-            Finding::new(Code::NotExamined, text::NO_BACKUP)
+            Measurement::new(Code::NotExamined, text::NO_BACKUP)
         }
-        (Some((place, why)), _) => Finding::new(Code::NotExamined, text::skipped(*place, why)),
-        (_, Some((place, _))) => Finding::new(Code::NotExamined, text::nothing_examined(*place)),
+        (Some((place, why)), _) => Measurement::new(Code::NotExamined, text::skipped(*place, why)),
+        (_, Some((place, _))) => {
+            Measurement::new(Code::NotExamined, text::nothing_examined(*place))
+        }
         _ => match links {
-            Some(bytes) => Finding::new(Code::NotExamined, text::little_traffic(bytes, writes)),
-            None => Claim::violations(all_found.len())
-                .finding(Code::PlaintextFound, text::no_plaintext(&examined)),
+            Some(bytes) => Measurement::new(Code::NotExamined, text::little_traffic(bytes, writes)),
+            None => Measurement::new(
+                Claim::violations(all_found.len()).judge(Code::PlaintextFound),
+                text::no_plaintext(&examined),
+            ),
         },
     };
-    let finding = finding
+    let measured = measured
         .with_evidence(text::places(&all_found))
         .with_evidence(is_cut.then(|| text::INTERRUPTED.to_string()));
-    examined.iter().fold(finding, |finding, (place, bytes)| {
-        finding.with_figure(format!("{place}_examined_bytes"), *bytes as f64)
+    examined.iter().fold(measured, |measured, (place, bytes)| {
+        measured.with_figure(format!("{place}_examined_bytes"), *bytes as f64)
     })
 }

@@ -6,18 +6,19 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use super::{Deadline, injected, text, writes};
-use crate::{Code, Finding, Verdict};
+use crate::{Code, Measurement};
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Outcome, Time};
 
-/// The share of the existing elements that a search must find.
+/// The share of the existing elements that a search must find. If it misses more, it may also miss an erased one. A few
+/// are split by the limits of pages.
 const VISIBLE_MIN: f64 = 0.9;
 /// Newer elements may not have reached a file yet.
 const WRITE_DELAY: Duration = Duration::from_secs(1);
 
-/// Adds the searches of storage to the finding about the API.
-pub(super) fn add(run: &Run, check: &Deadline, of_api: Finding) -> Finding {
+/// Adds the searches of storage to the measurement about the API.
+pub(super) fn add(run: &Run, check: &Deadline, of_api: Measurement) -> Measurement {
     let mut erased: HashMap<(Key, i64), Time> = HashMap::new();
     for observation in &run.protection {
         if let Observation::Removal { key, element, to, outcome: Outcome::Ok(_), .. } = observation
@@ -28,16 +29,14 @@ pub(super) fn add(run: &Run, check: &Deadline, of_api: Finding) -> Finding {
     let places = BTreeSet::from_iter(check.places.iter().copied());
     let of_storage = places.iter().filter_map(|place| judge(run, *place, &erased, check.within.0));
     let mut all = Vec::from_iter([of_api].into_iter().chain(of_storage));
-    let figures: Vec<_> = all.iter().flat_map(|finding| finding.figures.clone()).collect();
-    let rank =
-        |finding: &Finding| (finding.verdict != Verdict::Fail, finding.verdict == Verdict::Pass);
-    all.sort_by_key(rank);
+    let figures: Vec<_> = all.iter().flat_map(|measured| measured.figures.clone()).collect();
+    all.sort_by_key(|measured| std::cmp::Reverse(measured.evaluation.rank()));
     let mut worst = all.remove(0);
     worst.figures.extend(figures);
-    if worst.verdict == Verdict::Pass {
+    if worst.evaluation.is_met() {
         worst.summary += &text::erased_from(&places);
     }
-    let others = all.into_iter().filter(|other| other.verdict != Verdict::Pass);
+    let others = all.into_iter().filter(|other| !other.evaluation.is_met());
     worst.with_evidence(others.map(|other| other.summary))
 }
 
@@ -47,7 +46,7 @@ fn judge(
     place: Place,
     erased: &HashMap<(Key, i64), Time>,
     within: Duration,
-) -> Option<Finding> {
+) -> Option<Measurement> {
     let existing = writes::follow(run, &injected(&run.record), None).surviving;
     let (mut found, mut first) = (BTreeSet::new(), None);
     let (mut unread, mut blind, mut is_tested) = (None, None, false);
@@ -74,17 +73,17 @@ fn judge(
         (is_tested, blind) = (sees || is_tested && place == Place::Data, Some((*others, expected)));
         unread = unread.or(skipped.first());
     }
-    let finding = match (first, unread, blind) {
-        (Some(first), ..) => Finding::new(
+    let measured = match (first, unread, blind) {
+        (Some(first), ..) => Measurement::new(
             Code::ErasedDataFound,
             text::remains(place, found.len(), erased.len(), &first),
         ),
-        (_, Some(why), _) => Finding::new(Code::NotExamined, text::skipped(place, why)),
+        (_, Some(why), _) => Measurement::new(Code::NotExamined, text::skipped(place, why)),
         _ if is_tested => return None,
         (.., Some((seen, expected))) => {
-            Finding::new(Code::NotExamined, text::blind(place, seen, expected))
+            Measurement::new(Code::NotExamined, text::blind(place, seen, expected))
         }
-        _ => Finding::new(Code::TooShort, text::not_searched(place)),
+        _ => Measurement::new(Code::TooShort, text::not_searched(place)),
     };
-    Some(finding.with_figure(format!("erased_elements_in_{place}"), found.len() as f64))
+    Some(measured.with_figure(format!("erased_elements_in_{place}"), found.len() as f64))
 }

@@ -8,7 +8,7 @@ use super::facts::{backups, destruction};
 use super::{Injected, injected, text, writes};
 use crate::claim::Claim;
 use crate::spec::{Recovery, Since};
-use crate::{Case, CaseKind, Code, Finding, Verdict, describe};
+use crate::{Case, CaseKind, Code, Finding, Measurement, describe};
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, FaultSpan, Outcome, Reply, Stage, Time};
@@ -157,9 +157,9 @@ fn without(run: &Run, absent: &HashSet<(u32, i64)>, reads: &HashSet<u64>) -> Run
     run
 }
 
-/// Adds to a finding of `recovery` what clients do not see: the time until a copy answers, and the steps of a restore
+/// Adds to the result of `recovery` what clients do not see: the time until a copy answers, and the steps of a restore
 /// that fail, or that run after the start of the nodes.
-pub(crate) fn add_times(run: &Run, rule: &Recovery, finding: Finding) -> Finding {
+pub(crate) fn add_times(run: &Run, rule: &Recovery, measured: Measurement) -> Measurement {
     let is_named = |fault: &Injected| {
         let names = [fault.span.fault.clone(), fault.span.number().to_string()];
         rule.fault.as_ref().is_none_or(|name| names.contains(&name.to_lowercase()))
@@ -184,20 +184,24 @@ pub(crate) fn add_times(run: &Run, rule: &Recovery, finding: Finding) -> Finding
         Some((fault, end.map(|end| end.since(from))))
     });
     let Some((fault, time)) = times.max_by_key(|(_, time)| time.unwrap_or(Duration::MAX)) else {
-        return finding;
+        return measured;
     };
-    let code = match time {
+    let evaluation = match time {
         Some(time) => Claim::exact(time, rule.within.0).judge(Code::RecoveryTooSlow),
-        None if fault.is_copy() => Code::NoReads,
-        None => Code::Undecided,
+        None if fault.is_copy() => Code::NoReads.into(),
+        None => Code::Undecided.into(),
     };
-    let mut own =
-        Finding::new(code, text::restore_time(fault, time, rule.within)).during(Some(fault.span));
+    let mut own = Measurement::new(evaluation, text::restore_time(fault, time, rule.within))
+        .during(Some(fault.span));
     own.figures.extend(time.map(|time| ("recovery_ms".into(), time.as_secs_f64() * 1e3)));
-    let ms = |finding: &Finding| finding.figures.get("recovery_ms").copied().unwrap_or_default();
+    let ms =
+        |measured: &Measurement| measured.figures.get("recovery_ms").copied().unwrap_or_default();
     let is_slower =
-        finding.verdict == Verdict::Pass && own.verdict == Verdict::Pass && ms(&own) > ms(&finding);
-    let [first, second] =
-        if is_slower || own.verdict > finding.verdict { [own, finding] } else { [finding, own] };
+        measured.evaluation.is_met() && own.evaluation.is_met() && ms(&own) > ms(&measured);
+    let [first, second] = if is_slower || own.evaluation.rank() > measured.evaluation.rank() {
+        [own, measured]
+    } else {
+        [measured, own]
+    };
     first.with_evidence([second.summary])
 }

@@ -6,13 +6,13 @@ use super::facts::{self, Use};
 use super::{Injected, have_ceased, injected, last_before, text};
 use crate::claim::Claim;
 use crate::operations::{latest_effect, may_take_effect};
-use crate::{Code, Finding};
+use crate::{Code, Measurement};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Key, Stage, Time};
 use firedrill_record::quantity::Span;
 
-pub(super) fn check(run: &Run, within: Span) -> Finding {
+pub(super) fn check(run: &Run, within: Span) -> Measurement {
     let (mut granted, mut revoked) = (BTreeMap::new(), HashMap::new());
     let (mut in_doubt, mut uses) = (BTreeSet::new(), vec![]);
     for operation in &run.record.operations {
@@ -65,10 +65,9 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
     let newer_count = count(&mut newer.iter().map(|used| used.credential));
 
     let cause = |used: &Use| last_before(&faults, used.operation.invoked);
-    let violation = |code, summary: String, used: &Use| {
-        let mut finding = Finding::new(code, summary).during(cause(used).map(|fault| fault.span));
-        finding.add_operations([used.operation]);
-        finding
+    let violation = |code: Code, summary: String, used: &Use| {
+        let violation = Measurement::new(code, summary).during(cause(used).map(|fault| fault.span));
+        Measurement { operations: vec![used.operation.id], ..violation }
     };
     let violations = [
         anonymous()
@@ -97,30 +96,35 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
     let failed_revocations =
         failed.filter(|o| matches!(AccessCall::of(&o.call), Some(AccessCall::Revoke(_))));
     let error = text::last_error(&run.record);
-    let finding = match (violations.next(), unread, faults.iter().find(|fault| !is_tested(fault))) {
+    let measured = match (violations.next(), unread, faults.iter().find(|fault| !is_tested(fault)))
+    {
         (Some(first), ..) => first.with_evidence(violations.map(|other| other.summary)),
         _ if late.is_empty() || granted.is_empty() => {
-            Finding::new(Code::NoSuccess, text::no_revocation(revoked.len(), error))
+            Measurement::new(Code::NoSuccess, text::no_revocation(revoked.len(), error))
         }
-        (_, Some(key), _) => Finding::new(Code::NotReadAtEnd, text::credential_unread(key, error)),
-        (.., Some(fault)) => Finding::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
-            .during(Some(fault.span))
-            .with_evidence(error.map(text::error)),
-        _ if is_empty_restore => Finding::new(Code::NoSuccess, text::NO_GRANT_RESTORED),
+        (_, Some(key), _) => {
+            Measurement::new(Code::NotReadAtEnd, text::credential_unread(key, error))
+        }
+        (.., Some(fault)) => {
+            Measurement::new(Code::TooShort, text::untested(text::REVOCATION, *fault))
+                .during(Some(fault.span))
+                .with_evidence(error.map(text::error))
+        }
+        _ if is_empty_restore => Measurement::new(Code::NoSuccess, text::NO_GRANT_RESTORED),
         _ if have_ceased(
             &faults,
             revoked.values().copied(),
             failed_revocations.map(|o| o.invoked),
         ) =>
         {
-            Finding::new(Code::NoSuccess, text::ceased(text::REVOCATION, error))
+            Measurement::new(Code::NoSuccess, text::ceased(text::REVOCATION, error))
         }
         _ => match facts::harmless_restore(run, &faults, &lives) {
             Some(fault) => {
-                Finding::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault))
+                Measurement::new(Code::TooShort, text::harmless_restore(text::REVOCATION, fault))
             }
-            None => Claim::violations(accepted_count + lost_count).finding(
-                Code::RevokedAccess,
+            None => Measurement::new(
+                Claim::violations(accepted_count + lost_count).judge(Code::RevokedAccess),
                 text::revoked(
                     revoked.len(),
                     late.len(),
@@ -131,7 +135,7 @@ pub(super) fn check(run: &Run, within: Span) -> Finding {
             ),
         },
     };
-    finding
+    measured
         .with_figure("revoked_credentials", revoked.len() as f64)
         .with_figure("revoked_credentials_accepted", accepted_count as f64)
         .with_figure("granted_credentials_refused", lost_count as f64)

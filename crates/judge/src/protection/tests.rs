@@ -429,7 +429,7 @@ fn recovery_lasts_until_the_last_step_of_the_restore() {
         let mut run = with(set(&DISASTER, |_| true), [step]);
         run.record.faults[0].healed.as_mut().unwrap().effective = to;
         let rule = spec::Recovery::within(Span::secs(3));
-        restores::add_times(&run, &rule, Finding::pass("back")).code
+        restores::add_times(&run, &rule, crate::judge_tests::met()).evaluation.code()
     };
     assert_eq!(["start", "load the dump"].map(code), [Code::Ok, Code::RecoveryTooSlow]);
 }

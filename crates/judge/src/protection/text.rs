@@ -439,14 +439,20 @@ pub(super) fn newer_copy(fault: Injected, age: Duration) -> String {
     )
 }
 
+const FROZEN: &str = "; but the restore has no write that is newer than the previous backup, so \
+                      nothing bounds the loss: check that each backup saves the current data";
+
 /// Follows the measured loss, if backups run at intervals.
 pub(super) fn unlucky(UnluckyLoss { best, worst, cause }: UnluckyLoss) -> String {
     let Some(worst) = worst else {
-        return "; but a backup hung, so a later fault could have lost more".into();
+        return match cause {
+            Cause::Frozen => FROZEN.into(),
+            _ => "; but a backup hung, so a later fault could have lost more".into(),
+        };
     };
     let [best, worst] = [best, worst].map(|time| time.as_secs_f64());
     let cause = match cause {
-        Cause::Schedule => String::new(),
+        Cause::Schedule | Cause::Frozen => String::new(),
         Cause::Stale(count) => {
             format!(", because by their sizes, {count} in a row may have saved no new data")
         }

@@ -13,16 +13,19 @@ use crate::load::Load;
 use crate::service::{Rule, ServiceReturn};
 use firedrill_record::history::{Operation, Stage, Time};
 
-/// A kind is rare if its operations are further apart than this on average.
+/// A kind is rare if its operations are further apart than this on average. The default window then has fewer than two
+/// of them.
 const RARE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An operation that takes longer may have waited for the end of an outage.
 pub const WAIT: Duration = Duration::from_millis(250);
 
-/// The minimum number of operations in the window of a kind.
+/// The minimum number of operations in the window of a kind. With fewer, a single failure would miss the default share
+/// of successes.
 const WINDOW_OPERATIONS: usize = 10;
 
-/// A kind with fewer operations in the steady state may fail as often as the whole load did.
+/// A kind with fewer operations in the steady state may fail as often as the whole load did. They cannot show a share
+/// of 1 %.
 const STEADY_OPERATIONS: usize = 100;
 
 /// The kinds of operations in a load. Empty if there is only one.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::kinds::{Kinds, Status, WAIT};
 use super::{AfterHeal, PartialOutage, RecoveryOutcome, Uncertainty, text};
 use crate::Code;
+use crate::claim::Evaluation;
 use crate::load::{Load, Point};
 use crate::return_time::{Period, Seen};
 use crate::service::{self, Outage, Rule, ServiceReturn};
@@ -140,7 +141,7 @@ impl Service<'_> {
     }
 
     /// Judges the disturbance that a heal caused. `None`: the operations give no figure.
-    pub fn after_heal(&self, healed: Time, next: Time) -> Option<(Code, AfterHeal)> {
+    pub fn after_heal(&self, healed: Time, next: Time) -> Option<(Evaluation, AfterHeal)> {
         let status = self.back(healed, next);
         let is_late = status.latest().is_none_or(|latest| latest > healed + self.within);
         let rare = status.evidence_gap.filter(|gap| gap.has_failed && is_late);
@@ -155,10 +156,11 @@ impl Service<'_> {
         let claim = time.claim.unbounded(rare.map(|_| Code::TooUncertain));
         match (time.most, status.found) {
             (Some(elapsed), _) => {
-                let code = claim.judge(Code::RecoveryTooSlow);
+                let evaluation = claim.judge(Code::RecoveryTooSlow);
                 let kind = status.lagging.or(rare.map(|gap| gap.kind));
-                let kind = kind.filter(|_| code == Code::TooUncertain).map(|kind| self.name(kind));
-                Some((code, kind.map_or(AfterHeal::Back(elapsed), AfterHeal::Uncertain)))
+                let kind =
+                    kind.filter(|_| evaluation == Code::TooUncertain).map(|kind| self.name(kind));
+                Some((evaluation, kind.map_or(AfterHeal::Back(elapsed), AfterHeal::Uncertain)))
             }
             (None, ServiceReturn::NotBack { .. }) => {
                 Some((claim.judge(Code::NotRecovered), AfterHeal::NotBack(next.since(healed))))

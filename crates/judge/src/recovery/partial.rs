@@ -5,15 +5,19 @@ use crate::load::{Load, Point};
 use crate::service::Rule;
 use firedrill_record::history::Time;
 
-/// The failure rate is estimated from at least this many gaps between failures, if there are as many.
+/// The failure rate is estimated from at least this many gaps between failures, if there are as many. A single gap is
+/// mostly chance.
 const GAPS_MIN: usize = 3;
-/// The number of failures in a row from which an outage counts as full.
+/// The number of failures in a row from which an outage counts as full. If every second operation fails by chance, only
+/// 3 % of the series are that long.
 const FULL_OUTAGE: usize = 5;
-/// The maximum number of separate bursts of failures that is usual after a full outage.
+/// The maximum number of separate bursts of failures that is usual after a full outage. A pool finds its dead
+/// connections one by one.
 const STRAGGLERS_MAX: usize = 2;
 /// Series of failures belong to the same outage if their rates differ by at most this factor.
 const SIMILAR_RATE: f64 = 1.2;
-/// An outage has ended if it would have spared the later operations with at most this probability.
+/// An outage has ended if it would have spared the later operations with at most this probability. Comparisons in
+/// `statistics` allow the same.
 const CHANCE_MAX: f64 = 0.005;
 
 /// The last series of failures that was too dense for the rule.

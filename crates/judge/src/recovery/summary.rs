@@ -3,45 +3,46 @@
 use std::time::Duration;
 
 use super::{FaultResult, Recovery, millis, text};
-use crate::{Finding, claim};
+use crate::{Measurement, claim};
 
 impl Recovery {
-    pub(super) fn summarize(&self, results: Vec<FaultResult>) -> Finding {
+    pub(super) fn summarize(&self, results: Vec<FaultResult>) -> Measurement {
         let worst = results.iter().max_by_key(|result| result.recovery());
-        let (code, deciding) = claim::combine(&results, |result| result.code);
+        let (evaluation, deciding) = claim::combine(&results, |result| result.evaluation);
         let after_heal = results.iter().filter_map(FaultResult::after_heal).max();
         let summary = text::summary(deciding, worst, after_heal, &self.0);
-        let mut finding = Finding::new(code, summary).during(deciding.map(|result| result.fault));
+        let mut measured =
+            Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
         if let Some((elapsed, resolution)) = worst.and_then(FaultResult::recovery) {
-            finding = finding
+            measured = measured
                 .with_figure("recovery_ms", millis(elapsed))
                 .with_figure("recovery_resolution_ms", millis(resolution));
         }
         if let Some(worst) = after_heal {
-            finding = finding.with_figure("recovery_after_heal_ms", millis(worst));
+            measured = measured.with_figure("recovery_after_heal_ms", millis(worst));
         }
         // The longest outage need not belong to the fault with the largest total.
         let outages = || results.iter().filter_map(|result| result.outage);
         let longest = outages().max_by_key(|(_, longest, _)| *longest);
         if let Some(((sum, _, first), (_, longest, second))) = outages().max().zip(longest) {
             let resolution = first.max(second);
-            finding = finding
+            measured = measured
                 .with_figure("outage_ms", millis(sum))
                 .with_figure("longest_outage_ms", millis(longest))
                 .with_figure("outage_resolution_ms", millis(resolution));
         }
         for result in results {
-            finding = with_fault_figures(finding, result);
+            measured = with_fault_figures(measured, result);
         }
-        finding
+        measured
     }
 }
 
-fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
+fn with_fault_figures(mut measured: Measurement, result: FaultResult) -> Measurement {
     let fault = result.fault.number();
     let mut figure = |what: &str, value: Duration| {
         // A deploy has a result for each replacement.
-        let longest = finding.figures.entry(format!("fault{fault}_{what}_ms")).or_default();
+        let longest = measured.figures.entry(format!("fault{fault}_{what}_ms")).or_default();
         *longest = longest.max(millis(value));
     };
     if let Some((elapsed, resolution)) = result.recovery() {
@@ -56,5 +57,5 @@ fn with_fault_figures(mut finding: Finding, result: FaultResult) -> Finding {
         figure("longest_outage", longest);
         figure("outage_resolution", resolution);
     }
-    finding.with_evidence([text::evidence(&result)])
+    measured.with_evidence([text::evidence(&result)])
 }

@@ -183,7 +183,7 @@ fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
 
 fn judge_run(run: &Run) -> Code {
     let check = super::Recovery(Recovery::within(Span::secs(14)));
-    check.check_with(&run.record, &Heals::of(run)).code
+    check.measure(&run.record, &Heals::of(run)).evaluation.code()
 }
 
 #[test]

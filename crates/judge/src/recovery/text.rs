@@ -72,7 +72,7 @@ fn figure_name(since: Since) -> &'static str {
 
 /// Says why a time within the limit is no pass, and what to change.
 fn doubt(result: &FaultResult, within: Span) -> String {
-    match (result.code, result.helped_by, result.partial) {
+    match (result.evaluation.code(), result.helped_by, result.partial) {
         (Code::EndedByHeal | Code::TooUncertain, helped_by, Some(outage)) => format!(
             "; but {:.0}% of the operations still failed until {}, and too few succeeded in time \
              to show that this has ended: raise `rate`, or {}",
@@ -110,7 +110,7 @@ fn line(result: &FaultResult) -> String {
         RecoveryOutcome::Back { elapsed, resolution, uncertainty } => {
             let uncertain = ", too uncertain for a verdict";
             let uncertainty = match uncertainty {
-                _ if result.code == Code::EndedByHeal => String::new(),
+                _ if result.evaluation == Code::EndedByHeal => String::new(),
                 Some(Uncertainty::Rate) => {
                     format!("{uncertain}; a higher `rate` gives a finer resolution")
                 }

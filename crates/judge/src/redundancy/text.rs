@@ -91,7 +91,7 @@ fn not_back(members: &[MissingMember], waited: Duration, within: Duration) -> St
 /// Says why the system is not responsible for the missing members, or why it is although the heal is not proven.
 fn responsibility_note(result: &FaultResult) -> &'static str {
     let is_proven = result.fault.healed.as_ref().is_some_and(|healed| healed.unproven.is_none());
-    match result.code {
+    match result.evaluation.code() {
         Code::AlreadyDegraded => "; not full before the first fault either",
         Code::FaultNotProven => "; the heal is not proven: the fault may still affect it",
         _ if is_proven => "",

@@ -2,7 +2,8 @@
 //!
 //! A figure fails only if it is beyond the tolerance, the baseline's noise and both resolutions. A noisy baseline would
 //! pass anything by that rule. So a figure that is worse than all typical runs of the baseline by more than the
-//! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive.
+//! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive. So it is if
+//! an outage may have doubled.
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -11,11 +12,11 @@ mod text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::claim::Claim;
+use super::claim::{Claim, Evaluation};
 use super::figures::{Figure, KeyFigures, Metric};
 use super::requirement::{Drill, Requirement, Subject};
 use super::statistics::{median, prediction_limit};
-use super::{Code, Finding};
+use super::{Code, Finding, Measurement};
 use firedrill_record::quantity::Ratio;
 
 /// The version of the format of baselines.
@@ -24,8 +25,12 @@ pub const FORMAT: u32 = 1;
 /// A run is an outlier if it exceeds the tolerance by this many median absolute deviations. For a normal distribution,
 /// that is four standard deviations.
 const OUTLIER_DEVIATIONS: f64 = 6.0;
-/// A baseline cannot show a regression if its median absolute deviation exceeds this share of its median.
+/// A baseline cannot show a regression if its median absolute deviation exceeds this share of its median. Its own runs
+/// then differ by a factor of three.
 const DEVIATION_MAX: f64 = 0.5;
+
+/// Shorter outages are mostly as long as their resolution, and users hardly notice their doubling.
+const NOTICEABLE_OUTAGE_MS: f64 = 1_000.0;
 
 /// The key figures of earlier runs, as `firedrill baseline` writes them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -99,7 +104,7 @@ enum Outcome {
         median: f64,
         runs: usize,
         limit: Option<f64>,
-        code: Code,
+        evaluation: Evaluation,
         noise: Noise,
     },
 }
@@ -117,11 +122,11 @@ enum Noise {
 }
 
 impl Comparison {
-    fn code(&self) -> Code {
+    fn evaluation(&self) -> Evaluation {
         match self.outcome {
-            Outcome::NotInBaseline => Code::BaselineUnusable,
-            Outcome::NotMeasured => Code::Undecided,
-            Outcome::Measured { code, .. } => code,
+            Outcome::NotInBaseline => Code::BaselineUnusable.into(),
+            Outcome::NotMeasured => Code::Undecided.into(),
+            Outcome::Measured { evaluation, .. } => evaluation,
         }
     }
 }
@@ -135,27 +140,31 @@ impl Requirement for RegressionCheck {
         Subject::Results
     }
 
-    fn measure(&self, drill: Drill) -> Finding {
-        self.check(drill.figures.unwrap_or(&KeyFigures::default()))
+    fn measure(&self, drill: Drill) -> Measurement {
+        self.compare(drill.figures.unwrap_or(&KeyFigures::default()))
     }
 }
 
 impl RegressionCheck {
     /// Judges the figures of a run.
     pub fn check(&self, figures: &KeyFigures) -> Finding {
+        self.compare(figures).into_finding()
+    }
+
+    fn compare(&self, figures: &KeyFigures) -> Measurement {
         let Some(baseline) = self.contents.as_ref().filter(|b| !b.runs.is_empty()) else {
-            return Finding::new(Code::BaselineUnusable, text::not_read(&self.baseline));
+            return Measurement::new(Code::BaselineUnusable, text::not_read(&self.baseline));
         };
         let mut differences =
             baseline.runs.iter().flat_map(|run| figures.differences(&run.figures));
         if let Some(difference) = differences.next() {
-            return Finding::new(
+            return Measurement::new(
                 Code::BaselineUnusable,
                 text::mismatch(&self.baseline, difference),
             );
         }
         if !figures.comparable {
-            return Finding::new(Code::Undecided, text::NOT_COMPARABLE);
+            return Measurement::new(Code::Undecided, text::NOT_COMPARABLE);
         }
         let compare = |(metric, tolerance)| {
             let outcome = compare(metric, tolerance, figures, baseline);
@@ -165,18 +174,19 @@ impl RegressionCheck {
         if let Some(longest) = all.iter().find(|comparison| comparison.metric == Metric::Recovery) {
             all.extend(slower_faults(longest.tolerance, figures, baseline));
         }
-        all.sort_by_key(|comparison| std::cmp::Reverse(comparison.code().verdict()));
-        let code = all.first().map_or(Code::BaselineUnusable, Comparison::code);
-        let mut finding = Finding::new(code, text::summary(&all, figures));
-        finding.object = all.first().filter(|_| code != Code::Ok).map(|c| c.metric.name().into());
+        all.sort_by_key(|comparison| std::cmp::Reverse(comparison.evaluation().rank()));
+        let evaluation = all.first().map_or(Code::BaselineUnusable.into(), Comparison::evaluation);
+        let mut measured = Measurement::new(evaluation, text::summary(&all, figures));
+        measured.object =
+            all.first().filter(|_| !evaluation.is_met()).map(|c| c.metric.name().into());
         for comparison in all.iter().filter(|comparison| comparison.fault.is_none()) {
             if let Outcome::Measured { figure, median, .. } = comparison.outcome {
                 let name = comparison.metric.name();
-                finding = finding.with_figure(name, figure.value);
-                finding = finding.with_figure(format!("baseline_{name}"), median);
+                measured = measured.with_figure(name, figure.value);
+                measured = measured.with_figure(format!("baseline_{name}"), median);
             }
         }
-        finding.with_evidence(all.iter().map(|comparison| text::describe(comparison, figures)))
+        measured.with_evidence(all.iter().map(|comparison| text::describe(comparison, figures)))
     }
 
     fn tolerances(&self, baseline: &Baseline) -> Vec<(Metric, Ratio)> {
@@ -206,8 +216,10 @@ fn slower_faults(tolerance: Ratio, figures: &KeyFigures, baseline: &Baseline) ->
             compare(metric, tolerance, &figures.of_fault(position), &Baseline::new(earlier));
         Comparison { metric, fault: Some(position + 1), tolerance, outcome }
     });
-    all.filter(|c| matches!(c.code(), Code::Regression | Code::TooUncertain | Code::EndedByHeal))
-        .collect()
+    all.filter(|c| {
+        matches!(c.evaluation().code(), Code::Regression | Code::TooUncertain | Code::EndedByHeal)
+    })
+    .collect()
 }
 
 /// Works on values for which larger is worse.
@@ -251,16 +263,31 @@ fn compare(metric: Metric, tolerance: Ratio, figures: &KeyFigures, baseline: &Ba
     let noise = hidden_slowdown(metric, figures, baseline).map_or(noise, Noise::Unanswered);
     // No noise excuses twice the tolerated time.
     let is_doubled = metric != Metric::Availability && value > 2.0 * tolerated(middle) + margin;
+    // Nor may an outage pass that can be twice the baseline's, within both resolutions or within the noise.
+    let low_run = values.iter().copied().fold(middle, f64::min).max(middle - 2.0 * deviation);
+    let hides_doubling = metric == Metric::Recovery
+        && middle.max(value / 2.0) >= NOTICEABLE_OUTAGE_MS
+        && tolerance.fraction() < 1.0
+        && (value + figure.resolution >= 2.0 * (middle - resolution) || value >= 2.0 * low_run);
     let is_noisy = matches!(noise, Noise::Excessive(_) | Noise::Unanswered(_));
     let is_diluted = metric == Metric::Availability && is_diluted(figure.resolution, resolution);
-    let code = Claim::exact(value, limit.unwrap_or(f64::INFINITY))
+    let evaluation = Claim::exact(value, limit.unwrap_or(f64::INFINITY))
         .unbounded(figure.at_least.then_some(Code::TooShort))
         .unbounded((figure.ended_by_heal && !needed_heal).then_some(Code::EndedByHeal))
-        .unbounded((is_atypical || is_noisy || is_doubled).then_some(Code::TooUncertain))
+        .unbounded(
+            (is_atypical || is_noisy || is_doubled || hides_doubling).then_some(Code::TooUncertain),
+        )
         .unbounded(is_diluted.then_some(Code::BaselineUnusable))
         .judge(Code::Regression);
     let limit = limit.map(|limit| sign * limit);
-    Outcome::Measured { figure, median: sign * middle, runs: values.len(), limit, code, noise }
+    Outcome::Measured {
+        figure,
+        median: sign * middle,
+        runs: values.len(),
+        limit,
+        evaluation,
+        noise,
+    }
 }
 
 /// Returns the percentage of unanswered operations, if the additional ones could reach a percentile of the latency. An

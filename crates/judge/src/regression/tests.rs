@@ -168,3 +168,13 @@ fn time_outs_must_not_hide_a_higher_latency() {
         [4.0, 12.0].map(|percent| check([1.0, 2.0, 2.0].map(run)).check(&run(percent)).code);
     assert_eq!(codes, [Code::Ok, Code::TooUncertain]);
 }
+
+#[test]
+fn outage_that_may_have_doubled_gives_no_pass() {
+    let code = |resolution, baseline: f64, now| {
+        let outage = |ms| figures(Metric::Recovery, Figure::new(ms, resolution));
+        check([baseline; 5].map(outage)).check(&outage(now)).code
+    };
+    assert_eq!(code(700.0, 1_000.0, 2_400.0), Code::TooUncertain);
+    assert_eq!([code(50.0, 1_000.0, 1_050.0), code(200.0, 300.0, 400.0)], [Code::Ok; 2]);
+}

@@ -1,9 +1,9 @@
 //! The sentences of `regression`.
 
 use super::{Comparison, Noise, Outcome};
+use crate::Code;
 use crate::describe::count;
 use crate::figures::KeyFigures;
-use crate::{Code, Verdict};
 use firedrill_record::shell::shell_quote;
 
 pub(super) const NOT_COMPARABLE: &str =
@@ -26,7 +26,7 @@ pub(super) fn summary(all: &[Comparison], run: &KeyFigures) -> String {
     let Some(first) = all.first() else {
         return "the baseline has neither a recovery time nor a latency".into();
     };
-    if first.code().verdict() != Verdict::Pass {
+    if !first.evaluation().is_met() {
         return describe(first, run);
     }
     let figures = all.iter().filter_map(|Comparison { metric, outcome, .. }| {
@@ -43,7 +43,7 @@ pub(super) fn describe(
 ) -> String {
     let name = run.label(*metric);
     let label = fault.map_or(name.into(), |number| format!("fault {number}: {name}"));
-    let Outcome::Measured { figure, median, runs, limit, code, noise } = outcome else {
+    let Outcome::Measured { figure, median, runs, limit, evaluation, noise } = outcome else {
         return match outcome {
             Outcome::NotInBaseline => format!("the baseline has no figure for {label}"),
             _ => format!("this run has no figure for {label}"),
@@ -57,6 +57,7 @@ pub(super) fn describe(
         }
         None => format!("tolerance {tolerance}"),
     };
+    let code = evaluation.code();
     let remedy = match code {
         Code::TooUncertain if *runs < 5 => {
             "; it may be worse, but noise hides that: use five or more runs for the baseline"

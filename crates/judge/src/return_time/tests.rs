@@ -28,7 +28,7 @@ fn judge_outage(
         true => Seen::back(ms(back), ms(back), ()),
         false => Seen::not_back(end, Code::TooShort, ()),
     });
-    (time.claim.judge(Code::RecoveryTooSlow), time.most)
+    (time.claim.judge(Code::RecoveryTooSlow).code(), time.most)
 }
 
 #[test]

@@ -4,7 +4,8 @@ use firedrill_record::history::{FaultSpan, RateCurve, Time};
 
 /// A rate counts as raised above this multiple of its lowest earlier value, because replayed curves have noise.
 const RAISED: f64 = 1.1;
-/// It must also have covered this share of the way to the highest rate that follows.
+/// It must also have covered this share of the way to the highest rate that follows. So a small wave long before a peak
+/// does not start the time.
 const SHARE_OF_PEAK: f64 = 0.1;
 
 /// From the first rise of the rate to its last return. If the rate does not rise, from the first injection to the last

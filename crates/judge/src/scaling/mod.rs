@@ -15,10 +15,11 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use super::claim::Evaluation;
 use super::doubts::decide;
 use super::requirement::{Drill, Requirement, Subject};
 use super::return_time::{Period, Seen};
-use super::{Code, Finding, Verdict};
+use super::{Code, Finding, Measurement};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle, SizeSample};
 use firedrill_record::history::{RateCurve, Record, Time};
@@ -26,14 +27,16 @@ use firedrill_record::quantity::Span;
 
 pub use demand::Demand;
 
-/// A group may have had any size during a longer time without a sample.
+/// A group may have had any size during a longer time without a sample. A node can start and end within that time.
 const GAP_MAX: Duration = Duration::from_secs(5);
 /// How much longer than a limit the drill observes, so that a sample shows that the limit has passed.
 const MARGIN: Duration = Duration::from_secs(2);
-/// How long the drill waits for the last nodes to end, to see the requests that fail then.
+/// How long the drill waits for the last nodes to end, to see the requests that fail then. That is twice the default
+/// grace period of a pod.
 const REMOVAL_LIMIT: Duration = Duration::from_secs(60);
 
-/// The share of the highest rate from which the load counts as at its peak.
+/// The share of the highest rate from which the load counts as at its peak. A replayed curve is at its very highest
+/// only for a moment.
 const PEAK_SHARE: f64 = 0.9;
 
 /// The parameters of `scaling`.
@@ -92,38 +95,38 @@ impl ScalingCheck {
         decide(self, Drill::of(run))
     }
 
-    fn judge(&self, Run { record, sizes, .. }: &Run) -> Finding {
+    fn judge(&self, Run { record, sizes, .. }: &Run) -> Measurement {
         let curve = record.planned_rate();
         let Some(demand) = Demand::find(curve.as_ref(), record.faults.iter()) else {
-            return Finding::new(Code::Undecided, text::NO_DEMAND);
+            return Measurement::new(Code::Undecided, text::NO_DEMAND);
         };
         let Some(course) = self.course(sizes, demand).filter(|course| !course.samples.is_empty())
         else {
-            return Finding::new(Code::Undecided, text::not_observed(self));
+            return Measurement::new(Code::Undecided, text::not_observed(self));
         };
         if course.was_large() {
-            return Finding::new(Code::Undecided, text::was_large(&course));
+            return Measurement::new(Code::Undecided, text::was_large(&course));
         }
-        let mut finding = course.judge_growth();
+        let mut measured = course.judge_growth();
         if let Some(relapse) =
-            course.relapse(curve.as_ref()).filter(|_| finding.verdict != Verdict::Fail)
+            course.relapse(curve.as_ref()).filter(|_| !measured.evaluation.is_violation())
         {
-            (finding.verdict, finding.code) = (Verdict::Fail, Code::NotScaled);
-            finding.summary += &text::relapse(self, relapse);
+            measured.evaluation = Code::NotScaled.into();
+            measured.summary += &text::relapse(self, relapse);
         }
         if let Some(limit) = self.back_within.filter(|_| course.grown().is_some()) {
             let back = course.judge_return(limit);
-            finding.summary += &text::addition(&back.summary);
-            finding.figures.extend(back.figures);
-            if back.verdict > finding.verdict {
-                (finding.verdict, finding.code) = (back.verdict, back.code);
+            measured.summary += &text::addition(&back.summary);
+            measured.figures.extend(back.figures);
+            if back.evaluation.rank() > measured.evaluation.rank() {
+                measured.evaluation = back.evaluation;
             }
         }
-        if let Some((code, reason)) = course.doubt(record, finding.verdict) {
-            (finding.verdict, finding.code) = (Verdict::Inconclusive, code);
-            finding.summary += reason;
+        if let Some((code, reason)) = course.doubt(record, measured.evaluation) {
+            measured.evaluation = code.into();
+            measured.summary += reason;
         }
-        removals::add(course.describe(finding), record, &course.samples)
+        removals::add(course.describe(measured), record, &course.samples)
     }
 }
 
@@ -136,7 +139,7 @@ impl Requirement for ScalingCheck {
         Subject::Service
     }
 
-    fn measure(&self, drill: Drill) -> Finding {
+    fn measure(&self, drill: Drill) -> Measurement {
         self.judge(drill.run).about(&self.group)
     }
 }
@@ -192,7 +195,13 @@ impl Course<'_> {
     }
 
     /// Judges a change that must come within `limit` after `origin`. `never`: the code if it has not come.
-    fn code(&self, change: Option<&SizeSample>, origin: Time, limit: Span, never: Code) -> Code {
+    fn evaluate(
+        &self,
+        change: Option<&SizeSample>,
+        origin: Time,
+        limit: Span,
+        never: Code,
+    ) -> Evaluation {
         let deadline = origin + limit.0;
         let has_gap = self.samples.iter().any(|sample| {
             sample.at.since(sample.previous_at) > GAP_MAX
@@ -213,9 +222,9 @@ impl Course<'_> {
         self.samples.last().map_or(self.demand.from, |sample| sample.at)
     }
 
-    fn judge_growth(&self) -> Finding {
+    fn judge_growth(&self) -> Measurement {
         let (from, within) = (self.demand.from, self.check.within);
-        let code = self.code(self.grown(), from, within, Code::NotScaled);
+        let evaluation = self.evaluate(self.grown(), from, within, Code::NotScaled);
         // Once the autoscaler has asked for enough nodes, only the platform can hold them back.
         let decided = self.first(GroupSize::decided).filter(|sample| sample.at <= from + within.0);
         let of_platform =
@@ -224,35 +233,39 @@ impl Course<'_> {
             Some(_) => of_platform.contains(&kind),
             None => kind != Obstacle::MinReplicas,
         });
-        let mut finding = Finding::new(code, text::growth(self, code, obstacle));
+        let mut measured =
+            Measurement::new(evaluation, text::growth(self, evaluation.code(), obstacle));
         let steps = [
             ("decided", self.first(GroupSize::decided)),
             ("scheduled", self.first(|size| size.scheduled)),
             ("ready", self.grown()),
         ];
-        finding.evidence.push(text::steps(self, steps.map(|(_, sample)| sample.map(|s| s.at))));
+        measured.evidence.push(text::steps(self, steps.map(|(_, sample)| sample.map(|s| s.at))));
         for (name, sample) in steps.into_iter().filter_map(|(name, sample)| Some((name, sample?))) {
-            finding =
-                finding.with_figure(format!("scaling_{name}_ms"), millis(sample.at.since(from)));
+            measured =
+                measured.with_figure(format!("scaling_{name}_ms"), millis(sample.at.since(from)));
         }
         match self.grown() {
-            Some(grown) => finding
+            Some(grown) => measured
                 .with_figure("scaling_resolution_ms", millis(grown.at.since(grown.previous_at))),
-            None => finding,
+            None => measured,
         }
     }
 
-    fn judge_return(&self, limit: Span) -> Finding {
+    fn judge_return(&self, limit: Span) -> Measurement {
         let Some(until) = self.demand.until.filter(|until| *until <= self.end()) else {
-            return Finding::new(Code::TooShort, text::no_return(self));
+            return Measurement::new(Code::TooShort, text::no_return(self));
         };
-        let code = self.code(self.shrunk(), until, limit, Code::NotScaledBack);
+        let evaluation = self.evaluate(self.shrunk(), until, limit, Code::NotScaledBack);
         let delays = [Obstacle::MissingMetrics, Obstacle::MinReplicas, Obstacle::Policy];
         let obstacle = self.obstacle(until + limit.0, |kind| delays.contains(&kind));
-        let finding = Finding::new(code, text::shrinking(self, (until, limit), code, obstacle));
+        let measured = Measurement::new(
+            evaluation,
+            text::shrinking(self, (until, limit), evaluation.code(), obstacle),
+        );
         match self.shrunk() {
-            Some(shrunk) => finding.with_figure("scaling_back_ms", millis(shrunk.at.since(until))),
-            None => finding,
+            Some(shrunk) => measured.with_figure("scaling_back_ms", millis(shrunk.at.since(until))),
+            None => measured,
         }
     }
 
@@ -275,16 +288,16 @@ impl Course<'_> {
     }
 
     /// Why a verdict may say nothing about the autoscaler.
-    fn doubt(&self, record: &Record, verdict: Verdict) -> Option<(Code, &'static str)> {
+    fn doubt(&self, record: &Record, evaluation: Evaluation) -> Option<(Code, &'static str)> {
         let mut scales = record.faults.iter().filter(|fault| fault.fault == "scale");
         if scales.any(|fault| fault.injected.is_some()) {
             return Some((Code::Undecided, text::SCALED_BY_FAULT));
         }
         let mut obstacles = self.samples.iter().flat_map(|sample| &sample.size.obstacles);
-        if verdict == Verdict::Fail && obstacles.any(|(kind, _)| *kind == Obstacle::SharedQuota) {
+        if evaluation.is_violation() && obstacles.any(|(kind, _)| *kind == Obstacle::SharedQuota) {
             return Some((Code::Undecided, text::SHARED_QUOTA));
         }
-        (verdict == Verdict::Pass && removals::ends_in_outage(record))
+        (evaluation.is_met() && removals::ends_in_outage(record))
             .then_some((Code::Undecided, text::ENDS_IN_OUTAGE))
     }
 
@@ -309,17 +322,17 @@ impl Course<'_> {
             .unwrap_or_default()
     }
 
-    fn describe(&self, finding: Finding) -> Finding {
+    fn describe(&self, measured: Measurement) -> Measurement {
         let mut obstacles: Vec<_> =
             self.samples.iter().flat_map(|s| s.size.obstacles.iter().map(|o| (o, s.at))).collect();
         obstacles.sort_by_key(|((kind, _), at)| (*kind, *at));
         obstacles.dedup_by_key(|((kind, _), _)| *kind);
         obstacles.retain(|((kind, _), _)| {
-            finding.verdict != Verdict::Pass && *kind != Obstacle::MinReplicas
+            !measured.evaluation.is_met() && *kind != Obstacle::MinReplicas
         });
         let obstacles: Vec<_> =
             obstacles.into_iter().map(|(obstacle, at)| text::obstacle_at(obstacle, at)).collect();
-        finding
+        measured
             .with_evidence([text::course(self)])
             .with_evidence(obstacles)
             .with_figure("scaling_peak_nodes", self.peak().into())

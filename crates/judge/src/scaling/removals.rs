@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::text;
-use crate::Finding;
+use crate::Measurement;
+use crate::intervals::Intervals;
 use crate::load::{Load, Point};
 use firedrill_record::history::scaling::SizeSample;
 use firedrill_record::history::{Record, Time};
@@ -16,7 +17,7 @@ const SHOWN: usize = 5;
 const LAST: usize = 10;
 
 /// The times from each decision to shrink until the last node has ended.
-fn intervals(samples: &[&SizeSample]) -> Vec<(Time, Time)> {
+fn intervals(samples: &[&SizeSample]) -> Intervals {
     let decisions =
         (1..samples.len()).filter(|i| samples[*i].size.decided() < samples[i - 1].size.decided());
     let interval = |i: usize| {
@@ -24,7 +25,7 @@ fn intervals(samples: &[&SizeSample]) -> Vec<(Time, Time)> {
             |s: &&&SizeSample| s.size.terminating == 0 && s.size.created <= s.size.decided();
         let end =
             samples[i..].iter().find(is_done).map_or(Time(u64::MAX), |done| done.at + AFTERMATH);
-        (samples[i].previous_at, end)
+        samples[i].previous_at..end
     };
     decisions.map(interval).collect()
 }
@@ -35,34 +36,33 @@ pub(super) fn ends_in_outage(record: &Record) -> bool {
     Load::until(record, None).map_or(0, failed) > LAST / 2
 }
 
-/// Adds the operations to a finding, if nodes were removed.
-pub(super) fn add(mut finding: Finding, record: &Record, samples: &[&SizeSample]) -> Finding {
+/// Adds the operations to a measurement, if nodes were removed.
+pub(super) fn add(
+    mut measured: Measurement,
+    record: &Record,
+    samples: &[&SizeSample],
+) -> Measurement {
     let failures = |load: Option<Load>| {
         load.map_or(0, |load| load.points.iter().filter(|p| !p.is_ok()).count())
     };
     if let later @ 1.. =
         failures(Load::until(record, None)).saturating_sub(failures(Load::from_record(record)))
     {
-        finding.summary += &text::after_plan(later);
+        measured.summary += &text::after_plan(later);
     }
     let intervals = intervals(samples);
     let Some(load) = Load::until(record, None).filter(|_| !intervals.is_empty()) else {
-        return finding;
+        return measured;
     };
-    let overlaps = |point: &&Point| {
-        intervals.iter().any(|(from, to)| point.returned() >= *from && point.at() <= *to)
-    };
+    let overlaps = |point: &&Point| !intervals.touching(point.at(), point.returned()).is_empty();
     let during = load.points.iter().filter(overlaps);
     let failed: Vec<&Point> = during.clone().filter(|point| !point.is_ok()).collect();
-    let operations = failed.iter().filter_map(|point| match point {
-        Point::Started(operation) => Some(*operation),
-        Point::Dropped(_) => None,
-    });
-    let mut finding = finding.with_figure("scaling_failed_operations", failed.len() as f64);
+    let operations = failed.iter().filter_map(|point| point.operation());
+    let mut measured = measured.with_figure("scaling_failed_operations", failed.len() as f64);
     let sentence = text::removals(failed.len(), during.count());
     match failed.is_empty() {
-        true => finding.evidence.push(sentence),
-        false => finding.summary += &text::addition(&sentence),
+        true => measured.evidence.push(sentence),
+        false => measured.summary += &text::addition(&sentence),
     }
-    finding.with_operations(record, operations.take(SHOWN))
+    measured.with_operations(record, operations.take(SHOWN))
 }

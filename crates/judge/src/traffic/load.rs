@@ -3,29 +3,31 @@
 
 use std::collections::BTreeSet;
 
-use crate::load::Load;
-use crate::window::first_injection;
+use crate::load::{Load, Point};
+use crate::service::Rule;
+use crate::window::{Window, first_injection};
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
 
-/// The messages for each operation that routes must have which were unused before. A cache may answer the others.
+/// The messages for each operation that routes must have which were unused before. A cache may answer nine in ten.
 const MESSAGES_MIN: f64 = 0.1;
-/// The messages that a sample of a probe may cause.
+/// The messages that a sample of a probe may cause: a TLS handshake and a request, each with its answer.
 const PROBE_MESSAGES: f64 = 4.0;
-
-/// The share of the samples in which such a route must have traffic. A scrape may have missed the idle second.
-const REGULAR_SHARE: f64 = 0.75;
-/// The messages per second of a health check that the idle second has missed, and of scrapes.
-const MISSED_CHECK_RATE: f64 = 3.0;
+/// Fewer samples do not tell a light load from health checks, which are often two or three seconds apart. A load has
+/// traffic in all of that many samples, and in a longer period misses fewer than one in that many.
+const BUSY_SAMPLES: usize = 4;
+/// The messages per second of a health check that the idle second has missed. With a connection of its own, a check has
+/// up to three, and one that comes more often than once a second is not missed.
+pub(super) const MISSED_CHECK_RATE: f64 = 3.0;
+/// The messages per second that no scrape or other irregular background reaches.
 const SCRAPE_RATE: f64 = 8.0;
-/// The factor by which health checks may exceed those of the idle second, in number and in size.
+/// The factor by which health checks may exceed those of the idle second, which can lack one in five by its limits.
 const COUNT_SPREAD: f64 = 1.25;
+/// The same for their size, which varies with timestamps and counters. Heartbeats that carry writes grow much more.
 const SIZE_SPREAD: f64 = 1.5;
 /// More messages per second on one route are not health checks, but another load.
 const CHECK_RATE_MAX: f64 = 100.0;
-/// Fewer samples than this do not tell a light load from health checks.
-const BUSY_SAMPLES: usize = 4;
 
 /// The routes that carry the load: they have more messages than in the idle second, or larger ones, as when writes
 /// travel with heartbeats. In a drill without a load, all routes with traffic.
@@ -64,7 +66,7 @@ fn is_regular(period: Period, route: &Route, is_selected: impl Fn(Volume) -> boo
         let mut flows = sample.reading.flows.iter();
         flows.any(|(other, volume)| other == route && volume.messages > 0 && is_selected(*volume))
     });
-    uses.count() as f64 > REGULAR_SHARE * period.0.len() as f64
+    (period.0.len() - uses.count()) * BUSY_SAMPLES < period.0.len()
 }
 
 fn probe_samples(run: &Run, period: Period) -> usize {
@@ -125,11 +127,29 @@ pub(crate) fn reach(run: &Run) -> Reach {
     }
     let of_probes = PROBE_MESSAGES * probe_samples(run, steady) as f64;
     // A route that is in use anyway varies, so it needs a whole message for each operation.
-    if on_new_routes - of_probes >= MESSAGES_MIN * operations || added >= operations {
+    if on_new_routes - of_probes >= MESSAGES_MIN * operations
+        || added >= operations
+        || has_felt_fault(&load)
+    {
         Reach::Reached
     } else if record.header.inventory.ids().all(|node| steady.measures(node)) {
         Reach::Missed
     } else {
         Reach::Unknown
     }
+}
+
+/// Whether no operation failed before a fault, and several right after it. Another system would not have
+/// noticed. The idle second can hide a load, because a client library may still be starting then.
+fn has_felt_fault(load: &Load) -> bool {
+    let errors = |from, to| {
+        let sent = load.between(from, to).iter().filter_map(Point::operation);
+        sent.filter(|operation| !operation.outcome.is_ok()).count()
+    };
+    let window = Rule::default().window;
+    let timeout = load.record.header.workload.timeout.0;
+    Window::all(load.record).any(|Window { injected, .. }| {
+        errors(load.started_at, injected.issued - timeout) == 0
+            && errors(injected.effective, injected.effective + window) > 1
+    })
 }

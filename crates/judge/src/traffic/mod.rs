@@ -5,6 +5,7 @@
 
 mod groups;
 mod load;
+mod shares;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod text;
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::claim::{Claim, Doubt};
+use super::claim::Doubt;
 use super::window::Window;
 use super::{Code, Finding};
 use firedrill_record::history::run::{GroupRecord, Run};
@@ -22,6 +23,7 @@ use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
 pub use groups::{reached_groups, unreached_warnings};
 pub(crate) use load::{Reach, busy_at_times, busy_routes, reach, steady};
+pub use shares::Share;
 
 /// Traffic this long before a fault shows that its links were in use. A node does not count what a fault drops on
 /// arrival, and a caller may wait for a lost answer.
@@ -191,7 +193,7 @@ fn is_same_host(server: &Party, caller: &Party) -> bool {
 }
 
 /// The groups that have run, and are not a part of another one, as each service of a Compose project can be.
-fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
+pub(crate) fn whole_groups(run: &Run) -> Vec<&GroupRecord> {
     let has_run = |node| run.traffic.samples.iter().any(|s| !s.reading.stopped.contains(node));
     let is_part = |group: &GroupRecord| {
         let mut larger = run.groups.iter().filter(|other| other.nodes.len() > group.nodes.len());
@@ -214,10 +216,11 @@ pub(crate) fn judge(run: &Run, has_checks: bool) -> Option<Finding> {
     });
     let (doubt, fault) = missed.or(unreached).map(|doubt| (doubt, None)).or(unfelt).unzip();
     let (code, summary) = doubt.unzip();
-    let mut finding = Claim::violations(0)
-        .without_witnesses(code)
-        .finding(Code::Undecided, summary.unwrap_or_else(|| text::total(all, faults.clone())))
-        .during(fault.flatten());
+    let mut finding = Finding::new(
+        code.unwrap_or(Code::Ok),
+        summary.unwrap_or_else(|| text::total(all, faults.clone())),
+    )
+    .during(fault.flatten());
     for fault in faults.filter(|fault| fault.unmeasured().is_empty()) {
         let (number, matched) = (fault.span().number(), fault.matched());
         let figures = match fault.scope.links.is_empty() {

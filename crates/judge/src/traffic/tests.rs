@@ -7,7 +7,8 @@ use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, not_tested, s
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Reading, TrafficSample};
-use firedrill_record::quantity::Ratio;
+use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome};
+use firedrill_record::quantity::{Ratio, Span};
 
 fn party(name: &str) -> Party {
     match name {
@@ -110,7 +111,7 @@ fn load_must_reach_a_required_group_that_has_a_fault() {
     assert_outcome(&unmeasured, "load-missed-group", "is not measured");
     let injected = unmeasured.record.faults[0].injected.as_ref().unwrap().effective;
     let met = unmeasured.record.operations.iter_mut().find(|o| o.invoked > injected).unwrap();
-    met.outcome = firedrill_record::history::Outcome::Fail("status 500".into());
+    met.outcome = Outcome::Fail("status 500".into());
     assert_eq!(groups::doubt(&unmeasured), None);
 }
 
@@ -201,8 +202,79 @@ fn node_that_gets_no_request_after_its_return_is_not_tested() {
         let killed_at = run.record.faults[0].injected.as_ref().unwrap().issued;
         let later = run.traffic.samples.iter_mut().filter(|sample| sample.from > killed_at);
         later.for_each(|sample| sample.reading.flows.clear());
-        assert_outcome(&run, "unused-node", "n1 got little or none of the load after the heal");
+        assert_outcome(&run, "unused-node", "a node after the fault: n1");
     }
+}
+
+#[test]
+fn outage_that_begins_with_a_fault_shows_that_the_load_reached_the_nodes() {
+    let mut run = run(&[], &[(route("clients", "n1"), 100)]);
+    run.traffic.add(Idle(sample(0, &[(route("clients", "n1"), 300)])));
+    assert_eq!(reach(&run), Reach::Missed);
+    let during =
+        run.record.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
+    during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
+    assert_eq!(reach(&run), Reach::Reached);
+}
+
+/// The balancer n1 calls n2 and n3, but not n3 in these seconds. The fault is healed at 5 s.
+fn balanced(without_n3: std::ops::Range<u32>) -> Run {
+    let mut run = run(&[], &[]);
+    let flows = |second| {
+        let load = if without_n3.contains(&second) { 0 } else { 100 };
+        sample(second, &[(route("n1", "n2"), 200 - load), (route("n1", "n3"), load + 1)])
+    };
+    run.traffic.samples = (0..20).map(flows).collect();
+    run.traffic.add(Background(sample(0, &[(route("n1", "n3"), 1)])));
+    run.record.header.workload.client = "http".into();
+    // The last sample has no load, and the end of the drill stops each node.
+    run.record.load.as_mut().unwrap().ended = Some(ms(20e3));
+    run.traffic.samples.push(sample(20, &[]));
+    let kind = NodeEventKind::Ended("signal 15".into());
+    run.record.nodes.push(NodeEvent { at: ms(22e3), node: "n3".into(), kind });
+    run
+}
+
+#[test]
+fn server_that_drops_out_of_the_balancer_is_not_tested() {
+    assert_eq!(outcome(&balanced(3..6)), "");
+    assert_outcome(
+        &balanced(3..20),
+        "unused-node",
+        "n3 got little or none of the load after the heal",
+    );
+}
+
+#[test]
+fn group_without_a_client_is_complete_when_each_node_carries_load() {
+    let code = |without_n3| {
+        let check = Spec::Redundancy(spec::Redundancy { within: Span::secs(5) });
+        let check = RunCheck::Record(ScopedCheck::new(check, Scope::Group("b".into()), None));
+        let judgement = judge_all(&balanced(without_n3), &[check], Budget::default(), &|_| None);
+        judgement.cases.last().unwrap().finding.code
+    };
+    assert_eq!(
+        [3..7, 3..14, 3..20].map(code),
+        [Code::Ok, Code::RedundancyTooSlow, Code::MemberNotRestored]
+    );
+}
+
+#[test]
+fn reads_during_the_loss_of_a_whole_group_may_come_from_a_cache() {
+    let entries = |reads_go_on: bool| {
+        let mut run = run(&[], &[(route("clients", "n2"), 200), (route("n2", "n1"), 200)]);
+        run.changes[0].state = Some(NodeState::Down);
+        let during = run
+            .record
+            .operations
+            .iter_mut()
+            .filter(|o| (ms(3000.0)..ms(5000.0)).contains(&o.invoked));
+        let failed = during.filter(|operation| !(reads_go_on && operation.call.is_read()));
+        failed.for_each(|operation| operation.outcome = Outcome::Fail("status 503".into()));
+        not_tested::caches::cached_reads(&run)
+    };
+    assert!(entries(true).unwrap().ends_with("add a `restart` of b after that fault"));
+    assert_eq!(entries(false), None);
 }
 
 /// One finding of each kind.

@@ -139,3 +139,10 @@ pub(super) fn silent(fault: &FaultSpan, group: &GroupRecord, all: Period) -> Str
         group.name
     )
 }
+
+pub const WITHOUT_LOAD: &str = "it gets none or little of the load";
+
+pub const UNMEASURED_NODE: &str = "its traffic was not measured";
+
+pub const LIGHT_LOAD: &str = "before the first fault, it had too little load to tell from health \
+                              checks, or its traffic was not measured; raise `rate`";

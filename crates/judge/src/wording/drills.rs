@@ -89,7 +89,7 @@ fn drill_is_described() {
 fn faults() -> Vec<Finding> {
     let check = |change: fn(&mut Record)| {
         let run = Run::from(changed(change));
-        injection::cases(&run, &run.record.faults[0], true).map(|case| case.finding)
+        injection::cases(&run, &run.record.faults[0], &[], true).map(|case| case.finding)
     };
     let all = [
         check(|_| {}),
@@ -320,13 +320,14 @@ fn alert_findings() -> Vec<Finding> {
                 }
             }
         });
-        Spec::Alert(spec).build().check(&record)
+        crate::alert::Alert(spec).measure(&record, to == 4000.0).into_finding()
     };
     let none = SampleValue::Holds;
     let silent = spec(9);
     vec![
         check(9, 3500.0, 6000.0, none.clone()),
         check(9, 3500.0, 4500.0, none.clone()),
+        check(9, 3500.0, 4000.0, none.clone()),
         check(1, 3500.0, 8000.0, none.clone()),
         check(1, 0.0, 0.0, none.clone()),
         check(1, 2000.0, 6000.0, none),
@@ -339,7 +340,8 @@ fn alert_findings() -> Vec<Finding> {
 fn alerts_are_described() {
     insta::assert_snapshot!(summaries(&alert_findings()), @r#"
     ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was resolved 1.005 s ± 105 ms after the heal, allowed 9s
-    ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal
+    ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, which `until: heal` forbids
+    alert-cleared-early: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
     alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s ± 105 ms after the heal, allowed 1s
     alert-missing: fault 1: kill n1: Down did not fire within 2.000 s of the injection, allowed 1s
     alert-already-firing: fault 1: kill n1: Down was already firing before the fault

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{DriverOptions, make_driver, tls_config};
 use crate::drill::groups::{Group, GroupClient, LeaderQuery};
 use firedrill_judge::{Scope, Spec};
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_workload::Model;
@@ -72,6 +73,7 @@ pub(super) fn redundancy(scenario: &Scenario, group: Option<&str>) -> Option<Dur
     let within = scenario.checks.iter().filter_map(|check| {
         let server = match check.scope() {
             Scope::Group(name) if has_client(name) => Some(name.as_str()),
+            Scope::Group(_) if !knows_members(scenario) => return None,
             _ => None,
         };
         match check.spec() {
@@ -80,6 +82,24 @@ pub(super) fn redundancy(scenario: &Scenario, group: Option<&str>) -> Option<Dur
         }
     });
     within.max()
+}
+
+fn knows_members(scenario: &Scenario) -> bool {
+    scenario.client().is_some_and(|client| client.knows_members())
+}
+
+/// The nodes that no client polls, each with the time in which it must carry load again after a heal.
+pub(super) fn redundancy_by_load(scenario: &Scenario) -> Vec<(NodeId, Duration)> {
+    let has_client = |name: &String| scenario.groups.get(name).is_some_and(|g| g.client.is_some());
+    let checks = scenario.checks.iter().filter_map(|check| match (check.scope(), check.spec()?) {
+        (Scope::Group(name), Spec::Redundancy(spec))
+            if !has_client(name) && !knows_members(scenario) =>
+        {
+            Some(scenario.members.get(name)?.iter().map(|node| (node.clone(), spec.within.0)))
+        }
+        _ => None,
+    });
+    checks.flatten().collect()
 }
 
 /// The groups whose sizes a drill records, and the checks that need them.

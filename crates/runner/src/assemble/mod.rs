@@ -53,6 +53,8 @@ use firedrill_workload::{Model, engine};
 
 /// Pause before the final reads, in which the healed system settles.
 const SETTLE: Duration = Duration::from_secs(2);
+/// The default of `lost-writes.wait` for applications. BullMQ, for example, may need two of its leases of 30 s.
+const LATE_WRITES: Duration = Duration::from_secs(90);
 
 /// Returns the factory for the workload's clients, to call when the nodes' addresses are known.
 pub fn driver(prepared: &Prepared, run: &str) -> MakeDriver {
@@ -326,9 +328,13 @@ pub(crate) fn options_with(
         pace: workload.and_then(|workload| pace(workload, surge.is_some())),
         generators: None,
         scaling: groups::scaling(scenario),
-        traffic: traffic::options(prepared),
+        traffic: drill::traffic::Options {
+            awaited: groups::redundancy_by_load(scenario),
+            ..traffic::options(prepared)
+        },
         messaging: messages::options(scenario, plan.seed),
         settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
+        late_writes: late_writes(scenario),
         redundancy: groups::redundancy(scenario, None),
         recovery: recovery(scenario),
         live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
@@ -384,6 +390,22 @@ impl LiveChecker for StreamingChecker {
     fn returned(&mut self, id: u64, at: Time, outcome: &Outcome) -> Option<String> {
         self.0.returned(id, at, outcome).map(|found| found.words)
     }
+}
+
+/// How long the final reads wait for missing writes, and the checks that decide whether they are missing. A later write
+/// to a register hides an earlier one, so nothing can arrive there late.
+fn late_writes(scenario: &Scenario) -> Option<(Duration, Vec<RunCheck>)> {
+    let workload =
+        scenario.workload.as_ref().filter(|workload| workload.model != Model::Register)?;
+    let may_have_queue =
+        workload.http().is_some() || matches!(workload.client.value, ClientSpec::Exec(_));
+    let default = if may_have_queue { LATE_WRITES } else { Duration::ZERO };
+    let mut all = checks(scenario);
+    // `data-loss` takes the losses of disasters away from `lost-writes`.
+    all.retain(|check| ["lost-writes", "data-loss"].contains(&check.name()));
+    let wait =
+        all.iter().filter_map(RunCheck::as_record).map(|check| check.wait.unwrap_or(default)).max();
+    wait.filter(|wait| !wait.is_zero()).map(|wait| (wait, all))
 }
 
 /// The `recovery` checks that may extend the load. An explicit `duration` is not extended.

@@ -35,6 +35,7 @@ mod samples;
 pub mod scaling;
 mod schedule;
 mod stages;
+mod stalls;
 mod status;
 pub mod subscribers;
 mod timeline;
@@ -140,6 +141,8 @@ pub struct Options {
     pub messaging: Option<subscribers::Messaging>,
     /// Pause before the final reads, in which the healed system settles.
     pub settle: Duration,
+    /// How long after the last heal the final reads wait for missing writes, and the checks that count these.
+    pub late_writes: Option<(Duration, Vec<RunCheck>)>,
     /// How long members may take to recover after a heal. If a check requires it, the drill polls the members' state,
     /// and waits up to this long after the last heal.
     pub redundancy: Option<Duration>,
@@ -254,6 +257,8 @@ struct Drill {
     calls: calls::State,
     /// The start of the current sample of the traffic. `None`: it is not measured.
     traffic_sample: tokio::sync::Mutex<Option<Time>>,
+    /// The traffic so far, if a check waits for it.
+    traffic: Mutex<firedrill_record::history::traffic::Traffic>,
     reserve: Arc<engine::Reserve>,
     /// The load generators, if they make the load.
     remote: OnceLock<Arc<RemoteLoad>>,
@@ -322,6 +327,7 @@ impl Drill {
             deploys: Default::default(),
             calls: Default::default(),
             traffic_sample: Default::default(),
+            traffic: Mutex::default(),
             reserve: Arc::default(),
             remote: OnceLock::new(),
             pace: Default::default(),

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::live_checker::Sender;
 use crate::events::Bus;
 use firedrill_core::event::{EventKind, Progress};
+use firedrill_judge::MISSED_START;
 use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
@@ -45,6 +46,8 @@ pub struct Monitor {
 struct Figures {
     total: Counts,
     last_success: Time,
+    /// When an operation of the load last started far too late.
+    last_missed_start: Option<Time>,
     /// Until when load generators have reported their operations.
     complete_until: Option<Time>,
     buckets: VecDeque<(u64, Counts)>,
@@ -205,6 +208,11 @@ impl Monitor {
         kinds.len() < 2 || kinds.values().all(has_recovered)
     }
 
+    /// When an operation last started far too late, which shows a stall of a generator, too.
+    pub(super) fn last_missed_start(&self) -> Option<Time> {
+        self.figures().last_missed_start
+    }
+
     /// When an operation last succeeded.
     pub fn last_success(&self) -> Time {
         self.figures().last_success
@@ -297,12 +305,15 @@ impl Sink for Monitor {
         if call.as_ref().is_some_and(|call| !call.is_read()) {
             self.sent_write.send_replace(start.intended);
         }
+        let missed = Some(start.invoked).filter(|at| at.since(start.intended) > MISSED_START);
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
         }
         if let Some(call) = call {
-            self.figures().in_flight.insert(id, call);
+            let mut figures = self.figures();
+            figures.in_flight.insert(id, call);
+            figures.last_missed_start = figures.last_missed_start.max(missed);
         }
         id
     }

@@ -104,6 +104,7 @@ impl Drill {
         let mut ticks = 0u32;
         let load_start = timeline.origin;
         loop {
+            self.notice_stall(timeline);
             let next = timeline.next();
             let is_idle = next.is_none() && changes.is_empty() && admission.is_empty();
             let is_open = timeline.is_open_ended || timeline.held_since.is_some();
@@ -126,6 +127,7 @@ impl Drill {
                     self.start_due_changes(reconciler, systems, inventory, timeline, changes)?;
                     if std::mem::take(&mut timeline.needs_preflight) {
                         self.repeat_preflight(timeline).await?;
+                        timeline.last_turn = self.clock.now();
                     }
                 }
                 Some(done) = changes.next(), if !changes.is_empty() => {
@@ -180,13 +182,14 @@ impl Drill {
         left.is_some()
     }
 
-    /// Whether the load has to continue, until the checks of probes, alerts and scaling have their samples.
+    /// Whether the load has to continue, until the checks of probes, alerts, scaling and shares have their samples.
     fn waits_for_samples(&self, timeline: &mut Timeline) -> bool {
         let (now, spans) = (self.clock.now(), Vec::from_iter(timeline.spans.values()));
         let end = timeline.end_of_plan.unwrap_or(now);
         let left = observation::remaining(&self.options.awaited, &self.samples, &spans, end, now);
         let left = left
             .max(self.time_to_scale(&spans))
+            .max(self.time_to_rejoin(&spans))
             .max(self.time_to_probe_tls(timeline.last_change()));
         if let Some(left) = left.filter(|_| timeline.end_of_plan.replace(end).is_none()) {
             let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
@@ -225,7 +228,12 @@ impl Drill {
         timeline: &mut Timeline,
         changes: &mut Changes<'a>,
     ) -> Result<(), Abort> {
+        self.notice_stall(timeline);
         let now = self.clock.now();
+        // It comes before the heals, so that a stall does not heal a fault that the next one was to overlap.
+        if let Some((due, position)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
+            self.wait_after_stall(timeline, timeline.pending[position].id, due);
+        }
         let due: Vec<_> = timeline.heal_times().filter(|(at, _)| *at <= now).collect();
         for (_, id) in due {
             timeline.heals.retain(|(_, other)| *other != id);

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::{OptionFuture, join_all, try_join_all};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +17,8 @@ use crate::control::Commands;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::{runtime, wait};
-use firedrill_record::history::run::Stage;
+use firedrill_judge::{Budget, Code, judge_all};
+use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
 use firedrill_record::history::{Call, Header, LoadSpan, Membership, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_workload::remote::RemoteLoad;
@@ -336,6 +338,7 @@ impl Drill {
         summary: engine::Summary,
     ) -> Result<(), Abort> {
         self.emit(EventKind::Stage(Stage::FinalReads));
+        let healed = self.healed.lock().unwrap_or(self.clock.now());
         let read = async {
             let deadline = self.clock.now() + LEADER_LIMIT;
             while driver.leader().await.is_none()
@@ -363,14 +366,41 @@ impl Drill {
             self.emit(EventKind::FinalReads { reads });
             let sink = self.monitor.clone() as Arc<dyn Sink>;
             let writes = self.monitor.acknowledged();
-            let read =
-                final_reads::run_expecting(options, &writes, driver.clone(), sink, self.clock);
+            let are_missing = || self.has_lost_writes().boxed();
+            let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
+                until: healed + *wait,
+                are_missing: &are_missing,
+            });
+            let read = final_reads::run_expecting(
+                options,
+                &writes,
+                late,
+                driver.clone(),
+                sink,
+                self.clock,
+            );
             let flaw = read.await.flaw;
             self.read_nodes(driver, book).await;
             flaw
         };
         let read = wait::announce("the final reads".into(), read);
         self.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
+    }
+
+    /// Whether a check of lost writes fails on the record so far.
+    async fn has_lost_writes(&self) -> bool {
+        let Some((_, checks)) = self.options.late_writes.clone() else { return false };
+        let history = self.options.folder.join(HISTORY_FILE);
+        let judge = move || {
+            let cases =
+                judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases;
+            let mut codes = cases
+                .iter()
+                .filter(|case| case.name.starts_with("lost-writes"))
+                .map(|case| case.finding.code);
+            codes.find(|code| matches!(code, Code::LostWrite | Code::QueueNotDrained))
+        };
+        matches!(tokio::task::spawn_blocking(judge).await, Ok(Some(_)))
     }
 
     /// Shuts the nodes down. After a second Ctrl-C, waits only for [`HARD_STOP_LIMIT`]; the journal has the rest.

@@ -12,12 +12,12 @@ use crate::error::Abort;
 use firedrill_agent::sockets;
 use firedrill_core::condition::{Condition, Peer, Port};
 use firedrill_core::event::EventKind;
-use firedrill_judge::traffic::unreached_warnings;
+use firedrill_judge::traffic::{Share, unreached_warnings};
 use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_record::history::traffic::{
     FaultScope, FaultedLink, Party, RequiredGroups, TrafficObservation, TrafficSample,
 };
-use firedrill_record::history::{Call, Outcome, Process, Reply};
+use firedrill_record::history::{Call, FaultSpan, Outcome, Process, Reply};
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
 
@@ -49,6 +49,8 @@ pub struct Options {
     pub is_trial: bool,
     /// The groups that the load must reach.
     pub required: Option<RequiredGroups>,
+    /// The nodes for whose return to the load a check waits, each with its limit after the last heal.
+    pub awaited: Vec<(NodeId, Duration)>,
     /// See [`crate::RunOptions::agents_for`].
     pub agents_for: BTreeMap<NodeId, Condition>,
 }
@@ -146,7 +148,7 @@ impl Drill {
             let observation =
                 if is_indirect { TrafficObservation::Idle } else { TrafficObservation::Background };
             if let Some(sample) = self.measure_idle_second().await {
-                self.emit(EventKind::Traffic(observation(sample)));
+                self.record_traffic(observation(sample));
             }
         }
         is_measured
@@ -199,10 +201,30 @@ impl Drill {
             let to = self.clock.now();
             if let Some(reading) = self.target.traffic().await {
                 let sample = TrafficSample::new(*from, to, reading);
-                self.emit(EventKind::Traffic(TrafficObservation::Sample(sample)));
+                self.record_traffic(TrafficObservation::Sample(sample));
             }
             *from = to;
         }
+    }
+
+    fn record_traffic(&self, observation: TrafficObservation) {
+        if !self.options.traffic.awaited.is_empty() {
+            self.traffic.lock().add(observation.clone());
+        }
+        self.emit(EventKind::Traffic(observation));
+    }
+
+    /// How much longer the load may have to continue, until the awaited nodes carry their shares of it again.
+    pub(super) fn time_to_rejoin(&self, faults: &[&FaultSpan]) -> Option<Duration> {
+        let first =
+            faults.iter().filter_map(|fault| Some(fault.injected.as_ref()?.issued)).min()?;
+        let (healed, curve, traffic) =
+            ((*self.healed.lock())?, self.rate_curve(), self.traffic.lock());
+        let ends = self.options.traffic.awaited.iter().filter_map(|(node, within)| {
+            let share = Share::of(node, &traffic, curve.as_ref(), [first, self.clock.now()])?;
+            (!share.is_back_since(healed)).then(|| healed + *within + share.resolution() + PERIOD)
+        });
+        Some(ends.max()?.since(self.clock.now())).filter(|left| !left.is_zero())
     }
 
     /// Records on which traffic a fault with these conditions acts.

@@ -157,14 +157,14 @@ impl Rules<'_> {
         let scenario = self.scenario;
         let with_client = scenario.groups.iter().filter(|(_, group)| group.client.is_some());
         let known: Vec<String> = with_client.map(|(name, _)| name.clone()).collect();
-        let is_http =
-            scenario.client().is_some_and(|c| c.http().is_some() || c.is_only_for_messages());
+        let is_http = scenario.client().is_some_and(|client| !client.knows_members());
         for (check, scope) in scenario.scopes() {
             let Some(spec) = check.spec() else { continue };
             let no_client =
                 |group| GroupError::NoClient { check: spec.name(), group, known: known.clone() };
             let error = match &scope.value {
                 Scope::Group(group) if known.contains(group) => continue,
+                Scope::Group(_) if is_http && matches!(spec, Spec::Redundancy(_)) => continue,
                 Scope::Group(group) if is_http || scenario.workload.is_none() => {
                     no_client(Some(group.clone()))
                 }

@@ -248,7 +248,8 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
             deadline: ms(60_000),
         };
         let (system, history) = (Arc::new(Draining(clock, size)), Arc::new(Recorder::default()));
-        let summary = run_expecting(options, &acknowledged, system, history.clone(), clock).await;
+        let summary =
+            run_expecting(options, &acknowledged, None, system, history.clone(), clock).await;
         let reads = history.0.lock().len();
         assert_eq!(
             (summary.answered, clock.now().as_secs_f64() as usize, reads),
@@ -267,4 +268,27 @@ async fn refused_reads_keep_to_the_rate() {
     let history = Arc::new(Recorder::default());
     run(options, Arc::new(system), history.clone(), Clock::start()).await;
     assert_eq!(history.0.lock().len(), 300);
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
+    // The last missing write arrives at this second, and the reads end at that one.
+    for (arrival, end) in [(0, 0), (40, 42), (200, 90)] {
+        let (clock, second) = (Clock::start(), Duration::from_secs(1));
+        let (calls, deadline) = (vec![Call::Elements { key: 0 }], ms(60_000));
+        let options = Options {
+            interval: Duration::ZERO,
+            nodes: vec![],
+            calls,
+            process: 0,
+            timeout: second,
+            deadline,
+        };
+        let are_missing =
+            || -> BoxFuture<bool> { Box::pin(async { clock.now() < ms(arrival * 1_000) }) };
+        let late = Some(LateWrites { until: ms(90_000), are_missing: &are_missing });
+        let (system, history) = (Arc::new(Draining(clock, 999)), Arc::new(Recorder::default()));
+        run_expecting(options, &Acknowledged::default(), late, system, history, clock).await;
+        assert_eq!(clock.now().as_secs_f64() as u64, end);
+    }
 }

@@ -119,6 +119,7 @@ pub fn run(args: &RunArgs, logs: &Logs) -> Result<Exit, CliError> {
                 out: &args.out,
                 permit: &args.permit,
                 metrics: None,
+                notes: vec![],
                 ui: None,
                 prints_token: false,
                 is_open_ended: false,

@@ -93,6 +93,7 @@ fn run_job(
     let verbose = (0..verbosity.verbose).map(|_| "-v".to_string());
     drill.arguments.extend(verbose.chain(verbosity.quiet.then(|| "-q".to_string())));
     drill.arguments.extend(["--repeat".into(), args.repeat.to_string()]);
+    drill.arguments.extend((args.retries > 0).then(|| format!("--retries={}", args.retries)));
     confirm::needs_nobody(&prepared)?;
     let generators = args.load.generators.map(|count| {
         let (name, field) = (generators::TOKEN_VARIABLE.into(), "--generators".into());
@@ -123,7 +124,8 @@ fn run_job(
     let account = args.service_account.clone();
     let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
     let load = prepared.plan.load + prepared.scenario.steady_state.wait.0;
-    let limit = (load + EXTRA_TIME).saturating_mul(args.repeat) + JOB_RETENTION;
+    let limit =
+        (load + EXTRA_TIME).saturating_mul(args.repeat * (args.retries + 1)) + JOB_RETENTION;
     let lease = prepared.scenario.lease.0.max(LEASE_MIN);
     let which = provider::which(spec, file);
     let runtime = Runtime::multi_thread()?;

@@ -42,6 +42,8 @@ pub struct Launch<'a> {
     pub is_strict: bool,
     /// See [`RunOptions::agents_for`].
     pub agents_for: BTreeMap<NodeId, Condition>,
+    /// Remarks for the record and the report.
+    pub notes: Vec<String>,
     pub show: Show,
     pub logs: &'a Logs,
 }
@@ -97,6 +99,7 @@ impl Launch<'_> {
             is_strict: self.is_strict,
             tolerated_stall: self.permit.tolerate_stalls,
             agents_for: self.agents_for,
+            notes: self.notes,
             ..RunOptions::new(self.out)
         };
         let drill = self.runner.run(self.drill, options, commands);

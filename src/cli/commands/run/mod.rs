@@ -1,5 +1,6 @@
 //! `firedrill run`: reads and plans all scenarios, then runs the drills one after another, and reports all.
 
+mod attempts;
 pub mod confirm;
 #[cfg(feature = "kubernetes")]
 mod cron_job;
@@ -23,7 +24,7 @@ use crate::cli::display::{output, terminal};
 use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
 use firedrill_core::runtime::Runtime;
-use firedrill_report::RunReport;
+use firedrill_report::{RunReport, Status};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::{
     InvalidScenario, Overrides, Prepared, Runner, find_scenarios, missing_program, not_run, notify,
@@ -56,7 +57,14 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     let reports = invalid.iter().map(output::invalid).collect();
     let mut done = notify::not_started(reports, &args.variation.overrides())?;
     let invalid = (!invalid.is_empty()).then_some(Exit::Invalid);
-    let exit = |done: &[RunReport]| Exit::merge(invalid.into_iter().chain([Exit::of(done)]));
+    let exit = |done: &[RunReport]| {
+        let skips = args.no_skip && done.iter().any(|report| report.verdict == Status::Skipped);
+        Exit::merge(
+            [invalid, skips.then_some(Exit::Inconclusive), Some(Exit::of(done))]
+                .into_iter()
+                .flatten(),
+        )
+    };
     if drills.is_empty() {
         outputs.write(&done, Exit::Invalid)?;
         return Ok(Exit::Invalid);
@@ -108,7 +116,8 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
             let report = RunReport::skipped(&drill.scenario.name, &drill.file, &missing);
             notified(report.with_target(&drill.plan.target))
         } else {
-            let launch = Launch {
+            let launch = |notes| Launch {
+                notes,
                 runner: &runner,
                 drill,
                 controller: &controller,
@@ -126,8 +135,7 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                 logs,
             };
             runtime
-                .block_on(launch.run(&mut commands, vec![], async |_, _| ()))
-                .map(|(report, ())| report)
+                .block_on(attempts::run(launch, args.retries, &mut commands, verbosity))
                 .unwrap_or_else(|error| {
                     let report = not_run(drill, &error.to_string());
                     output_error = Some(error);

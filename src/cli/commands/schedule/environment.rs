@@ -1,5 +1,5 @@
-//! The environment variables with which a job reaches the same engine, cluster and stop switch as the shell that
-//! printed it.
+//! The environment variables with which a job reaches the same programs, engine, cluster and stop switch as the shell
+//! that printed it.
 //!
 //! The current contexts of Docker and Kubernetes are resolved, because they change while the job stays. Rejected:
 //! copying the whole environment, which has secrets.
@@ -43,7 +43,7 @@ const NETWORK: [&str; 10] = [
 ];
 const PATHS: [&str; 4] =
     ["DOCKER_CERT_PATH", "DOCKER_CONFIG", "FIREDRILL_STATE_DIR", "SSL_CERT_FILE"];
-const PATH_LISTS: [&str; 2] = ["KUBECONFIG", "SSL_CERT_DIR"];
+const PATH_LISTS: [&str; 3] = ["KUBECONFIG", "PATH", "SSL_CERT_DIR"];
 
 type Variables = BTreeMap<&'static str, OsString>;
 
@@ -88,6 +88,7 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
     let names = SELECTION.into_iter().chain(NETWORK.into_iter().filter(|_| is_on_this_machine));
     let read = |name| Some((name, std::env::var_os(name).filter(|value| !value.is_empty())?));
     let mut variables: Variables = names.filter_map(read).collect();
+    variables.extend(search_path().filter(|_| is_on_this_machine).map(|path| ("PATH", path)));
     // A folder may get scenarios of other targets later.
     let has_folder = args.scenarios.iter().any(|path| path.is_dir());
     let may_use = |kind| has_folder || scenarios.iter().any(|other| other.target.kind() == kind);
@@ -117,6 +118,14 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
         variables.extend(pinned(&Which::default()).context.map(|c| (CONTEXT_VARIABLE, c.into())));
     }
     Ok(variables)
+}
+
+/// The folders in which this shell finds programs, each once, because cron limits a line to 1,000 characters.
+fn search_path() -> Option<OsString> {
+    let (mut seen, path) = (BTreeSet::new(), std::env::var_os("PATH")?);
+    let folders = std::env::split_paths(&path)
+        .filter(|folder| folder.is_dir() && seen.insert(folder.clone()));
+    std::env::join_paths(folders).ok().filter(|path| !path.is_empty())
 }
 
 fn add_engine(variables: &mut Variables, address: docker_client::Address) {

@@ -123,6 +123,7 @@ impl Drill<'_> {
             out: &args.out,
             permit: &args.permit,
             metrics: None,
+            notes: vec![],
             ui: listen,
             prints_token,
             is_open_ended: until.is_some(),

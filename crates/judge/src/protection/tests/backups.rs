@@ -68,3 +68,17 @@ fn read_during_a_restore_is_left_out_of_set() {
     };
     assert_eq!([70.6, 71.5].map(verdict), [Code::Ok, Code::StaleRead]);
 }
+
+#[test]
+fn backup_that_never_changes_bounds_no_loss() {
+    let code = |last_kept: i64| {
+        let run = set(&DISASTER, |element| element <= last_kept || element > 70);
+        let growing = [(60.5, 100), (63.5, 200), (66.5, 300), (69.5, 400)].map(|(second, size)| {
+            let files = vec![("backup.log".into(), size)];
+            Observation::Backup { from: at(second), to: at(second + 0.1), error: None, files }
+        });
+        let spec = DataLoss { at_most: Span::secs(30), backup_interval: Some(Span::secs(3)) };
+        ProtectionCheck::DataLoss(spec).check(&with(run, growing)).code
+    };
+    assert_eq!([69, 60].map(code), [Code::Ok, Code::TooUncertain]);
+}

@@ -62,6 +62,12 @@ pub(super) struct Timeline {
     pub is_finishing: bool,
     /// The planned fault that waits, why, and for how long it has waited at its gate.
     pub blocked: Option<(u32, String, Duration)>,
+    /// When the schedule last ran.
+    pub last_turn: Time,
+    /// The end of its latest stall.
+    pub stall_end: Option<Time>,
+    /// The last fault that has waited after a stall, and since when.
+    pub waits_after_stall: Option<(u32, Time)>,
 }
 
 impl Timeline {
@@ -96,6 +102,9 @@ impl Timeline {
             is_open_ended: false,
             is_finishing: false,
             blocked: None,
+            last_turn: origin,
+            stall_end: None,
+            waits_after_stall: None,
             spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
         }
     }
@@ -263,6 +272,18 @@ impl Timeline {
         if self.held_since.is_none() {
             self.delay_plan(by);
         }
+    }
+
+    /// Moves the planned faults that have not started, and the heals of planned faults after `due`. So faults overlap
+    /// as planned.
+    pub fn move_rest(&mut self, due: Time, by: Duration) {
+        let is_moved = |at, id| at > due && self.is_planned(id) && !self.released.contains(&id);
+        self.heals = self
+            .heals
+            .iter()
+            .map(|&(at, id)| (if is_moved(at, id) { at + by } else { at }, id))
+            .collect();
+        self.delay_plan(by);
     }
 
     /// Moves the planned faults that have not started, and the end.

@@ -1,0 +1,32 @@
+//! `run --retries`: repeats a drill that has no verdict only through firedrill's own trouble.
+
+use super::launch::Launch;
+use crate::cli::args::Verbosity;
+use crate::cli::display::{output, terminal};
+use crate::cli::error::CliError;
+use firedrill_report::RunReport;
+use firedrill_runner::Commands;
+
+/// Returns the report of the last attempt, whose notes name the earlier ones. `launch` gets these notes.
+pub async fn run<'a>(
+    launch: impl Fn(Vec<String>) -> Launch<'a>,
+    retries: u32,
+    commands: &mut Commands,
+    verbosity: Verbosity,
+) -> Result<RunReport, CliError> {
+    let mut notes = vec![];
+    loop {
+        let attempt = launch(notes.clone());
+        let controller = attempt.controller;
+        let (report, ()) = attempt.run(commands, vec![], async |_, _| ()).await?;
+        let may_repeat = notes.len() < retries as usize && !controller.is_stopped();
+        let Some(trouble) = report.own_trouble().filter(|_| may_repeat) else { return Ok(report) };
+        terminal::data(&output::text(&report, verbosity))?;
+        let (number, run) = (notes.len() + 1, report.run.as_deref().unwrap_or_default());
+        notes.push(format!(
+            "attempt {number} was inconclusive, and has the run {run}: {}: {}",
+            trouble.name, trouble.summary
+        ));
+        terminal::say(&format!("repeating the drill: attempt {} of {}", number + 1, retries + 1));
+    }
+}
