@@ -1,5 +1,6 @@
 //! Runs the YAML text of a scenario through the real parser, planner, drill and judge, in virtual time.
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,12 +10,12 @@ use firedrill::history::action::ActionKind;
 use firedrill::history::run::Run;
 use firedrill::runner::consent::Programs;
 use firedrill::runner::{self, Controller, Overrides, Prepared, assemble};
-use firedrill::scenario::forecast;
 use firedrill::target::Target;
 use firedrill::target::provider::RunPaths;
 use firedrill::workload::client::Driver;
-use tokio::time::{advance, sleep};
+use tokio::time::{Instant, advance, sleep, sleep_until};
 
+use super::dice::Dice;
 use super::{Millis, duration};
 
 /// Something that happens to the drill, and is not in its scenario.
@@ -24,6 +25,31 @@ pub enum Interference {
     EarlyHeal { fault: u32, at: Millis },
     /// The runner does not run for a while, but the system does.
     RunnerStall { at: Millis, length: Millis },
+    /// It does so again and again, as on a shared machine.
+    ShortStalls { first: Millis, every: Millis, length: Millis },
+}
+
+impl Interference {
+    /// Draws the stalls of a shared machine.
+    pub fn short_stalls(dice: &mut Dice) -> Interference {
+        let (first, every) = (dice.between(1_000.0, 12_000.0), dice.between(15_000.0, 60_000.0));
+        Interference::ShortStalls { first, every, length: dice.between(150.0, 500.0) }
+    }
+
+    /// Whether a drill must decide despite it.
+    pub fn is_ordinary(self) -> bool {
+        matches!(self, Interference::ShortStalls { .. })
+    }
+
+    /// The periods in which the runner does not run, in order. They may have no end.
+    pub fn stalls(self) -> impl Iterator<Item = Range<Millis>> {
+        let (first, every, length, count) = match self {
+            Interference::EarlyHeal { .. } => (0.0, 0.0, 0.0, 0),
+            Interference::RunnerStall { at, length } => (at, 0.0, length, 1),
+            Interference::ShortStalls { first, every, length } => (first, every, length, u32::MAX),
+        };
+        (0..count).map(move |index| first + f64::from(index) * every).map(move |at| at..at + length)
+    }
 }
 
 /// A finished drill.
@@ -31,8 +57,6 @@ pub struct Drill {
     /// What firedrill has recorded.
     pub run: Run,
     pub checks: Vec<RunCheck>,
-    /// Whether `plan` warns of a check that cannot decide.
-    pub has_warning: bool,
 }
 
 /// Drills the system that `start` creates, and returns the drill with the result of `finish`. Both run in virtual time.
@@ -64,10 +88,7 @@ pub fn run<P: Target + Driver + Clone + 'static, T>(
         finish(&platform)
     });
     let run = Run::read(&folder.path().join(drill::HISTORY_FILE)).unwrap();
-    // A healthy system has to pass overlapping faults, too, if its outages end in time.
-    let warnings = forecast::warnings(&prepared.scenario, &prepared.plan);
-    let has_warning = warnings.iter().any(|w| w.cause != forecast::Cause::OverlappingHeal);
-    (Drill { run, checks: assemble::checks(&prepared.scenario), has_warning }, result)
+    (Drill { run, checks: assemble::checks(&prepared.scenario) }, result)
 }
 
 pub fn checks(yaml: &str) -> Vec<RunCheck> {
@@ -93,9 +114,12 @@ async fn interfere(interference: Option<Interference>, controller: Controller) {
             // The drill rejects this if the fault is not active.
             let _ = controller.act(ActionKind::Heal { fault }, "operator").await;
         }
-        Some(Interference::RunnerStall { at, length }) => {
-            sleep(duration(at)).await;
-            advance(duration(length)).await;
+        Some(other) => {
+            let start = Instant::now();
+            for stall in other.stalls() {
+                sleep_until(start + duration(stall.start)).await;
+                advance(duration(stall.end - stall.start)).await;
+            }
         }
     }
 }

@@ -19,6 +19,8 @@ pub enum Law {
     WorseNeverPasses,
     /// 5. The range of each figure contains the true value.
     FiguresContainTruth,
+    /// 6. A system that clearly broke a requirement in a well-designed drill fails.
+    BrokenSystemFails,
 }
 
 pub struct Violation {
@@ -89,6 +91,15 @@ pub fn review(simulation: &impl Simulation) -> Review {
     if let Some(case) = verdicts.objection.as_ref().filter(|_| must_pass) {
         let message = format!("{}: {}", case.name, case.finding.summary);
         review.add(Law::HealthySystemPasses, "validity", message);
+    }
+    let clearly_broken = reality.truths.iter().position(|(_, truth)| truth.is_clearly_broken());
+    if let Some(index) =
+        clearly_broken.filter(|_| reality.is_well_designed && verdict != Verdict::Fail)
+    {
+        let ((name, truth), summary) = (&reality.truths[index], &verdicts.checks[index].summary);
+        let message =
+            format!("{summary}; the truth is {:.1}, limit {:.1}", truth.best, truth.limit);
+        review.add(Law::BrokenSystemFails, name, message);
     }
     review.healthy_verdict = (must_pass && are_all_clear).then_some(verdict);
     review.judge_worse_drills(simulation, &mut drill, &verdicts, &broken);

@@ -3,7 +3,7 @@
 pub struct Reality {
     /// The name of each check of the scenario, and the truth about its requirement.
     pub truths: Vec<(&'static str, Truth)>,
-    /// Whether a healthy system must pass.
+    /// Whether a healthy system must pass, and a clearly broken one must fail.
     pub is_well_designed: bool,
     /// For a failure message.
     pub description: String,
@@ -19,6 +19,9 @@ pub struct Truth {
     pub limit: f64,
     /// Whether the limit leaves room, and the scenario gives the check what it needs.
     pub is_clear: bool,
+    /// What a value must add to twice the limit, so that the drill has to show it. Infinite if the scenario does not
+    /// give the check what it needs for that.
+    pub margin: f64,
     pub figures: Vec<Figure>,
 }
 
@@ -37,12 +40,16 @@ impl Truth {
         self.best > self.limit
     }
 
+    pub fn is_clearly_broken(&self) -> bool {
+        self.best > 2.0 * self.limit + self.margin
+    }
+
     pub fn is_met(&self) -> bool {
         self.worst <= self.limit
     }
 
     pub fn of_count(best: usize, worst: usize, limit: u32) -> Truth {
         let (best, worst, limit) = (best as f64, worst as f64, f64::from(limit));
-        Truth { best, worst, limit, is_clear: worst == 0.0, figures: vec![] }
+        Truth { best, worst, limit, is_clear: worst == 0.0, margin: 0.0, figures: vec![] }
     }
 }

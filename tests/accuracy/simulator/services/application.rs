@@ -232,7 +232,12 @@ impl Simulation for Setup {
                 (truth.best, truth.worst) = (0.0, NEVER);
             }
         }
-        let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);
+        let outlasts_limit = self.from_heal || self.length > self.grace + self.within + 1_000.0;
+        if self.pause.is_some() || !outlasts_limit {
+            truth.margin = NEVER;
+        }
+        // Its defects are those of the drill.
+        let (description, is_well_designed) = (format!("{self:?}"), self.defect.is_none());
         (drill, Reality { truths: vec![("recovery", truth)], is_well_designed, description })
     }
 

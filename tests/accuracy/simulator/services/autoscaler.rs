@@ -127,7 +127,7 @@ impl Simulation for Setup {
             ("scaling back", truth_of_time(excess, 0.0, COUNT_INTERVAL)),
         ];
         let description = format!("{self:?}\nfaults: {faults:?}");
-        let reality = self.schedule.reality(&drill, truths, description);
+        let reality = self.schedule.reality(truths, description);
         (drill, reality)
     }
 

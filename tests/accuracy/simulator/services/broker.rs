@@ -401,19 +401,22 @@ impl Simulation for Setup {
                 Some(Interference::EarlyHeal { .. }) => NEVER,
                 // A longer stall of the runner must prevent a pass.
                 Some(Interference::RunnerStall { length, .. }) if length < 2_000.0 => length,
+                Some(Interference::ShortStalls { length, .. }) => length,
                 _ => 0.0,
             };
             let is_visible = stall.end - stall.start > 600.0 + pause + hidden;
             reconnect.worst = NEVER;
             reconnect.best = if is_visible { NEVER } else { reconnect.best };
         }
+        reconnect.is_clear &= self.schedule.shortest_fault() > self.reconnect_limit;
+        self.schedule.require_time(&mut reconnect, BACKOFF + pause);
         let late = usize::from(self.defect == Some(Defect::StallsUntilHeal));
         let truths = vec![
             ("delivery", Truth::of_count(violations, violations + late, 0)),
             ("reconnect", reconnect),
         ];
         let description = format!("{self:?}\nfaults: {faults:?}\n{damage:?}");
-        let reality = self.schedule.reality(&drill, truths, description);
+        let reality = self.schedule.reality(truths, description);
         (drill, reality)
     }
 

@@ -15,7 +15,7 @@ use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill};
 use crate::simulator::truth::{Reality, Truth};
-use crate::simulator::{self, Millis, Simulation, duration};
+use crate::simulator::{self, Millis, NEVER, Simulation, duration};
 
 const FAULT_AT: Millis = 5_000.0;
 /// How long the API waits for an answer, and how long a fault tells it to wait.
@@ -263,6 +263,7 @@ impl Simulation for Setup {
         let is_readable = self.has_values && !has_several_calls;
         let of_count = |count, is_readable: bool| Truth {
             is_clear: count == 0 && is_readable,
+            margin: if is_readable { 0.0 } else { NEVER },
             ..Truth::of_count(count, count, 0)
         };
         // The writes just before the fault count, too, and the retries after the heal add one call for each write.
@@ -280,6 +281,7 @@ impl Simulation for Setup {
                 worst,
                 limit,
                 is_clear: worst < limit && !has_several_calls,
+                margin: 0.0,
                 figures: vec![],
             }),
             self.has_values
@@ -287,8 +289,8 @@ impl Simulation for Setup {
             (!self.loses_answers).then(|| of_count(state.early_retries, is_readable)),
         ];
         let truths = truths.into_iter().flatten().map(|truth| ("calls", truth)).collect();
-        let (description, is_well_designed) = (format!("{self:?}"), !drill.has_warning);
-        (drill, Reality { truths, is_well_designed, description })
+
+        (drill, Reality { truths, is_well_designed: true, description: format!("{self:?}") })
     }
 
     fn stricter(&self) -> Setup {

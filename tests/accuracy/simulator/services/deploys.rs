@@ -201,7 +201,7 @@ impl Simulation for Setup {
             ("availability", Truth::of_count(exposed, defects, 0)),
             ("recovery", Truth::of_count(outages, defects, 0)),
         ];
-        let is_well_designed = !drill.has_warning && self.balancer == Balancer::RoundRobin;
+        let is_well_designed = self.balancer == Balancer::RoundRobin;
         (drill, Reality { truths, is_well_designed, description: format!("{self:?}") })
     }
 

@@ -204,7 +204,8 @@ impl Simulation for Setup {
         // The fault should expose each defect.
         let defects = self.defect.iter().len();
         let truths = vec![("lost-writes", Truth::of_count(defects, defects, 0))];
-        let (is_well_designed, description) = (!drill.has_warning, format!("{self:?}"));
+        let (is_well_designed, description) =
+            (self.defect != Some(Defect::WritesElsewhere), format!("{self:?}"));
         (drill, Reality { truths, is_well_designed, description })
     }
 

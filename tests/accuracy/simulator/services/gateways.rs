@@ -147,7 +147,8 @@ impl Simulation for Setup {
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());
         let violations = self.defect.iter().len();
         let truths = vec![("delivery", Truth::of_count(violations, violations, 0))];
-        let is_well_designed = !drill.has_warning;
+        // Subscribers get their messages after the rollback. Only `reconnect` would limit that time.
+        let is_well_designed = self.defect != Some(Defect::RefusesSubscribers);
         (drill, Reality { truths, is_well_designed, description: format!("{self:?}") })
     }
 

@@ -15,7 +15,7 @@ mod platform;
 pub mod releases;
 
 use super::dice::Dice;
-use super::drill::{Drill, Interference};
+use super::drill::Interference;
 use super::truth::{Reality, Truth};
 use super::{Millis, NEVER};
 
@@ -55,7 +55,10 @@ impl Schedule {
             rate: dice.between(3.0, 40.0),
             faults,
             recover: dice.between(1_000.0, 10_000.0),
-            interference: dice.chance(0.2).then_some(interference),
+            interference: dice.chance(0.2).then_some(interference).or_else(|| {
+                let mut machine = Dice::new(!seed);
+                machine.chance(0.25).then(|| Interference::short_stalls(&mut machine))
+            }),
         }
     }
 
@@ -82,13 +85,17 @@ impl Schedule {
         self.faults.iter().map(|(_, length)| *length).fold(NEVER, f64::min)
     }
 
-    fn reality(
-        &self,
-        drill: &Drill,
-        truths: Vec<(&'static str, Truth)>,
-        description: String,
-    ) -> Reality {
-        let is_well_designed = !drill.has_warning && self.interference.is_none();
+    /// Notes if a fault or a pause ends before the limit and this delay of the observer, so that it may hide a defect.
+    fn require_time(&self, truth: &mut Truth, delay: Millis) {
+        let pauses = self.faults.windows(2).map(|pair| pair[1].0 - pair[0].0 - pair[0].1);
+        if pauses.fold(self.shortest_fault(), f64::min) < truth.limit + delay {
+            truth.margin = NEVER;
+        }
+    }
+
+    fn reality(&self, truths: Vec<(&'static str, Truth)>, description: String) -> Reality {
+        let is_well_designed = self.interference.is_none_or(Interference::is_ordinary)
+            && self.rate * self.shortest_fault() >= 5_000.0;
         Reality { truths, is_well_designed, description }
     }
 }
@@ -96,7 +103,7 @@ impl Schedule {
 /// The truth about a duration. It is clear if it leaves `margin` for the resolution of the observer.
 fn truth_of_time(time: Millis, limit: Millis, margin: Millis) -> Truth {
     let (best, worst) = (time - TOLERANCE, time + TOLERANCE);
-    Truth { best, worst, limit, is_clear: worst + margin <= limit, figures: vec![] }
+    Truth { best, worst, limit, is_clear: worst + margin <= limit, margin, figures: vec![] }
 }
 
 fn stricter(limit: Millis) -> Millis {

@@ -122,11 +122,13 @@ impl Setup {
         if fired == 0 {
             (resolves.best, resolves.worst) = (0.0, NEVER);
         }
-        // `plan` does not warn of faults that are too short for a probe or an alert.
         let shortest = schedule.shortest_fault();
         errors.is_clear &= shortest >= limits.errors + lag + every;
         fires.is_clear &= shortest >= limits.fires;
         resolves.is_clear &= shortest >= times.fires + 2.0 * ALERT_INTERVAL;
+        for truth in [&mut errors, &mut fires, &mut resolves] {
+            schedule.require_time(truth, lag + 2.0 * every.max(ALERT_INTERVAL));
+        }
         vec![("probe", errors), ("alert fires", fires), ("alert resolves", resolves)]
     }
 }
@@ -180,7 +182,7 @@ impl Simulation for Setup {
         let (drill, faults) =
             drill::run(&self.yaml(), self.schedule.interference, start, Platform::faults);
         let description = format!("{self:?}\nfaults: {faults:?}");
-        let reality = self.schedule.reality(&drill, self.truths(&faults), description);
+        let reality = self.schedule.reality(self.truths(&faults), description);
         (drill, reality)
     }
 

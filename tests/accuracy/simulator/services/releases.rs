@@ -86,9 +86,10 @@ impl Simulation for Setup {
         let limit = earlier[earlier.len() / 2] * (1.0 + tolerance_percent / 100.0);
         // The baseline may have been lucky, and timers round to a millisecond.
         let (best, worst) = (latency / NOISE - 2.0, *latency);
-        let truth = Truth { best, worst, limit, is_clear: worst <= limit, figures: vec![] };
+        let truth =
+            Truth { best, worst, limit, is_clear: worst <= limit, margin: 0.0, figures: vec![] };
         let description = format!("latency {latency}, earlier {earlier:?}, {schedule:?}");
-        let reality = schedule.reality(&drill, vec![("regression", truth)], description);
+        let reality = schedule.reality(vec![("regression", truth)], description);
         (drill, reality)
     }
 

@@ -46,6 +46,8 @@ pub fn setup(seed: u64) -> Setup {
         scenario = sparse_scenario(&mut variants, &system, scenario);
     } else if system.nodes > 1 && variants.chance(0.06) {
         scenario = overlapping_scenario(&mut variants, &system, scenario);
+    } else if system.nodes > 1 && seed % 20 == 7 {
+        scenario = first_drill(&mut variants, &system, scenario);
     }
     if system.defect.is_none()
         && system.cache.is_none()
@@ -70,7 +72,12 @@ pub fn setup(seed: u64) -> Setup {
             .extend([Check::FaultedAvailability { percent }, Check::FaultedLatency { limit }]);
     }
     let interference = dice.chance(0.15).then(|| interference(&mut dice, &scenario));
-    let setup = Setup { system, scenario, interference };
+    let mut machine = Dice::new(seed ^ 1 << 63);
+    let stalls = machine.chance(0.25).then(|| Interference::short_stalls(&mut machine));
+    if machine.chance(0.2) {
+        system.tail = machine.between(40.0, 150.0);
+    }
+    let setup = Setup { system, scenario, interference: interference.or(stalls) };
     match model == Model::Register && setup.system.has(Defect::LosesWrites) && variants.chance(0.4)
     {
         true => with_small_loss(&mut variants, setup),
@@ -101,14 +108,14 @@ fn with_hidden_outage(dice: &mut Dice, Setup { system, scenario, .. }: Setup) ->
     Setup { system, scenario, interference: Some(stall) }
 }
 
-/// The runner stalls for less than a second, just while a new leader has old data.
+/// The runner stalls for more than a fifth of the fault, just while a new leader has old data.
 fn with_hidden_stale_reads(dice: &mut Dice, setup: Setup) -> Setup {
     let Setup { system, scenario, .. } = with_hidden_outage(dice, setup);
     let (defect, defect_size) = (Some(Defect::StaleAfterFailover), 300.0);
     let system = System { defect, defect_size, apply_time: 0.0, refusal_time: 0.0, ..system };
     let checks = vec![Check::Model(Model::Set)];
     let scenario = Scenario { model: Model::Set, rate: 100.0, checks, ..scenario };
-    let (at, length) = (FIRST_FAULT + system.failover - 150.0, dice.between(700.0, 900.0));
+    let (at, length) = (FIRST_FAULT + system.failover - 150.0, dice.between(1_400.0, 1_800.0));
     Setup { system, scenario, interference: Some(Interference::RunnerStall { at, length }) }
 }
 
@@ -116,7 +123,16 @@ fn with_hidden_stale_reads(dice: &mut Dice, setup: Setup) -> Setup {
 fn with_small_loss(dice: &mut Dice, Setup { system, scenario, .. }: Setup) -> Setup {
     let (kill_time, defect_size) = (Some(250.0), dice.between(30.0, 100.0));
     let (nodes, gateway, latency) = (3, Gateway::Queues, dice.between(1.0, 5.0));
-    let system = System { nodes, kill_time, defect_size, gateway, latency, cache: None, ..system };
+    let system = System {
+        nodes,
+        kill_time,
+        defect_size,
+        gateway,
+        latency,
+        tail: 0.0,
+        cache: None,
+        ..system
+    };
     let faults = vec![Fault { kind: "kill", nodes: "leader", at: FIRST_FAULT, length: 3_000.0 }];
     let (rate, checks) = (dice.between(30.0, 60.0), vec![Check::LostWrites { max: 0 }]);
     let scenario =
@@ -145,6 +161,7 @@ fn system(dice: &mut Dice, model: Model) -> System {
     System {
         nodes: dice.pick(&[1, 3, 3, 3, 3, 5, 5]),
         latency: dice.between(1.0, 40.0),
+        tail: 0.0,
         failover: match defect {
             Some(Defect::SlowFailover) => dice.between(4_000.0, 20_000.0),
             _ => dice.between(100.0, 2_000.0),
@@ -294,6 +311,23 @@ fn overlapping_scenario(dice: &mut Dice, system: &System, base: Scenario) -> Sce
     ];
     let (rate, recover) = (dice.between(20.0, 50.0), system.startup + 3_000.0);
     Scenario { rate, workers: None, recover, faults, checks, ..base }
+}
+
+/// Draws the faults of the manual's first drill: the leader is cut off and then killed, and its links are healed during
+/// the failover.
+fn first_drill(dice: &mut Dice, system: &System, base: Scenario) -> Scenario {
+    let (at, failover) = (FIRST_FAULT + dice.between(1.0, 1_000.0), system.failover.min(2_000.0));
+    let (lead, within) = ((failover * 0.4).round(), failover + dice.between(2_400.0, 3_000.0));
+    let faults = vec![
+        Fault { kind: "partition", nodes: "n1", at, length: 2.0 * lead },
+        Fault { kind: "kill", nodes: "n1", at: at + lead, length: within + 2_000.0 },
+    ];
+    let checks = vec![
+        Check::Recovery { within, from_heal: false, fault: Some(2) },
+        Check::LostWrites { max: 0 },
+    ];
+    let (rate, timeout, recover) = (50.0, 1_000.0, system.startup + 3_000.0);
+    Scenario { rate, timeout, workers: None, recover, faults, checks, ..base }
 }
 
 fn interference(dice: &mut Dice, scenario: &Scenario) -> Interference {

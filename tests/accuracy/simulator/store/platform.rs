@@ -17,7 +17,7 @@ use super::cluster::Cluster;
 use super::data::Access;
 use super::defects::Defect;
 use super::draw::Setup;
-use super::system::Gateway;
+use super::system::{Gateway, System};
 use crate::simulator::duration;
 
 /// The time that an order needs to reach a node.
@@ -177,17 +177,14 @@ impl Platform {
         if !cluster.system.has(Defect::Crashes) || cluster.members[peer].is_down {
             return;
         }
-        if let Some(notices) = self.0.notices.get() {
-            cluster.crashes += 1;
-            for kind in [NodeEventKind::Died("exit code 1".into()), NodeEventKind::Started] {
-                let _ = notices.send(Notice {
-                    at: Instant::now(),
-                    node: node_id(peer),
-                    kind,
-                    exit: None,
-                });
-            }
-        }
+        cluster.crashes += 1;
+        self.notify(peer, NodeEventKind::Died("exit code 1".into()));
+        self.notify(peer, NodeEventKind::Started);
+    }
+
+    fn notify(&self, index: usize, kind: NodeEventKind) {
+        let notice = Notice { at: Instant::now(), node: node_id(index), kind, exit: None };
+        let _ = self.0.notices.get().unwrap().send(notice);
     }
 }
 
@@ -238,6 +235,11 @@ impl Target for Platform {
                 member.is_restarting = life == Life::Stopped;
                 member.cut_from = cut_from.collect();
             });
+            if must_start {
+                self.notify(index, NodeEventKind::Started);
+            } else if before.life.has_process() && !life.has_process() {
+                self.notify(index, NodeEventKind::Ended("signal 9".into()));
+            }
             if life > before.life {
                 self.crash_peer_of(index);
             }
@@ -264,9 +266,12 @@ impl Client for Connection {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let Connection(platform, process) = self;
-            let (sent_at, latency) = (platform.now(), platform.cluster().system.latency);
+            let (sent_at, System { latency, tail, .. }) =
+                (platform.now(), platform.cluster().system.clone());
             // Varies the duration without a random generator, so that the order of tasks does not matter.
-            let service_time = latency + (sent_at * 7.0) % (latency + 1.0);
+            let service_time = latency
+                + (sent_at * 7.0) % (latency + 1.0)
+                + if (sent_at * 37.0) % 101.0 < 2.0 { tail } else { 0.0 };
             let (result, is_write) = (RequestResult::Abandoned, !call.is_read());
             let mut request = Request { sent_at, service_time, result, is_write };
             let (limit, response) =

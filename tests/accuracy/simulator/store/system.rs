@@ -11,6 +11,8 @@ pub struct System {
     pub nodes: usize,
     /// The usual duration of a request. Some take up to twice as long.
     pub latency: Millis,
+    /// The further time that one request in 50 takes.
+    pub tail: Millis,
     /// The time from the loss of the leader until a majority has a new one.
     pub failover: Millis,
     /// The time from the order to kill a node until it is dead, if that is noticeable.

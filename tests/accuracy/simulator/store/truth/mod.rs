@@ -43,6 +43,8 @@ pub struct Facts<'a> {
     setup: &'a Setup,
     cluster: &'a Cluster,
     load: Range<Millis>,
+    /// The end of the whole load, if `load` is only a part.
+    end: Millis,
     faults: Vec<Fault>,
     /// The requests of the load.
     requests: Vec<Request>,
@@ -76,6 +78,7 @@ impl<'a> Facts<'a> {
             faults: faults.collect(),
             requests: requests.copied().collect(),
             dropped: record.dropped.iter().map(|due| millis(*due)).filter(is_in_load).collect(),
+            end: load.end,
             load,
         }
     }
@@ -101,9 +104,10 @@ impl<'a> Facts<'a> {
         }
     }
 
-    /// Whether nothing interfered, and the scenario has enough operations and time for any check.
+    /// Whether nothing unusual interfered, and the scenario has enough operations and time for any check.
     pub fn is_well_designed(&self) -> bool {
         let scenario = &self.setup.scenario;
+        let has_one_victim = scenario.faults.iter().all(|fault| fault.nodes == "n1");
         let has_room = |fault: &Fault| {
             let is_isolated = self.overlapping(fault).next().is_none();
             let back_at = self.outage_at(fault.heal.end).map_or(fault.heal.end, |o| o.period.end);
@@ -111,12 +115,12 @@ impl<'a> Facts<'a> {
                 && (is_isolated || self.cluster.outages.is_empty())
                 && self.next_injection(fault.heal.start).min(self.load.end) - back_at >= 2_500.0
         };
-        self.setup.interference.is_none()
+        self.setup.interference.is_none_or(Interference::is_ordinary)
             && scenario.rate >= 10.0
             && scenario.workers.is_none()
             && scenario.timeout >= 300.0
             && self.faults.len() == scenario.faults.len()
-            && self.faults.iter().all(has_room)
+            && (has_one_victim || self.faults.iter().all(has_room))
     }
 
     /// Describes the faults and their effects, for a failure message.
@@ -145,16 +149,14 @@ impl<'a> Facts<'a> {
         })
     }
 
-    /// The period in which the runner did not run.
-    fn runner_stall(&self) -> Option<Range<Millis>> {
-        match self.setup.interference {
-            Some(Interference::RunnerStall { at, length }) => Some(at..at + length),
-            _ => None,
-        }
+    /// The periods of the load in which the runner did not run.
+    fn runner_stalls(&self) -> Vec<Range<Millis>> {
+        let all = self.setup.interference.into_iter().flat_map(Interference::stalls);
+        all.take_while(|stall| stall.start <= self.end).collect()
     }
 
     /// The longest duration of a request while the store is serving.
     fn slowest_answer(&self) -> Millis {
-        2.0 * self.setup.system.latency
+        2.0 * self.setup.system.latency + self.setup.system.tail
     }
 }

@@ -1,18 +1,13 @@
 //! The true times until service and redundancy are back.
 
 use super::super::defects::Defect;
-use super::super::platform::RequestResult;
+use super::super::platform::{Request, RequestResult};
 use super::super::scenario::Model;
-use super::super::system::Gateway;
 use super::super::{Millis, NEVER};
 use super::{Facts, Fault, Figure, Truth};
 
 /// The delay of timers and orders.
 const JITTER: Millis = 5.0;
-/// A shorter wait for an answer looks like latency.
-const NOTICEABLE_WAIT: Millis = 260.0;
-/// The first window of a recovery needs only 90 % of the rate, so it may begin with this much of a stall.
-const TOLERATED_STALL: Millis = 100.0;
 /// The share of reads among the operations of the model `set`.
 const READ_SHARE: f64 = 0.1;
 
@@ -20,7 +15,7 @@ impl Facts<'_> {
     /// Service is back when the store is, because a cache answers only reads. `number` selects one fault.
     pub(super) fn recovery(&self, limit: Millis, from_heal: bool, number: Option<u64>) -> Truth {
         let selected = || self.faults.iter().filter(|f| number.is_none_or(|n| n == f.number));
-        let early = self.slowest_answer() + JITTER + self.tolerated_stall();
+        let early = self.slowest_answer() + JITTER;
         // Requests without an answer keep their workers busy after the outage, until they time out.
         let blocked = if self.dropped.is_empty() { 0.0 } else { self.setup.scenario.timeout };
         let late = self.slowest_answer() + JITTER + blocked;
@@ -28,7 +23,7 @@ impl Facts<'_> {
         let read_interval = 1_000.0 / (READ_SHARE * self.setup.scenario.rate);
         let margin = 300.0 + 8.0 * read_interval;
         let is_clear = read_interval < 400.0;
-        let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear, figures: vec![] };
+        let mut truth = Truth { best: 0.0, worst: 0.0, limit, is_clear, margin, figures: vec![] };
         for fault in selected() {
             let (best, worst) = match from_heal {
                 true => self.time_from_heal(fault),
@@ -40,6 +35,14 @@ impl Facts<'_> {
             let outlasts_outage = length > limit && length > worst + margin.max(1_500.0);
             truth.is_clear &= worst + margin <= limit;
             truth.is_clear &= from_heal || fault.is_restart || outlasts_outage;
+            let time = if from_heal {
+                self.next_injection(fault.heal.start) - fault.heal.start
+            } else {
+                length
+            };
+            if time < limit + 1_500.0 {
+                truth.margin = NEVER;
+            }
             truth.figures.extend(self.recovery_figure(fault, from_heal, early.max(late)));
         }
         // A stalled runner can heal one fault and inject the next at the same instant.
@@ -50,6 +53,10 @@ impl Facts<'_> {
         }
         if self.setup.system.has(Defect::KeepsDeadBackend) {
             (truth.worst, truth.figures) = (NEVER, vec![]);
+            // A few errors in a hundred are no clear outage.
+            if self.setup.system.backends() > 10 {
+                truth.margin = NEVER;
+            }
             if !from_heal && selected().any(|fault| self.shows_dead_backend(fault)) {
                 truth.best = NEVER;
             }
@@ -73,7 +80,14 @@ impl Facts<'_> {
             skips && self.convergence().best > 0.0 && self.setup.scenario.model != Model::Queue;
         let best = if lacks { NEVER } else { time - JITTER };
         let worst = if skips { NEVER } else { time + JITTER };
-        Truth { best, worst, limit, is_clear: !skips && time + 1_000.0 <= limit, figures: vec![] }
+        Truth {
+            best,
+            worst,
+            limit,
+            is_clear: !skips && time + 1_000.0 <= limit,
+            margin: 1_000.0,
+            figures: vec![],
+        }
     }
 
     /// Whether enough requests failed to show a partial outage that only the heal has ended.
@@ -90,7 +104,11 @@ impl Facts<'_> {
         let origin = fault.injection.end;
         let Some(outage) = self.outage_at(origin) else { return (0.0, 0.0) };
         let time = outage.period.end.max(outage.unaided_end.unwrap_or_default()) - origin;
-        (time, time)
+        // A heal of another fault can end an outage between two writes.
+        let is_met =
+            |request: &Request| request.is_write && outage.period.contains(&request.sent_at);
+        let is_gap = outage.period.end < fault.heal.start && !self.requests.iter().any(is_met);
+        (if is_gap { outage.period.end - origin } else { time }, time)
     }
 
     /// While another fault is active, an outage may be due to either.
@@ -113,9 +131,11 @@ impl Facts<'_> {
         let back_at = self.outage_at(origin).map_or(origin, |outage| outage.period.end);
         let is_isolated = self.overlapping(fault).next().is_none()
             && self.next_injection(origin) > back_at + 1_000.0;
-        // If a cache answers the reads, only the writes that fail or clearly wait show an outage.
+        // If a cache answers the reads, only writes that fail or take ten times as long as others show an outage.
         let writes = self.requests.iter().filter(|request| request.is_write);
-        let signs = writes.map(|write| write.sent_at).filter(|at| *at < back_at - NOTICEABLE_WAIT);
+        let signs = writes
+            .map(|write| write.sent_at)
+            .filter(|at| *at < back_at - 10.0 * self.slowest_answer());
         let unseen = back_at - signs.fold(origin, f64::max);
         let tolerance = tolerance + if self.setup.system.cache.is_some() { unseen } else { 0.0 };
         (is_isolated && !self.has_too_few_workers()).then(|| Figure {
@@ -124,12 +144,6 @@ impl Facts<'_> {
             value: back_at - origin,
             tolerance,
         })
-    }
-
-    fn tolerated_stall(&self) -> Millis {
-        let system = &self.setup.system;
-        let queues = system.gateway == Gateway::Queues || system.has(Defect::Stalls);
-        if queues { TOLERATED_STALL } else { 0.0 }
     }
 
     /// Whether the workers cannot carry the load even while the store is serving.

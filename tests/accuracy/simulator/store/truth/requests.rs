@@ -8,9 +8,6 @@ use super::super::system::Gateway;
 use super::super::{Millis, NEVER};
 use super::{Facts, Figure, Truth};
 
-/// An operation that starts at most this late stands for the time at which it was due.
-const TOLERATED_DELAY: Millis = 250.0;
-
 impl Facts<'_> {
     /// The value is the percentage of the operations that did not succeed.
     pub(super) fn unavailability(&self, required: f64) -> Truth {
@@ -21,9 +18,10 @@ impl Facts<'_> {
         let tolerance = if failed == 0.0 { 0.0 } else { 100.0 / all };
         let limit = 100.0 - required;
         let (mut best, mut worst) = (failed - tolerance, failed + tolerance);
-        if self.runner_stall().is_some() {
+        if !self.runner_stalls().is_empty() {
             // The stall has moved operations into or out of an outage, or made the runner drop them.
-            let moved = self.runner_stall().map_or(0.0, |stall| self.percent_of_load(&stall));
+            let moved: f64 =
+                self.runner_stalls().iter().map(|stall| self.percent_of_load(stall)).sum();
             (best, worst) = (best - moved, worst + moved);
             let has_misrouted = self.requests.iter().any(|r| r.result == RequestResult::Misrouted);
             let never_failed = self.cluster.outages.is_empty() && !has_misrouted;
@@ -39,7 +37,7 @@ impl Facts<'_> {
             tolerance: tolerance + 1e-9,
         };
         let is_clear = worst <= 0.8 * limit;
-        Truth { best, worst: worst.max(best), limit, is_clear, figures: vec![figure] }
+        Truth { best, worst: worst.max(best), limit, is_clear, margin: 1.0, figures: vec![figure] }
     }
 
     pub(super) fn latency(&self, percentile: u32, limit: Millis) -> Truth {
@@ -56,7 +54,7 @@ impl Facts<'_> {
         let shift = isize::from(percentile < 100);
         let best = quantile(best, percentile, -shift) * 0.99 - 2.0;
         let mut worst = quantile(worst, percentile, shift) * 1.01 + 2.0;
-        if self.runner_stall().is_some() && !self.cluster.outages.is_empty() {
+        if !self.runner_stalls().is_empty() && !self.cluster.outages.is_empty() {
             // The operations that were due during the stall might have met an outage.
             worst = NEVER;
         }
@@ -66,7 +64,8 @@ impl Facts<'_> {
             worst <= 0.8 * limit && limit.max(refusal / 0.8) < self.setup.scenario.timeout;
         let answered = self.requests.iter().filter(|r| r.has_succeeded()).count();
         let is_clear = is_clear && answered * 5 > self.requests.len();
-        Truth { best, worst, limit, is_clear, figures: vec![] }
+        let margin = if limit < self.setup.scenario.timeout { 0.0 } else { NEVER };
+        Truth { best, worst, limit, is_clear, margin, figures: vec![] }
     }
 
     /// Measures the faulted phase. It has at least each fault with its outage, and at most the rest of the load.
@@ -94,6 +93,7 @@ impl Facts<'_> {
             worst: short.worst.max(long.worst).max(shortest.worst).max(blocked.worst),
             limit: short.limit,
             is_clear: short.is_clear && long.is_clear && shortest.is_clear,
+            margin: short.margin,
             figures: vec![],
         }
     }
@@ -150,13 +150,11 @@ impl Facts<'_> {
         let refuses = system.gateway == Gateway::Refuses
             && system.cache.is_none()
             && !system.has(Defect::Stalls);
-        let Some(stall) = self.runner_stall().filter(|_| refuses) else { return 0.0 };
-        let end = stall.end - TOLERATED_DELAY - self.slowest_answer();
-        let hidden = self
-            .cluster
-            .outages
-            .iter()
-            .map(|o| o.period.start.max(stall.start)..o.period.end.min(end));
+        let hidden = self.runner_stalls().into_iter().filter(|_| refuses).flat_map(|stall| {
+            let end = stall.end - self.slowest_answer();
+            let outages = self.cluster.outages.iter();
+            outages.map(move |o| o.period.start.max(stall.start)..o.period.end.min(end))
+        });
         hidden.filter(|period| !period.is_empty()).map(|period| self.percent_of_load(&period)).sum()
     }
 
