@@ -114,7 +114,7 @@ checks: [{{recovery: {{within: 2s}}}}]
         let answer = format!(r#"if [ $i = 2 ]; then say '"unknown":"reset"'; else {PAGE}; fi"#);
         let check = "{availability: {at_least: 45%}}, {latency: {max: 1900ms}}";
         let home = exec_drill("sleep 2", &answer, "model: requests, rate: 5/s, timeout: 1s", check);
-        home.run_until_conclusive(|| home.command("run s.yaml")).expect(0, &["PASS"]);
+        home.run("run s.yaml").expect(0, &["PASS"]);
         home.assert_nothing_left();
     }
 
@@ -123,7 +123,7 @@ checks: [{{recovery: {{within: 2s}}}}]
         let workload = "model: requests, rate: 20/s, workers: 2, timeout: 10s";
         let check = "{availability: {at_least: 60%}}";
         let home = exec_drill(":", &format!("sleep 1; {PAGE}"), workload, check);
-        home.run_until_conclusive(|| home.command("run s.yaml --json j.json")).expect(1, &[]);
+        home.run("run s.yaml --json j.json").expect(1, &[]);
         assert_eq!(case(&home, "availability")["code"], "availability-too-low");
     }
 }

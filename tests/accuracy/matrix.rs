@@ -56,15 +56,12 @@ mod long {
         let text = std::fs::read_to_string(example("primary-lost.yaml")).unwrap();
         let data = home.path("data");
         home.write("s.yaml", &text.replace("{data}", &format!("{}/{{name}}", data.display())));
-        let output = home.run_until_conclusive(|| {
-            let _ = std::fs::remove_dir_all(&data);
-            for node in ["synapse", "primary", "standby"] {
-                std::fs::create_dir_all(data.join(node)).unwrap();
-            }
-            let mut command = home.command(&format!("run s.yaml --json report.json {options}"));
-            command.env("PATH", &path);
-            command
-        });
+        for node in ["synapse", "primary", "standby"] {
+            std::fs::create_dir_all(data.join(node)).unwrap();
+        }
+        let mut command = home.command(&format!("run s.yaml --json report.json {options}"));
+        command.env("PATH", &path);
+        let output = home.run_command(command);
         home.assert_nothing_left();
         Some((home, output))
     }

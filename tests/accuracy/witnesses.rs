@@ -74,7 +74,7 @@ fn redis_without_persistence_loses_writes() {
 /// request at once. If requests time out nevertheless, the machine is too busy, and the drill is repeated.
 fn logged_outage(home: &Home) -> (RunOutput, f64) {
     for attempt in 1.. {
-        let output = home.run_with_retries("run s.yaml --json j.json").expect(0, &["PASS"]);
+        let output = home.run("run s.yaml --json j.json").expect(0, &["PASS"]);
         eventually("the server has logged its outage", || exists(&home.path("outage")));
         if !output.out.contains(": time-out\n") || attempt == 5 {
             return (output, home.read("outage").parse().unwrap());
@@ -151,7 +151,7 @@ recover: 3s
         // When a busy machine drops operations, the recovery time is uncertain by seconds.
         let precise = || figure(&home, "recovery", "recovery_resolution_ms") < 1_000.0;
         let output = (0..5).find_map(|attempt| {
-            let output = home.run_with_retries("run s.yaml --json j.json").expect(0, &["PASS"]);
+            let output = home.run("run s.yaml --json j.json").expect(0, &["PASS"]);
             (precise() || attempt == 4).then_some(output)
         });
         let took = figure(&home, "recovery", "recovery_ms");
@@ -284,7 +284,7 @@ recover: 6s
 "
         );
         home.write("s.yaml", &scenario);
-        home.run_with_retries("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
+        home.run("run s.yaml").expect(0, &["r1 leads", "kill r1", "PASS"]);
     }
 
     /// The user's commands stop the service, and start another process for it.
@@ -318,8 +318,7 @@ checks: [{recovery: {within: 60s, from: heal}}, set]
 recover: 4s
 ";
         home.write("s.yaml", scenario);
-        home.run_with_retries("run s.yaml")
-            .expect(0, &["r ended as intended: exit code 0", "PASS"]);
+        home.run("run s.yaml").expect(0, &["r ended as intended: exit code 0", "PASS"]);
     }
 
     #[test]

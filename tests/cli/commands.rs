@@ -145,8 +145,7 @@ fn invalid_scenario_does_not_stop_the_others() {
     let home = home(SHORT);
     home.write("more/a.yaml", &SHORT.replace("rate:", "rat:"));
     home.write("more/b.yaml", SHORT);
-    let output =
-        home.run_with_retries("run more --junit j.xml").expect(2, &["did you mean `rate`", "PASS"]);
+    let output = home.run("run more --junit j.xml").expect(2, &["did you mean `rate`", "PASS"]);
     let junit = home.read("j.xml");
     assert_eq!(junit.matches("<testsuite ").count(), 2, "{junit}\n{}", output.out);
 }
@@ -171,7 +170,7 @@ fn figures(report: &str) -> serde_json::Value {
 fn check_reproduces_the_verdict_of_a_run() {
     let home = home(SHORT);
     let set = "--set workload.rate=40/s --seed 3";
-    let output = home.run_with_retries(&format!("run s.yaml {set} --json run.json --junit j.xml"));
+    let output = home.run(&format!("run s.yaml {set} --json run.json --junit j.xml"));
     let output = output.expect(0, &["PASS  short"]);
     let run = home.run_folder();
     let folder = run.display();
@@ -226,8 +225,7 @@ fn triggered_guard_stops_the_drill_and_heals() {
     let scenario = with_faults(outage).replace("duration: 3s", "duration: 2m");
     let guards = "guards: [{abort_when: {availability: 10%, for: 1s}}]\n";
     let home = home(&(scenario + guards));
-    let output =
-        home.run_with_retries("run s.yaml").expect(3, &["guard: availability ", "fault 1: healed"]);
+    let output = home.run("run s.yaml").expect(3, &["guard: availability ", "fault 1: healed"]);
     assert!(output.out.contains("limit 10%"), "{}", output.out);
     home.assert_nothing_left();
 }
@@ -332,8 +330,7 @@ mod long {
         let home = home(SHORT);
         home.write("more/b.yaml", &format!("{SHORT}requires: [no-such-program]\n"));
         home.write("more/c.yaml", &SHORT.replace("name: short", "name: other"));
-        let output = home
-            .run_with_retries("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
+        let output = home.run("run s.yaml more --repeat 2 --seed 7 --junit j.xml --json j.json -q");
         output.expect(0, &["short", "other"]);
         let junit = home.read("j.xml");
         assert_eq!(junit.matches("<testsuite ").count(), 6, "{junit}");
@@ -380,16 +377,14 @@ mod long {
         };
         let home = home(&custom_fault("[test, -e, other]", "[rm, own]"));
         let expected = ["fault 1 command: injected", "NOT PROVEN", "INCONCLUSIVE  short"];
-        home.run_with_retries("run s.yaml").expect(3, &expected);
+        home.run("run s.yaml").expect(3, &expected);
         assert!(!home.path("own").exists());
         // This `heal` command does nothing, so `prove` still finds the fault active.
         home.write("s.yaml", &custom_fault("[test, -e, own]", "['true']"));
-        home.run_with_retries("run s.yaml")
-            .expect(3, &["`test -e own` reports that the fault is still active"]);
+        home.run("run s.yaml").expect(3, &["`test -e own` reports that the fault is still active"]);
         fs::remove_file(home.path("own")).unwrap();
         home.write("s.yaml", &custom_fault("[test, -e, own]", "[rm, own]"));
-        home.run_with_retries("run s.yaml -v")
-            .expect(0, &["`test -e own` reports that the fault has ended"]);
+        home.run("run s.yaml -v").expect(0, &["`test -e own` reports that the fault has ended"]);
     }
 
     #[test]
@@ -401,7 +396,7 @@ mod long {
         let set =
             ["steady_state.success=20%", "steady_state.rate=10%", "checks.2.recovery.within=1m"];
         let set: String = set.iter().map(|set| format!(" --set {set}")).collect();
-        let output = home.run_with_retries(&format!("run scenarios/exec{set}"));
+        let output = home.run(&format!("run scenarios/exec{set}"));
         output
             .expect(0, &["PASS  client-in-python", "reads returned a value that no client wrote"]);
         home.assert_nothing_left();

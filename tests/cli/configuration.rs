@@ -37,8 +37,7 @@ duration: 3s
         ),
     );
     // The folder contains a single scenario.
-    let output =
-        home.run_until_conclusive(|| home.command("run drills --config drills/firedrill.yaml"));
+    let output = home.run("run drills --config drills/firedrill.yaml");
     output.expect(
         0,
         &["PASS  configured", "run drills/s.yaml --config drills/firedrill.yaml --seed"],
@@ -136,7 +135,7 @@ fn unreadable_configuration_stops_drills() {
             let run = |arguments: &str| {
                 let mut command = home.command(&arguments.replace("FILE", "../drills/s.yaml"));
                 command.current_dir(home.path("here"));
-                home.start_command(command).end()
+                home.run_command(command)
             };
             let message = format!("{}{reason}", file.trim_start_matches("here/"));
             for command in [

@@ -49,7 +49,7 @@ fn cloned(kubeconfig: &str) -> Home {
 fn runs_program(home: &Home, arguments: &str, kubeconfig: &str) -> bool {
     let mut command = home.command(arguments);
     command.env("HOME", home.path("nobody")).env("KUBECONFIG", home.path(kubeconfig));
-    let output = home.start_command(command).end();
+    let output = home.run_command(command);
     assert!(output.code != Some(0), "the server allows nothing: {}", output.out);
     let has_run = fs::remove_file(home.path("ran")).is_ok();
     let refused = output.err.contains("firedrill did not run the program")
@@ -102,7 +102,7 @@ fn check_runs_only_programs_that_a_local_run_has_run() {
     let with =
         |mark: &str| SHORT.replace("linearizable, ", &format!("linearizable, {}, ", program(mark)));
     home.write("s.yaml", &with("ran"));
-    home.run_with_retries("run s.yaml").expect(0, &["PASS  short"]);
+    home.run("run s.yaml").expect(0, &["PASS  short"]);
     let output = |mark: &str| fs::remove_file(home.path(mark)).is_ok();
     assert!(output("ran"));
     let run = home.run_folder();

@@ -161,7 +161,7 @@ fn regression_is_judged_with_the_copy_of_its_baseline() {
         );
     };
     write_baseline(0.001);
-    let output = home.run_until_conclusive(|| home.command("run drills/s.yaml"));
+    let output = home.run("run drills/s.yaml");
     output.expect(1, &["FAIL regression: latency p"]);
     write_baseline(1e6);
     let run = home.run_folder().display().to_string();

@@ -45,7 +45,7 @@ mod long {
             command.env("DOCKER_CONFIG", home.path("docker"));
             let path = std::env::var("PATH").unwrap();
             command.env("PATH", format!("{}:{path}", home.path("bin").display()));
-            home.start_command(command).end()
+            home.run_command(command)
         };
         push().expect(3, &["does not exist)", &format!("docker login {host}")]);
         for (auth, code, expected) in [
@@ -109,7 +109,7 @@ mod long {
         let push = format!("image --tag {registry}/a/b:1 --push --binary {}", binary.display());
         let mut command = home.command(&push);
         command.env("DOCKER_CONFIG", home.path("docker"));
-        home.start_command(command).end().expect(0, &["2 blobs sent"]);
+        home.run_command(command).expect(0, &["2 blobs sent"]);
 
         let [token] = &tokens.requests()[..] else { panic!("not one request: {tokens:?}") };
         assert_eq!(token.line(), "GET /token?scope=repository:a/b:pull,push&service=a%20registry");
@@ -145,7 +145,7 @@ mod long {
         let push = format!("image --tag {registry}/a:1 --push --binary {}", binary.display());
         let mut command = home.command(&push);
         command.env("DOCKER_CONFIG", home.path("docker"));
-        home.start_command(command).end().expect(0, &["2 already present"]);
+        home.run_command(command).expect(0, &["2 already present"]);
         let form = "grant_type=refresh_token&client_id=firedrill&refresh_token=a%2Bb&\
                     scope=repository:a:pull,push&service=acr";
         let [token] = &tokens.requests()[..] else { panic!("not one request: {tokens:?}") };
@@ -170,7 +170,7 @@ mod long {
             let mut command = home.command(&push);
             command.env("SSL_CERT_FILE", home.path("ca.pem"));
             command.env("HTTPS_PROXY", proxy).env_remove("NO_PROXY").env_remove("no_proxy");
-            home.start_command(command).end()
+            home.run_command(command)
         };
         stripped_binary(&home);
         push(&proxy.to_string()).expect(0, &["2 blobs sent"]);

@@ -310,7 +310,7 @@ fn address_space_limit_is_reported_instead_of_a_crash() {
         let check = format!("ulimit -v {limit}; exec \"$0\" check --model register big.jsonl");
         limited.args(["-c", &check, env!("CARGO_BIN_EXE_firedrill")]).current_dir(home.path(""));
         limited.env("RUST_MIN_STACK", stack.to_string());
-        home.start_command(limited).end().expect(3, &["more memory than `ulimit -v` allows"]);
+        home.run_command(limited).expect(3, &["more memory than `ulimit -v` allows"]);
     }
 }
 

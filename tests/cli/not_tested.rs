@@ -10,7 +10,7 @@ fn strict_run_needs_accepted_codes() {
     home.run("plan s.yaml --set accept=[unsynced-write]")
         .expect(2, &["did you mean `unsynced-writes`?"]);
     let accepted = "run s.yaml -q --strict --set accept=[unsynced-writes] --out accepted";
-    home.run_with_retries(accepted).expect(0, &["not tested", "accepted)", "PASS  short"]);
+    home.run(accepted).expect(0, &["not tested", "accepted)", "PASS  short"]);
 
     home.run("run s.yaml --strict --junit junit.xml").expect(3, &["INCONCLUSIVE  short"]);
     let folder = home.run_folder();

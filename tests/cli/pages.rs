@@ -144,14 +144,12 @@ fn page_has_the_audit_trail_without_secrets() {
         home.path("node.py")
     );
     home.write("s.yaml", &scenario);
-    let output = home.run_until_conclusive(|| {
-        let mut command = home.command("run s.yaml");
-        command
-            .env("SECRET", "s3<cr>et&42")
-            .env("GITLAB_USER_LOGIN", "operator")
-            .env_remove("GITHUB_ACTOR");
-        command
-    });
+    let mut command = home.command("run s.yaml");
+    command
+        .env("SECRET", "s3<cr>et&42")
+        .env("GITLAB_USER_LOGIN", "operator")
+        .env_remove("GITHUB_ACTOR");
+    let output = home.run_command(command);
     let (output, folder) = (output.expect(0, &[]), home.run_folder());
     assert!(output.out.trim_end().ends_with("/report.html"), "{}", output.out);
     let page = page(&folder);
@@ -236,5 +234,5 @@ fn pages_work_in_a_browser() {
     let mut browser = Command::new("node");
     browser.arg(repository().join("tests/fixtures/browser.cjs")).args(pages);
     browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));
-    assert_eq!(home.start_command(browser).end().expect(0, &[]).out, "");
+    assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
 }

@@ -105,9 +105,8 @@ const RUN: &str = "run s.yaml -vv --seed 7 --junit j.xml --json j.json";
 #[test]
 fn literal_secret_works_and_is_not_recorded() {
     let Some(home) = home(&quoted()) else { return };
-    let output = home
-        .run_with_retries(RUN)
-        .expect(0, &["s.yaml:15: target.local.env.REDIS_PASSWORD is a secret"]);
+    let output =
+        home.run(RUN).expect(0, &["s.yaml:15: target.local.env.REDIS_PASSWORD is a secret"]);
     assert_eq!(output.err.matches("in clear text").count(), 1, "{}", output.err);
     assert_kept(&home, &output);
     let run = home.run_folder();
@@ -174,7 +173,7 @@ mod long {
                 command.env("OF_REDIS", SECRET);
                 command
             };
-            let output = home.run_until_conclusive(command).expect(0, &["PASS"]);
+            let output = home.run_command(command()).expect(0, &["PASS"]);
             assert!(!output.err.contains("clear text"), "{}", output.err);
             assert_kept(&home, &output);
         }
@@ -183,7 +182,7 @@ mod long {
     #[test]
     fn secret_override_is_shown_as_a_variable_in_the_repeat_command() {
         let Some(home) = home("{env: NOT_SET}") else { return };
-        let output = home.run_until_conclusive(|| overridden(&home)).expect(1, &["FAIL"]);
+        let output = home.run_command(overridden(&home)).expect(1, &["FAIL"]);
         assert_kept(&home, &output);
         // Runs the suggested command in a shell, with `plan` instead of `run`.
         let repeat = output

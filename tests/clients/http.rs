@@ -421,13 +421,13 @@ fn drill_of_web_servers_checks_their_responses() {
     web(&home, server, "{availability: {at_least: 80%}}, {recovery: {within: 5s, from: heal}}");
     let note = "firedrill acts as the load balancer";
     home.run("plan s.yaml").expect(0, &[note]);
-    home.run_with_retries("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
+    home.run("run s.yaml -v").expect(0, &["fault 1 kill: healed", "PASS  web", note]);
     home.run(&format!("check {} --json j.json", home.run_folder().display())).expect(0, &[note]);
     assert!(home.read("j.json").contains(note));
     // One of three servers was down, so some clients must have noticed.
     std::fs::remove_dir_all(home.path("reports")).unwrap();
     web(&home, server, "{availability: {at_least: 100%}}");
-    home.run_with_retries("run s.yaml").expect(1, &["FAIL  web", "availability"]);
+    home.run("run s.yaml").expect(1, &["FAIL  web", "availability"]);
     // The workload contains no data that a consistency check could use.
     web(&home, server, "linearizable");
     home.run("plan s.yaml").expect(2, &["cannot judge a workload of model `requests`"]);

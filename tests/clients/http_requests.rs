@@ -97,7 +97,7 @@ fn home(scenario: &str) -> Home {
 fn run(home: &Home, arguments: &str, env: &[(&str, &str)]) -> RunOutput {
     let mut command = home.command(arguments);
     command.env("API_KEY", "Gr&en Eggs").envs(env.iter().copied());
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 /// How many requests the service answered, by method, path without its last number, and status.

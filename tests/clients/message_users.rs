@@ -22,7 +22,7 @@ fn history_shows_losses_and_fills_gaps() {
         let home = Home::new();
         home.write("s.yaml", &scenario(behaviour, &POLL.replace("gap:", history), DELIVERY));
         let exit_code = ["ok", "lost-message", "", "history-unread"].iter().position(|c| c == code);
-        home.run_with_retries("run s.yaml").expect(exit_code.unwrap() as i32, &[text]);
+        home.run("run s.yaml").expect(exit_code.unwrap() as i32, &[text]);
     });
     let home = Home::new();
     let wrong = POLL.replace("gap:", &HISTORY.replace(".text", ".room"));
@@ -121,7 +121,7 @@ mod long {
             let home = Home::new();
             let checks = format!("{DELIVERY}, {{reconnect: {{within: 30s, from: heal}}}}");
             home.write("s.yaml", &scenario(behaviour, client, &checks));
-            home.run_with_retries("run s.yaml").expect(*code, &[text]);
+            home.run("run s.yaml").expect(*code, &[text]);
         });
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn scenario(behaviour: &str, client: &str, checks: &str) -> String {
 /// Returns the output, and the first check of the report.
 pub(super) fn drill(home: &Home, scenario: &str) -> (RunOutput, Value) {
     home.write("s.yaml", scenario);
-    let output = home.run_until_conclusive(|| home.command("run s.yaml --json report.json"));
+    let output = home.run("run s.yaml --json report.json");
     let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
     (output, cases.iter().find(|case| case["kind"] == "check").cloned().unwrap_or_default())
@@ -194,10 +194,8 @@ mod long {
             command.envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))));
             command
         };
-        home.start_command(run("256:512"))
-            .end()
-            .expect(3, &["200 subscribers need about", "only 512"]);
-        home.run_until_conclusive(|| run("128:4096")).expect(0, &["delivered to 200 subscribers"]);
+        home.run_command(run("256:512")).expect(3, &["200 subscribers need about", "only 512"]);
+        home.run_command(run("128:4096")).expect(0, &["delivered to 200 subscribers"]);
     }
 
     #[test]

@@ -173,6 +173,6 @@ recover: 6s
 "
             ),
         );
-        home.run_with_retries("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
+        home.run("run s.yaml").expect(0, &["r3 leads", "kill r3", "PASS"]);
     }
 }

@@ -71,7 +71,7 @@ fn http_clients_verify_the_server_and_identify_themselves() {
     home.write("server.py", SERVER);
     let name = "server_name: shop.example";
     scenario(&home, "server.pem", &format!("ca: ca.pem, {name}"));
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    home.run("run s.yaml").expect(0, &["PASS"]);
 
     // Each mistake is named at once, and gives no verdict.
     for (server, tls, reason) in [
@@ -91,10 +91,10 @@ fn http_clients_verify_the_server_and_identify_themselves() {
     home.write("s.yaml", &text);
     home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
     scenario(&home, "server.pem, named", &format!("ca: ca.pem, {name}"));
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    home.run("run s.yaml").expect(0, &["PASS"]);
     let identity = format!("ca: ca.pem, cert: client.pem, key: client.key, {name}");
     scenario(&home, "server.pem, identity", &identity);
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    home.run("run s.yaml").expect(0, &["PASS"]);
 
     // Files are read while planning.
     scenario(&home, "server.pem", "ca: missing.pem");
@@ -196,7 +196,7 @@ fn postgres_clients_use_tls() {
     }
     certificates::make(&home.path(""));
     client("tls: {ca: ca.pem, server_name: shop.example}");
-    home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    home.run("run s.yaml").expect(0, &["PASS"]);
     client("tls: {ca: other.pem, server_name: shop.example}");
     home.run("run s.yaml").expect(3, &["a: TLS: certificate rejected", "UnknownIssuer"]);
 }
@@ -241,7 +241,7 @@ recover: 6s
         };
         let (root, tls) = ("username: root, password: secret, ", "ca: ca.pem, cert: client.pem");
         scenario(root, tls);
-        home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        home.run("run s.yaml").expect(0, &["PASS"]);
 
         // Each mistake is named before the time limit for the system's start, and gives no verdict.
         let [wrong, weak] = [("root", "wrong"), ("weak", "secret")]
@@ -283,7 +283,7 @@ recover: 6s
         );
         let client = |tls: &str| database(&home, &command, &format!("{{redis: {{{tls}}}}}"));
         client("tls: {ca: ca.pem, cert: client.pem, key: client.key, server_name: shop.example}");
-        home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        home.run("run s.yaml").expect(0, &["PASS"]);
         client("");
         home.run("run s.yaml").expect(3, &["a: the server expects TLS; set `tls`"]);
         client("tls: {ca: missing.pem}");

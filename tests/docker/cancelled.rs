@@ -12,7 +12,7 @@ use rustix::process::Signal;
 /// Runs a command in an empty folder, with the state of a new machine.
 fn in_next_job(engine: &Engine, arguments: &str) -> RunOutput {
     let home = Home::new();
-    home.start_command(engine.firedrill(&home, arguments)).end()
+    home.run_command(engine.firedrill(&home, arguments))
 }
 
 /// Starts a drill with these faults, and cancels its job when they are injected. Returns the run's name.
@@ -77,7 +77,7 @@ fn heal_needs_no_folder_and_keeps_what_a_person_has_changed() {
     assert_eq!(objects(), before);
     in_next_job(&engine, "heal --engine").expect(0, &["nothing to heal"]);
     // On the machine of the job, the folder of the nodes' data is left.
-    nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end().expect(0, &["removed"]);
+    nodes.home.run_command(engine.firedrill(&nodes.home, "heal")).expect(0, &["removed"]);
     nodes.home.assert_nothing_left();
 }
 
@@ -176,7 +176,7 @@ mod long {
             let (home, fault) = (Home::new(), "pause: {nodes: n3}");
             let mut command = engine.firedrill(&home, &arguments);
             command.arg(fault);
-            home.start_command(command).end()
+            home.run_command(command)
         };
         // A container that has exited with 0 is not a node, so n3 must be back before planning.
         cancel(&engine, &nodes, &["pause: {nodes: n1}", "stop: {nodes: n3}"]);
@@ -228,7 +228,7 @@ mod long {
         assert!(is_paused(&nodes, "n1"));
         nodes.home.kill_all(drill);
         // The step after a cancelled one may have its folder, but not its processes.
-        let heal = || nodes.home.start_command(engine.firedrill(&nodes.home, "heal")).end();
+        let heal = || nodes.home.run_command(engine.firedrill(&nodes.home, "heal"));
         heal().expect(0, &["waiting to see whether this drill still runs", "unpaused"]);
         assert_eq!(objects(), before);
         heal().expect(0, &["nothing to heal"]);
@@ -258,9 +258,8 @@ mod long {
         let Some(engine) = Engine::start(&[]) else { return };
         let nodes = Nodes::running("");
         let before = objects();
-        let here = |arguments: &str| {
-            nodes.home.start_command(engine.firedrill(&nodes.home, arguments)).end()
-        };
+        let here =
+            |arguments: &str| nodes.home.run_command(engine.firedrill(&nodes.home, arguments));
         let command = "command: {inject: ['true'], prove: ['true'], heal: [touch, ran]}";
         let run = cancel(&engine, &nodes, &["pause: {nodes: n1}", command]);
         docker(&format!(

@@ -87,7 +87,7 @@ fn files_are_drilled_as_they_are() {
     let scenario = team.home.read("s.yaml").replace("compose.yaml", files);
     team.home.write("s.yaml", &scenario.replace("nodes: one", "nodes: slow"));
     let started_at = jiff::Timestamp::now();
-    team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    team.home.run("run s.yaml").expect(0, &["PASS"]);
     let log = team.last_run("nodes/slow.log");
     assert!(log.contains("code 089\n") && log.contains("drained"), "{log}");
     assert!(!log.contains("precious"), "{log}");
@@ -122,7 +122,7 @@ mod long {
             ),
         );
         team.compose("up --detach");
-        team.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        team.home.run("run s.yaml").expect(0, &["PASS"]);
         let (project_filter, copy) = (team.compose("logs"), team.last_run("nodes/web.log"));
         assert!(!project_filter.contains("GET"), "{project_filter}");
         assert!(copy.contains("?client") && copy.contains("?probe"), "{copy}");
@@ -167,8 +167,7 @@ mod long {
              checks: [{availability: {at_least: 0%}}]\n",
         );
         let found = format!("b: it reaches a through the published port {port}");
-        let output =
-            team.home.run_with_retries("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
+        let output = team.home.run("run s.yaml -v").expect(3, &[&found, "fault 1: healed"]);
         assert!(!output.out.contains("c: it reaches"), "{}", output.out);
     }
 }

@@ -7,13 +7,11 @@ use firedrill_testkit::{Home, RunOutput, eventually};
 const SHIPPED: &str = "scenarios/chat-api/dependencies.yaml";
 
 fn run(home: &Home, defect: &str, settings: &[&str]) -> RunOutput {
-    home.run_until_conclusive(|| {
-        let mut command = command(home, SHIPPED, settings);
-        command
-            .args(["--set", "steady_state={success: 50%, rate: 30%}", "--json", "j.json"])
-            .env("DEFECT", defect);
-        command
-    })
+    let mut command = command(home, SHIPPED, settings);
+    command
+        .args(["--set", "steady_state={success: 50%, rate: 30%}", "--json", "j.json"])
+        .env("DEFECT", defect);
+    home.run_command(command)
 }
 
 /// Sends a request from the network of a container, with a program of this machine. Returns its status and its time.

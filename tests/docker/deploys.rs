@@ -39,7 +39,7 @@ recover: 4s
 
 /// Runs the drill, and asserts that its volumes are gone. Those of other tests may come and go meanwhile.
 fn run(home: &Home, settings: &[&str]) -> RunOutput {
-    let output = home.run_until_conclusive(|| command(home, "s.yaml", settings));
+    let output = home.run_command(command(home, "s.yaml", settings));
     assert_no_volume(home);
     let (log, volumes) = (read(home, "nodes/db-1.log"), docker("volume ls --quiet"));
     assert!(log.contains("/_data"), "{log}");
@@ -104,7 +104,7 @@ secrets: {token: {environment: FROM_FILE}}
             "target.docker.groups.used=[db]",
             &format!("faults.0.inject.deploy.env.RELEASE={release}"),
         ];
-        home.run_until_conclusive(|| command(&home, "s.yaml", &settings))
+        home.run_command(command(&home, "s.yaml", &settings))
     };
     run(2).expect(0, &[]);
     let log = read(&home, "nodes/db.log");
@@ -140,9 +140,8 @@ mod long {
                 "initialize=[{run: [sh, -c, 'echo {nodes.lb.client} >new; mv new address']}]";
             let settings = [announce, &format!("faults.0.inject.deploy.env.FORMAT={format}")];
             let witness = Witness::start_writer(&home, "chat");
-            let output = home
-                .start_command(command(&home, "scenarios/chat-api/new-format.yaml", &settings))
-                .end();
+            let output =
+                home.run_command(command(&home, "scenarios/chat-api/new-format.yaml", &settings));
             let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
             let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
             let seen = witness.end_writer(origin.as_duration().as_secs_f64());
@@ -183,7 +182,7 @@ mod long {
             &["the new version does not start on db-1", "Bad directive", "db-1 was rolled back"],
         );
         let image = "faults.0.inject.deploy={image: 'localhost:1/missing'}";
-        let output = home.start_command(command(&home, "s.yaml", &[image])).end();
+        let output = home.run_command(command(&home, "s.yaml", &[image]));
         let output = output.expect(3, &["cannot find image localhost:1/missing"]);
         assert!(!output.out.contains("load begins"), "{}", output.out);
     }
@@ -200,7 +199,7 @@ mod long {
         home.write("compose.yaml", &format!("services: {{db: {service}, used: {service}}}"));
         let caller = "initialize=[{in: used, run: [sh, -c, 'redis-cli -h db -r -1 -i 0.05 ping >/dev/null 2>&1 &']}]";
         let target = "target={docker: {compose: compose.yaml, ports: {client: {used: 6379}}}}";
-        home.start_command(command(&home, "s.yaml", &[caller, target, "recover=1s"])).end();
+        home.run_command(command(&home, "s.yaml", &[caller, target, "recover=1s"]));
         let steps = read(&home, "run.jsonl");
         let step = steps.lines().find(|line| line.contains(r#""kind":"replaced""#)).unwrap();
         let step = &serde_json::from_str::<serde_json::Value>(step).unwrap()["deploy"];

@@ -21,7 +21,7 @@ fn drill(
 }
 
 fn run(home: &Home, system: &str, variable: (&str, &str), settings: &[&str]) -> RunOutput {
-    let output = home.run_until_conclusive(|| drill(home, system, variable, settings));
+    let output = home.run_command(drill(home, system, variable, settings));
     assert_no_volume(home);
     output
 }

@@ -188,7 +188,7 @@ mod long {
         );
         let drill = |certificates: &Path| {
             let command = engine.firedrill(&nodes.home, "run s.yaml -v");
-            nodes.home.start_command(engine.over_tls(command, certificates)).end()
+            nodes.home.run_command(engine.over_tls(command, certificates))
         };
         drill(&right).expect(0, &["is down (exit code 137)", "none of 3 datagrams arrived"]);
         nodes.assert_no_run_containers();

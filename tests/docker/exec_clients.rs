@@ -78,7 +78,7 @@ mod long {
             let python = repository().join("target/python/bin");
             let mut command = self.home.command("run s.yaml --yes --json report.json");
             command.env("PATH", format!("{}:{}", python.display(), std::env::var("PATH").unwrap()));
-            let output = self.home.start_command(command).end().expect(code, &[]);
+            let output = self.home.run_command(command).expect(code, &[]);
             println!("{}", output.out);
             let report: Value = serde_json::from_str(&self.home.read("report.json")).unwrap();
             let record = file::read(&self.home.run_folder().join("history.jsonl.zst")).unwrap();

@@ -19,8 +19,7 @@ fn running_system_needs_consent_and_fails_only_once() {
     command.arg("--set=checks=[{latency: {max: 50ms}}]");
     nodes
         .home
-        .start_command(command)
-        .end()
+        .run_command(command)
         .expect(1, &["isolate the leader", "not repeated", "1 finding in 1 trial"]);
     nodes.assert_no_run_containers();
     assert_eq!(["n1", "n2", "n3"].map(|node| nodes.snapshot(node)), before);

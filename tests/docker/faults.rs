@@ -22,7 +22,7 @@ fn compose_project_is_started_drilled_and_removed() {
     );
     let expected =
         ["kill n1 (dc1)", "is down (exit code 137)", "is frozen", "none of 3 datagrams arrived"];
-    nodes.home.run_with_retries("run s.yaml -v").expect(0, &expected);
+    nodes.home.run("run s.yaml -v").expect(0, &expected);
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
     // The output may mention runs of other tests.
@@ -93,7 +93,7 @@ fn crashed_node_is_restarted_by_its_restart_policy() {
         "  - {at: 1s, for: 3s, inject: {crash: {nodes: n1}}}\n  - {at: 6s, for: 1s, inject: {kill: {nodes: \
          n2}}}\n",
     );
-    nodes.home.run_with_retries("run s.yaml -v").expect(0, &["is gone", "is down (exit code 137)"]);
+    nodes.home.run("run s.yaml -v").expect(0, &["is gone", "is down (exit code 137)"]);
     nodes.assert_no_run_containers();
 }
 
@@ -165,7 +165,7 @@ mod long {
             command.env("PATH", &programs);
             command
         };
-        nodes.home.run_until_conclusive(drill).expect(0, &["kill n1 (dc1)", "PASS"]);
+        nodes.home.run_command(drill()).expect(0, &["kill n1 (dc1)", "PASS"]);
         nodes.assert_no_run_containers();
         nodes.home.assert_nothing_left();
     }

@@ -70,7 +70,7 @@ recover: 3s\n";
         home.write("s.yaml", &format!("{text}  - convergence: {{group: cache}}\n{initialize}"));
         let expected =
             ["kill cache1 (dc1)", "ok    redundancy of cache", "1 object the same on 2 nodes"];
-        let output = home.run_with_retries("run s.yaml --yes").expect(0, &expected);
+        let output = home.run("run s.yaml --yes").expect(0, &expected);
         assert!(!output.out.contains("s3cret") && !output.err.contains("s3cret"));
 
         let failing = "initialize: [{in: cache/all, run: [sh, -c, 'echo no such role; exit 7']}]\n";

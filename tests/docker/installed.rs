@@ -48,7 +48,7 @@ fn run(binary: &Path, home: &Home, arguments: &str) -> RunOutput {
             None => command.env_remove(name),
         };
     }
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 mod long {

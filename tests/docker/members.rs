@@ -75,7 +75,7 @@ steady_state: {{window: 900ms, success: 20%, rate: 10%}}
             self.name
         );
         self.home.write("s.yaml", &scenario);
-        self.home.run_until_conclusive(|| self.home.command("run s.yaml --yes"))
+        self.home.run("run s.yaml --yes")
     }
 }
 

@@ -27,7 +27,7 @@ checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s, 
             nodes.target()
         );
         nodes.home.write("s.yaml", &scenario);
-        let output = nodes.home.run_until_conclusive(|| nodes.home.command("run s.yaml"));
+        let output = nodes.home.run("run s.yaml");
         output.expect(0, &["delivered to 18 subscribers exactly once", "received again"]);
         nodes.assert_no_run_containers();
     }

@@ -131,7 +131,7 @@ fn running_copy_of_the_project_is_not_disturbed() {
         .home
         .run("plan s.yaml")
         .expect(0, &["is used by container", "/settings, which contains data"]);
-    before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+    before.home.run("run s.yaml").expect(0, &["PASS"]);
     assert_eq!((snapshot(), files()), (running, 1));
     assert!(!before.home.path("logs").exists(), "the drill creates no folder on the host");
 
@@ -158,7 +158,7 @@ mod long {
         }
         let before = Existing::new();
         before.write(&Existing::store(), "  - {at: 1s, for: 1s, inject: {kill: {nodes: n1}}}\n");
-        before.home.run_with_retries("run s.yaml").expect(0, &["PASS"]);
+        before.home.run("run s.yaml").expect(0, &["PASS"]);
         before.assert_kept();
     }
 }

@@ -36,8 +36,7 @@ pub fn assert_no_volume(home: &Home) {
 fn assert_restored(system: &str) {
     let Some(home) = home() else { return };
     let wide = ["checks.0.data-loss.at_most=20s", "faults.0.at=25s"];
-    home.run_until_conclusive(|| command(&home, &shipped(system), &wide))
-        .expect(0, &["ok    data-loss"]);
+    home.run_command(command(&home, &shipped(system), &wide)).expect(0, &["ok    data-loss"]);
     assert_no_volume(&home);
 }
 

@@ -53,7 +53,7 @@ fn resource_faults_are_confirmed_and_reverted() {
         "/full has room",
         "clock of n3 (dc3) by -10m: healed",
     ]);
-    nodes.home.run_with_retries("run s.yaml -v").expect(0, &output);
+    nodes.home.run("run s.yaml -v").expect(0, &output);
     assert_eq!(before, nodes.snapshot("n3"));
     nodes.assert_no_run_containers();
     nodes.home.run("heal --machine").expect(0, &["nothing to heal"]);
@@ -85,7 +85,7 @@ fn port_cut_leaves_other_ports_open() {
         "partition: {isolate: n3, ports: [7001]}",
         "partition: {isolate: n3, ports: [client], clients: true}",
     ]));
-    nodes.home.run_with_retries("run s.yaml -v").expect(
+    nodes.home.run("run s.yaml -v").expect(
         0,
         &[
             "n1 -> n3:7001: no answer",

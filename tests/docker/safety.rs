@@ -100,7 +100,7 @@ fn heal_contacts_only_the_engine_of_the_run() {
     fs::write(&journal, text).unwrap();
     let mut heal = single_node.home.command("heal --machine");
     heal.env("DOCKER_HOST", "unix:///nowhere.sock");
-    single_node.home.start_command(heal).end().expect(0, &["started", "healed"]);
+    single_node.home.run_command(heal).expect(0, &["started", "healed"]);
     assert!(runs(&single_node.name));
 }
 
@@ -172,7 +172,7 @@ mod long {
         single_node.home.run("plan s.yaml").expect(0, &[&shared]);
         single_node
             .home
-            .run_with_retries("run s.yaml -v")
+            .run("run s.yaml -v")
             .expect(0, &[&shared, "/small is full", "/small has room"]);
         drop(single_node);
         try_docker(&format!("volume rm {name}"));
@@ -228,7 +228,7 @@ mod long {
             firedrill.args([command, "s.yaml"]).current_dir(single_node.home.path("."));
             firedrill
                 .env("DOCKER_HOST", format!("unix://{}", engine.path("docker.sock").display()));
-            single_node.home.start_command(firedrill).end().expect(0, &[]);
+            single_node.home.run_command(firedrill).expect(0, &[]);
             assert_eq!(exists(), before, "{binary} {command}");
         }
     }
@@ -242,7 +242,7 @@ mod long {
         let before = docker(&format!("logs --timestamps {}", single_node.name));
         single_node.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: all}}}\n");
         std::thread::sleep(std::time::Duration::from_millis(1100)); // logs are selected by second
-        single_node.home.run_with_retries("run s.yaml").expect(0, &[]);
+        single_node.home.run("run s.yaml").expect(0, &[]);
         let log =
             single_node.home.run_folder().join("nodes").join(format!("{}.log", single_node.name));
         let log = fs::read_to_string(log).unwrap();

@@ -193,16 +193,10 @@ mod long {
         let noted =
             format!("{} has exited with code 0, so it is not a node", project.name_of("migrate"));
         project.home.run("plan s.yaml").expect(0, &["a (default), b (default)", &noted]);
-        project
-            .home
-            .run_with_retries("run s.yaml -v")
-            .expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
+        project.home.run("run s.yaml -v").expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
         // Before the project runs, firedrill cannot know which services exit by themselves.
         project.scenario("compose: compose.yaml, ports: {client: 8000}", CUT);
-        project
-            .home
-            .run_with_retries("run s.yaml -v")
-            .expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
+        project.home.run("run s.yaml -v").expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
         let kill = "  - {at: 1s, for: 1s, inject: {kill: {nodes: migrate}}}\n";
         project.scenario("compose: compose.yaml, ports: {client: 8000}", kill);
         project.home.run("run s.yaml").expect(3, &["migrate", "name the services that are nodes"]);
@@ -218,7 +212,7 @@ mod long {
             "ports: {client: 8000}",
             "  - {at: 1s, for: 2s, inject: {pause: {nodes: a}}}\n",
         );
-        project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS", "healed"]);
+        project.home.run("run s.yaml -v").expect(0, &["PASS", "healed"]);
     }
 
     #[test]
@@ -288,7 +282,7 @@ mod long {
             "b -> a: 3 of 3",
             "no common network",
         ];
-        project.home.run_with_retries("run s.yaml -v").expect(3, &expected);
+        project.home.run("run s.yaml -v").expect(3, &expected);
     }
 
     #[test]
@@ -356,16 +350,10 @@ mod long {
         let web = "  a: {WEB(8000 0 0), expose: ['8000']}\n";
         let declared = Project::up(&format!("{web}{balancer}"));
         declared.scenario("ports: {client: 8000}", CUT);
-        declared
-            .home
-            .run_with_retries("run s.yaml -v")
-            .expect(3, &[NEVER_TALKED, "balancer -> a: none of 3"]);
+        declared.home.run("run s.yaml -v").expect(3, &[NEVER_TALKED, "balancer -> a: none of 3"]);
         let project = Project::up(&format!("{web}{balancer}{worker}"));
         project.scenario("ports: {client: {a: 8000, balancer: 8080}}", CUT);
-        project
-            .home
-            .run_with_retries("run s.yaml -v")
-            .expect(3, &[NEVER_TALKED, "worker -> a: none of 3"]);
+        project.home.run("run s.yaml -v").expect(3, &[NEVER_TALKED, "worker -> a: none of 3"]);
         project.scenario("ports: {client: {a: 8000, balancr: 8080}}", CUT);
         project
             .home
@@ -434,7 +422,7 @@ mod long {
         );
         let large = project.home.read("s.yaml").replace("path: /", "path: /20000");
         project.home.write("s.yaml", &large);
-        project.home.run_with_retries("run s.yaml -v").expect(0, &["PASS"]);
+        project.home.run("run s.yaml -v").expect(0, &["PASS"]);
     }
 
     /// The starter's image is not available without a registry, so a copy of this machine's busybox replaces it.
@@ -456,8 +444,7 @@ mod long {
         let compose = home.read("s-compose.yaml").replace("busybox:1.37", &image);
         home.write("s-compose.yaml", &compose);
         home.run("plan s.yaml").expect(0, &["kill web-", "web-3"]);
-        let output =
-            home.run_until_conclusive(|| home.command("run s.yaml --yes --set workload.rate=20/s"));
+        let output = home.run("run s.yaml --yes --set workload.rate=20/s");
         docker(&format!("rmi --force {image}"));
         output.expect(0, &["PASS  my-first-drill"]);
     }

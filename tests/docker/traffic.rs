@@ -86,7 +86,7 @@ fn faults_have_the_traffic_that_they_matched_and_a_silent_group_is_inconclusive(
          {at: 7s, for: 2s, inject: {dns: {nodes: db, names: [api], answer: error}}}, \
          {at: 11s, for: 1s, inject: {partition: {halves: [api, spare]}}}",
     );
-    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = home.run("run s.yaml --json j.json");
     output.expect(3, &["the group spare had no traffic with others"]);
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
@@ -148,10 +148,7 @@ mod long {
         ] {
             let target = format!("project: {}, services: [{node}]", project.1);
             let fault = "{at: 3s, for: 3s, inject: {reject: {nodes: all}}}";
-            project
-                .scenario(&target, &client, fault)
-                .run_with_retries("run s.yaml")
-                .expect(3, &[message]);
+            project.scenario(&target, &client, fault).run("run s.yaml").expect(3, &[message]);
         }
     }
 }

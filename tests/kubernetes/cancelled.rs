@@ -45,7 +45,7 @@ fn in_next_job(members: &Members, arguments: &[&str]) -> RunOutput {
     let mut command = home.command("");
     command.args(arguments).args(["--namespace", &members.namespace]);
     command.env("KUBECONFIG", members.home.path("drill.kubeconfig"));
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 fn cancel_after_scaling(members: &Members, to: u32) -> String {
@@ -93,7 +93,7 @@ fn scaled_deployment_is_healed_without_the_folder() {
     assert_eq!(replicas(&members), 2);
     assert!(!members.get("deployments/web").to_string().contains("firedrill.held"));
     let mistyped = members.as_admin(&format!("heal --namespace {}x", members.namespace));
-    members.home.start_command(mistyped).end().expect(4, &["not found"]);
+    members.home.run_command(mistyped).expect(4, &["not found"]);
 }
 
 mod long {
@@ -110,7 +110,7 @@ mod long {
             drill.wait_for("fault 1: injected");
             for second in selections {
                 write_scenario(&members, second, "pause: {nodes: one}", "1s");
-                let refused = members.home.start_command(members.as_admin("run s.yaml")).end();
+                let refused = members.home.run_command(members.as_admin("run s.yaml"));
                 refused.expect(3, &["not run: another drill holds deployments/web"]);
             }
             drill.interrupt();
@@ -131,7 +131,7 @@ mod long {
         let mut drill = members.home.start_command(command);
         drill.wait_for("fault 1: injected");
         write_scenario(&members, "deployment: web", "pause: {nodes: web-1}", "100ms");
-        let next = || members.home.start_command(members.as_admin("run s.yaml --out next")).end();
+        let next = || members.home.run_command(members.as_admin("run s.yaml --out next"));
         next().expect(3, &["not run: another drill holds"]);
         drill.signal(Signal::KILL);
         drill.end();

@@ -27,9 +27,9 @@ fn port_forwarding_follows_replacement_pods() {
     let text = text.replace("checks: [", "checks: [{redundancy: {within: 30s}}, ");
     members.home.write("s.yaml", &text);
     let warned = ["over the API server (port-forward)", "pods/portforward"];
-    members.home.start_command(members.command("plan s.yaml")).end().expect(0, &warned);
+    members.run("plan s.yaml").expect(0, &warned);
     let expected = ["over the API server (port-forward)", "fault 1 kill: healed", "PASS  pods"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    members.run("run s.yaml -v").expect(0, &expected);
     members.assert_no_agents();
     members.home.assert_nothing_left();
     let history = members.home.run_folder().join("history.jsonl.zst");
@@ -69,10 +69,10 @@ fn drill_in_cluster_returns_record_and_exit_code() {
     let run = "run s.yaml --in-cluster --junit junit.xml --json report.json --metrics drill.prom";
     // The drill's service account does not exist yet.
     let expected = ["s.yaml:3:", "no service account firedrill-pods", "manifests rbac"];
-    members.home.start_command(members.command(run)).end().expect(2, &expected);
+    members.run(run).expect(2, &expected);
     members.grant_permissions();
     let expected = ["fault 1: injected", "fault 1: healed", "PASS  pods"];
-    let out = members.home.run_until_conclusive(|| members.command(run)).expect(0, &expected);
+    let out = members.run(run).expect(0, &expected);
     assert!(
         out.out.contains("PASS  pods") && !out.err.contains("PASS  pods"),
         "each to its stream"
@@ -89,7 +89,7 @@ fn drill_in_cluster_returns_record_and_exit_code() {
     assert!(members.home.read("drill.prom").contains(&verdict("pass")));
     // The record can be checked again on this machine.
     let again = format!("check {}", members.home.run_folder().display());
-    members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
+    members.run(&again).expect(0, &["PASS  pods"]);
     assert_nothing_made(&members);
 
     // The exit code reports a failed drill.
@@ -99,7 +99,7 @@ fn drill_in_cluster_returns_record_and_exit_code() {
         .home
         .write("s.yaml", &text.replace("checks: [", "checks: [{availability: {at_least: 100%}}, "));
     std::fs::remove_dir_all(members.home.path("reports")).unwrap();
-    members.home.run_until_conclusive(|| members.command(run)).expect(1, &["FAIL  pods"]);
+    members.run(run).expect(1, &["FAIL  pods"]);
     assert!(members.home.read("junit.xml").contains("<failure"));
     assert!(members.home.read("drill.prom").contains(&verdict("fail")));
     assert_nothing_made(&members);
@@ -138,16 +138,12 @@ mod long {
         );
         let expected = ["s.yaml:3:", "etcd-1", "cannot be cut off from it"];
         for command in ["plan s.yaml", "run s.yaml"] {
-            members.home.start_command(members.command(command)).end().expect(2, &expected);
+            members.run(command).expect(2, &expected);
         }
         // Direct clients can be partitioned from the pods.
         let text = members.home.read("s.yaml").replace("clients: port-forward", "clients: auto");
         members.home.write("s.yaml", &text);
-        members
-            .home
-            .start_command(members.command("plan s.yaml"))
-            .end()
-            .expect(0, &["isolate etcd-1"]);
+        members.run("plan s.yaml").expect(0, &["isolate etcd-1"]);
     }
 
     #[test]
@@ -178,13 +174,13 @@ checks: [{probe: {name: health, within: 30s, from: heal}}]
         let run = format!("run s.yaml --in-cluster {option}");
         let expected =
             ["observation begins", "PASS  pods", "run s.yaml --config shared/firedrill.yaml"];
-        members.home.run_until_conclusive(|| members.command(&run)).expect(0, &expected);
+        members.run(&run).expect(0, &expected);
         std::fs::remove_dir_all(members.home.path("shared")).unwrap();
         let copy =
             std::fs::read_to_string(members.home.run_folder().join("firedrill.yaml")).unwrap();
         assert!(copy.contains("name: health") && !copy.contains("Open5esame"), "{copy}");
         let again = format!("check {}", members.home.run_folder().display());
-        members.home.start_command(members.command(&again)).end().expect(0, &["PASS  pods"]);
+        members.run(&again).expect(0, &["PASS  pods"]);
         assert_nothing_made(&members);
     }
 
@@ -221,7 +217,7 @@ checks: [{probe: {name: health, within: 30s, from: heal}}]
         members.grant_permissions();
         let run = "run s.yaml --in-cluster --image lab.local/nothing:1 --set target.kubernetes.image_pull_policy=Never";
         let expected = ["s.yaml:3:", "does not start", "lab.local/nothing:1"];
-        members.home.start_command(members.command(run)).end().expect(2, &expected);
+        members.run(run).expect(2, &expected);
         assert_nothing_made(&members);
     }
 }

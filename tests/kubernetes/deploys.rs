@@ -44,7 +44,7 @@ recover: 2s
 }
 
 fn run(members: &Members) -> RunOutput {
-    members.home.run_until_conclusive(|| members.command("run s.yaml"))
+    members.run("run s.yaml")
 }
 
 /// The controller's template and its mark.
@@ -62,11 +62,11 @@ fn deployment_is_rolled_out_and_back() {
     let before = state(&members, "deployment");
     write_scenario(&members, "deployment", ("1s", "image: 'lab.local/busybox:1', env: {NEW: '1'}"));
     let note = "Deployment web goes from lab.local/busybox:1 to lab.local/busybox:1 with NEW";
-    members.home.start_command(members.as_admin("plan s.yaml")).end().expect(0, &[note]);
+    members.home.run_command(members.as_admin("plan s.yaml")).expect(0, &[note]);
     run(&members).expect(0, &["replaced 2 nodes in", "rolled back in"]);
     assert_eq!(state(&members, "deployment"), before);
     write_scenario(&members, "deployment", ("1s", "image: 'localhost:1/missing:1'"));
-    let output = members.home.start_command(members.command("run s.yaml")).end();
+    let output = members.run("run s.yaml");
     let output = output.expect(3, &["cannot find image localhost:1/missing:1"]);
     assert!(!output.out.contains("load begins"), "{}", output.out);
 }
@@ -186,10 +186,7 @@ mod long {
             .read("s.yaml")
             .replace("deploy: {env: {A: b}, rollback_is_safe: true}", &fault);
         members.home.write("s.yaml", &scenario);
-        let output = members.home.run_until_conclusive(|| {
-            let _ = fs::remove_file(members.home.path("healed"));
-            members.as_admin("run s.yaml")
-        });
+        let output = members.home.run_command(members.as_admin("run s.yaml"));
         output.expect(0, &[]);
     }
 }

@@ -51,10 +51,7 @@ fn pods_have_events_and_report_has_reactions() {
     );
     let victim = members.pod("etcd-1").0;
     let expected = ["detected by the cluster", "left the endpoints of ready", "PASS  pods"];
-    members
-        .home
-        .run_until_conclusive(|| members.command("run s.yaml --json report.json"))
-        .expect(0, &expected);
+    members.run("run s.yaml --json report.json").expect(0, &expected);
     let faults = reactions(&members);
     // The pause is longer than the readiness probe allows, which runs every second and fails after three attempts.
     let paused = &faults[0];
@@ -108,7 +105,7 @@ mod exclusive {
         members.home.write("s.yaml", &text);
         let kube_node = members.node_of("etcd-0");
         let expected = ["fault 1 cordon: healed", "fault 2 scale: healed"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         let run = members.home.run_folder().file_name().unwrap().to_string_lossy().to_string();
         for (describe, fault) in
             [(format!("node {kube_node}"), "fault 1"), ("statefulset etcd".to_string(), "fault 2")]
@@ -140,7 +137,7 @@ mod long {
         let before = restarts();
         let expected =
             ["etcd-0 did not answer, and is restarted", "etcd-1 did not answer", "PASS  pods"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         assert!(restarts().iter().zip(before).all(|(now, before)| *now > before));
     }
 }

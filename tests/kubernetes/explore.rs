@@ -18,7 +18,7 @@ mod long {
         let before = pods();
         let search = members
             .as_admin("explore s.yaml --yes --trials 2 --set explore.for=3s --set recover=8s");
-        members.home.start_command(search).end().expect(
+        members.home.run_command(search).expect(
             0,
             &["kill; stop; evict on leader, follower: it would empty", "Nothing found in 2 trials"],
         );

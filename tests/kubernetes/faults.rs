@@ -29,7 +29,7 @@ fn second_drill_of_the_same_pods_is_refused() {
     members.scenario("  - {at: 1s, for: 20s, inject: {partition: {isolate: etcd-1}}}\n");
     let mut first = members.home.start_command(members.command("run s.yaml"));
     first.wait_for("fault 1: injected");
-    let second = members.home.start_command(members.command("run s.yaml")).end();
+    let second = members.run("run s.yaml");
     let second = second.expect(3, &["not run: another drill holds etcd-0"]);
     assert!(!second.out.contains("NOT RESTORED"), "{}", second.out);
     assert!(members.network("etcd-1").contains("drop"), "the first drill's fault holds");
@@ -65,7 +65,7 @@ fn impossible_drills_are_refused_before_any_change() {
     let partition = "  - {at: 1s, for: 2s, inject: {partition: {isolate: etcd-1}}}\n";
     members.scenario(partition);
     let assert_output = |arguments: &str, code, expected: &[&str]| {
-        members.home.start_command(members.command(arguments)).end().expect(code, expected);
+        members.run(arguments).expect(code, expected);
     };
     let image = "--set target.kubernetes.agent_image=";
     assert_output(
@@ -144,7 +144,7 @@ mod long {
              etcd-1}}}\n  - {at: 20s, for: 2s, inject: {pause: {nodes: etcd-2}}}\n",
         );
         let expected = ["is gone", "ended by signal 9", "threads stand still"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         assert_ne!(members.pod("etcd-0").0, killed, "another pod took its place");
         let (same, more) = members.pod("etcd-1");
         assert!(

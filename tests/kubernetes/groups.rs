@@ -83,7 +83,7 @@ fn clients_use_the_address_and_host_of_an_ingress() {
     plan.end().expect(2, &["Ingress chat has no address"]);
     let status = json!({"status": {"loadBalancer": {"ingress": [{"ip": "127.0.0.1"}]}}});
     members.kubectl(&format!("patch ingress chat --subresource=status --type=merge -p {status}"));
-    members.home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
+    members.run("run s.yaml").expect(0, &["PASS  app"]);
 }
 
 mod long {
@@ -132,7 +132,7 @@ faults:
             members.home.read("s.yaml").replace("test, -e, /www/index.html", "ls, /missing");
         members.home.write("s.yaml", &failing);
         let expected = ["web-1", "exit code 1", "/missing: No such file"];
-        members.home.start_command(members.command("run s.yaml")).end().expect(3, &expected);
+        members.run("run s.yaml").expect(3, &expected);
     }
 
     #[test]
@@ -150,14 +150,13 @@ faults:
             ("service: store", "has several ports: 7000 (client), 7001 (peer)"),
         ] {
             write(target);
-            home.start_command(members.command("plan s.yaml")).end().expect(2, &[expected]);
+            home.run_command(members.command("plan s.yaml")).expect(2, &[expected]);
         }
         write("service: web, clients: port-forward");
-        home.run_until_conclusive(|| members.command("run s.yaml")).expect(0, &["PASS  app"]);
+        home.run_command(members.command("run s.yaml")).expect(0, &["PASS  app"]);
         write("service: 'web:80'");
         members.grant_permissions();
-        home.run_until_conclusive(|| members.command("run s.yaml --in-cluster"))
-            .expect(0, &["PASS  app"]);
+        home.run_command(members.command("run s.yaml --in-cluster")).expect(0, &["PASS  app"]);
         assert_eq!(uids(&members, "web"), web);
         assert!(!members.get("pods?labelSelector=app=web").to_string().contains("ephemeralCont"));
     }
@@ -180,7 +179,7 @@ checks: [{{delivery: {{guarantee: exactly-once}}}}, {{reconnect: {{within: 60s}}
 "
         );
         members.home.write("s.yaml", &scenario);
-        let output = members.home.run_until_conclusive(|| members.command("run s.yaml"));
+        let output = members.run("run s.yaml");
         output.expect(0, &["delivered to 6 subscribers exactly once", "received again"]);
     }
 }

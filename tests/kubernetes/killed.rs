@@ -177,7 +177,7 @@ fn cancel_job(number: usize) {
         let next_job = Home::new();
         let mut heal = next_job.command(&format!("heal --namespace {}", members.namespace));
         heal.env("KUBECONFIG", members.home.path("drill.kubeconfig"));
-        next_job.start_command(heal).end().expect(0, &[]);
+        next_job.run_command(heal).expect(0, &[]);
         assert_eq!(members.kubectl("get leases --output name"), "", "{kill_time:?}");
         // Only the job's machine can remove its temporary folder.
         members.home.run("heal --machine").expect(0, &[]);

@@ -58,7 +58,7 @@ mod exclusive {
                 none if none.is_empty() => Ok(()),
                 some => Err(format!("{some:?}")),
             });
-            members.home.start_command(members.as_admin("heal --machine")).end().expect(0, &[]);
+            members.home.run_command(members.as_admin("heal --machine")).expect(0, &[]);
             eventually(&format!("{ending}: every object is as it was"), || {
                 let now = objects(&members);
                 let changed: Vec<_> = now.symmetric_difference(&before).collect();
@@ -91,11 +91,11 @@ mod long {
         });
         let (before, name) = (finished(), text_at(&finished(), "/metadata/name"));
         members.scenario("  - {at: 1s, for: 3s, inject: {partition: {isolate: etcd-1}}}\n");
-        let out = members.home.run_until_conclusive(|| members.command("run s.yaml -v"));
+        let out = members.run("run s.yaml -v");
         out.expect(0, &["fault 1 partition: healed"]);
         assert_eq!(finished()["spec"], before["spec"], "no agent was added");
         members.assert_no_agents();
-        let plan = members.home.start_command(members.as_admin("plan s.yaml")).end();
+        let plan = members.home.run_command(members.as_admin("plan s.yaml"));
         let plan = plan.expect(0, &["not drilled, because these pods have ended", &name]);
         assert!(plan.out.contains("etcd-0 (") && !plan.out.contains(&format!("{name} (")));
     }

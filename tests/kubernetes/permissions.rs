@@ -157,7 +157,7 @@ fn plan_detects_pod_security() {
     label("baseline");
     let expected = ["s.yaml:3:", "PodSecurity \"baseline", "NET_ADMIN", "enforce=privileged"];
     for arguments in ["plan s.yaml", "run s.yaml"] {
-        members.home.start_command(members.command(arguments)).end().expect(2, &expected);
+        members.run(arguments).expect(2, &expected);
     }
     // A drill without agents is still allowed.
     let text = members
@@ -165,9 +165,9 @@ fn plan_detects_pod_security() {
         .read("s.yaml")
         .replace("partition: {isolate: etcd-1}", "stop: {nodes: etcd-1}");
     members.home.write("stop.yaml", &text);
-    members.home.start_command(members.command("plan stop.yaml")).end().expect(0, &["stop etcd-1"]);
+    members.run("plan stop.yaml").expect(0, &["stop etcd-1"]);
     label("privileged");
-    members.home.start_command(members.command("plan s.yaml")).end().expect(0, &["isolate etcd-1"]);
+    members.run("plan s.yaml").expect(0, &["isolate etcd-1"]);
     assert_eq!(agents(&members), before);
 }
 
@@ -223,7 +223,7 @@ fn printed_cronjob_runs_a_drill() {
         members.kubectl("delete job now --cascade=foreground");
         let run = |arguments: &str| {
             let command = members.command(&format!("{arguments} -n {}", members.namespace));
-            members.home.start_command(command).end()
+            members.home.run_command(command)
         };
         run("history --cluster").expect(0, &["pods on kubernetes: 1 run", " pass "]);
         run("fetch").expect(0, &[]);
@@ -244,13 +244,9 @@ fn printed_cronjob_runs_a_drill() {
         &(members.home.read("s.yaml").replace(", context: lab", "") + "setup: [{run: [sh]}]\n"),
     );
     let stderr = ["s.yaml:12:15:", "runs `sh`", "--image"];
-    members.home.start_command(members.command(&job)).end().expect(2, &stderr);
+    members.run(&job).expect(2, &stderr);
     let with_other_image = job.replace(&cluster.image, "registry.example.com/own:1");
-    members
-        .home
-        .start_command(members.command(&with_other_image))
-        .end()
-        .expect(0, &["registry.example.com/own:1"]);
+    members.run(&with_other_image).expect(0, &["registry.example.com/own:1"]);
 }
 
 mod exclusive {
@@ -269,10 +265,10 @@ mod exclusive {
             let out = as_drill("plan s.yaml").output().unwrap();
             ensure(out.status.success(), || String::from_utf8_lossy(&out.stderr).to_string())
         });
-        members.home.start_command(as_drill("plan s.yaml")).end().expect(0, &without);
+        members.home.run_command(as_drill("plan s.yaml")).expect(0, &without);
         members
             .home
-            .run_until_conclusive(|| as_drill("run s.yaml -v"))
+            .run_command(as_drill("run s.yaml -v"))
             .expect(0, &["fault 1 partition: healed"]);
     }
 
@@ -293,7 +289,7 @@ mod exclusive {
         members.kubectl(&format!("label {set} firedrill.run=gone"));
         let mut heal = command(&members, &kubeconfig, "heal --cluster-of s.yaml --force");
         heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
-        members.home.start_command(heal).end().expect(0, &["gone: scaled etcd back"]);
+        members.home.run_command(heal).expect(0, &["gone: scaled etcd back"]);
     }
 }
 
@@ -332,14 +328,9 @@ mod long {
         });
         members
             .home
-            .start_command(command(&members, &kubeconfig, "plan crash.yaml"))
-            .end()
+            .run_command(command(&members, &kubeconfig, "plan crash.yaml"))
             .expect(2, &expected);
-        members
-            .home
-            .start_command(command(&members, &kubeconfig, "plan less.yaml"))
-            .end()
-            .expect(0, &[]);
+        members.home.run_command(command(&members, &kubeconfig, "plan less.yaml")).expect(0, &[]);
     }
 
     #[test]
@@ -376,7 +367,7 @@ mod long {
                  {{latency: {{nodes: {node}, latency: 50ms}}}}}}\n"
             ));
         };
-        let plan = || members.home.start_command(members.command("plan s.yaml")).end();
+        let plan = || members.run("plan s.yaml");
         slow("etcd-1");
         plan().expect(0, &["traffic shaping: ", "latency"]);
         slow("etcd-2");
@@ -392,8 +383,8 @@ mod long {
         let account = members.account("s.yaml").unwrap();
         let unknown = ["not known yet", "cannot create resource \"jobs\"", "done without"];
         let plan = command(&members, &account, "plan s.yaml");
-        members.home.start_command(plan).end().expect(0, &unknown);
-        let output = members.home.start_command(members.command("run s.yaml")).end();
+        members.home.run_command(plan).expect(0, &unknown);
+        let output = members.run("run s.yaml");
         let output = output.expect(3, &["etcd-2: traffic shaping is not available"]);
         assert!(!output.err.contains("load begins"), "{}", output.err);
         members.assert_no_agents();

@@ -70,7 +70,7 @@ fn everywhere(scenario: &str, expected: &str) -> Option<Vec<(&'static str, Home)
             command.envs(kubeconfig.as_ref().map(|path| ("KUBECONFIG", path)));
             command
         };
-        home.run_until_conclusive(command).expect(0, &[expected]);
+        home.run_command(command()).expect(0, &[expected]);
         home.assert_nothing_left();
         (target, home)
     };

@@ -21,7 +21,7 @@ fn copy_is_restored_read_and_removed() {
     members.home.write("s.yaml", &text);
     members
         .home
-        .run_until_conclusive(|| members.as_admin("run s.yaml --yes"))
+        .run_command(members.as_admin("run s.yaml --yes"))
         .expect(0, &["ok    data-loss", "the copy answered"]);
     assert!(members.try_get("pods/redis-copy").is_err());
     members.home.write(
@@ -30,7 +30,6 @@ fn copy_is_restored_read_and_removed() {
     );
     members
         .home
-        .start_command(members.as_admin("run s.yaml --yes"))
-        .end()
+        .run_command(members.as_admin("run s.yaml --yes"))
         .expect(3, &["the copy shares pod"]);
 }

@@ -40,8 +40,7 @@ fn resource_faults_are_measured_and_reverted() {
     members.scenario(&one_after_the_other(&RESOURCE_FAULTS.map(|(inject, _)| inject)));
     let mut output: Vec<&str> = RESOURCE_FAULTS.iter().map(|(_, proof)| *proof).collect();
     output.extend(["the stress process has ended", "/full has room", "by -10m: healed"]);
-    let out =
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &output);
+    let out = members.run("run s.yaml -v").expect(0, &output);
     // All faults of a drill share one agent per pod.
     let pod = members.get("pods/etcd-2");
     let agents = pod["spec"]["ephemeralContainers"].as_array().unwrap();
@@ -49,7 +48,7 @@ fn resource_faults_are_measured_and_reverted() {
     members.assert_no_agents();
     // The limits belong to the container, so planning refuses to change them.
     members.scenario("  - {at: 1s, for: 1s, inject: {cpu-limit: {nodes: etcd-2, cpus: 0.5}}}\n");
-    let refused = members.home.start_command(members.command("plan s.yaml")).end();
+    let refused = members.run("plan s.yaml");
     refused.expect(2, &["cpu-limit", "target docker"]);
 }
 
@@ -61,7 +60,7 @@ mod long {
         let Some(cluster) = cluster() else { return };
         let members = cluster.members_with_disks();
         members.scenario(&one_after_the_other(&["disk-full: {nodes: etcd-2, path: /typo}"]));
-        let ended = members.home.start_command(members.command("run s.yaml -v")).end();
+        let ended = members.run("run s.yaml -v");
         ended.expect(3, &["cannot fill /typo: no such folder", "ok    fault 1 disk-full: healed"]);
     }
 

@@ -50,7 +50,7 @@ mod exclusive {
         let plan = members.home.start_command(members.command("plan s.yaml"));
         plan.end().expect(0, &["kill web-"]);
         let run = || members.command("run s.yaml -v");
-        members.home.run_until_conclusive(run).expect(0, &["PASS  my-first-drill", "kill: healed"]);
+        members.home.run_command(run()).expect(0, &["PASS  my-first-drill", "kill: healed"]);
 
         // An agent's image does not change which faults work there.
         let image = format!("deployment: web\n    agent_image: '{}'", members.cluster.image);
@@ -79,16 +79,13 @@ mod exclusive {
             members.home.write("all.yaml", &format!("{head}faults:\n{faults}checks:{checks}"));
             std::fs::remove_dir_all(members.home.path("reports")).unwrap();
             let healed: Vec<&str> = healed.iter().map(String::as_str).collect();
-            members
-                .home
-                .run_until_conclusive(|| members.command("run all.yaml -v"))
-                .expect(0, &healed);
+            members.run("run all.yaml -v").expect(0, &healed);
         }
 
         // The refusal of another fault names these.
         members.home.write("pause.yaml", &text.replace("kill:", "pause:"));
         let expected = ["PodSecurity \"restricted", "these faults need no agent: kill, stop"];
-        members.home.start_command(members.command("plan pause.yaml")).end().expect(2, &expected);
+        members.run("plan pause.yaml").expect(2, &expected);
     }
 }
 
@@ -112,7 +109,7 @@ mod long {
                 command.env_remove(name);
             }
             command.envs(variables.iter().copied());
-            members.home.start_command(command).end().expect(0, &["stop etcd-1"]);
+            members.home.run_command(command).expect(0, &["stop etcd-1"]);
             let connects: Vec<String> = requests.try_iter().collect();
             assert!(
                 connects.iter().all(|line| *line == format!("CONNECT {server} HTTP/1.1")),
@@ -151,7 +148,7 @@ mod long {
             json!({"exec": {"command": "sh", "args": ["-c", "echo >>runs; cat credential.json"]}});
         let mut plan = members.as_admin("plan s.yaml");
         plan.env("KUBECONFIG", members.home.write("plugin.json", &config.to_string()));
-        members.home.start_command(plan).end().expect(0, &["stop etcd-1"]);
+        members.home.run_command(plan).expect(0, &["stop etcd-1"]);
         assert_eq!(members.home.read("runs"), "\n");
     }
 
@@ -161,10 +158,7 @@ mod long {
         members.grant_permissions();
         let image = &members.cluster.image;
         let run = format!("run s.yaml --in-cluster --image {image} --limits memory=512Mi");
-        members
-            .home
-            .run_until_conclusive(|| members.command(&run))
-            .expect(0, &["PASS  my-first-drill"]);
+        members.run(&run).expect(0, &["PASS  my-first-drill"]);
 
         let cron = format!("manifests cronjob s.yaml --image {image} --requests cpu=100m");
         let out = members.as_admin(&cron).output().unwrap();

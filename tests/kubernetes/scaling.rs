@@ -151,8 +151,7 @@ mod long {
         plan.arg("faults.0.inject={scale: {to: 2}}");
         members
             .home
-            .start_command(plan)
-            .end()
+            .run_command(plan)
             .expect(0, &["HorizontalPodAutoscaler web owns the replicas"]);
     }
 }

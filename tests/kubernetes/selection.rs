@@ -70,7 +70,7 @@ mod long {
         let members = prepare(cluster, "  - {at: 1s, for: 3s, inject: {kill: {nodes: web-2}}}\n");
         let before = pods(&members);
         let (killed, kube_node) = before.iter().nth(1).unwrap();
-        let out = members.home.run_until_conclusive(|| members.command("run s.yaml -v"));
+        let out = members.run("run s.yaml -v");
         let out =
             out.expect(0, &[&format!("pod {killed}"), "fault 1 kill: healed", "no node died"]);
         let after = pods(&members);
@@ -86,7 +86,7 @@ mod long {
             let text =
                 members.home.read("s.yaml").replace("deployment: web", &format!("pods: [{pod}]"));
             members.home.write("named.yaml", &text);
-            members.home.start_command(members.command("plan named.yaml")).end()
+            members.run("plan named.yaml")
         };
         named(successor).expect(2, &["web-2"]);
         named(killed).expect(2, &["no pod of", killed]);

@@ -35,7 +35,7 @@ fn with_relays(members: &Members) -> String {
 }
 
 fn run(members: &Members) -> RunOutput {
-    members.home.run_until_conclusive(|| members.command("run s.yaml"))
+    members.run("run s.yaml")
 }
 
 /// The last run's report, which is then removed.
@@ -72,7 +72,7 @@ fn relays_find_a_service_that_does_not_route_and_the_imitation_admits_it() {
     assert!(!take_report(&members).contains("\"service-path\""));
     // kube-proxy ignores such a Service, although its endpoints are ready.
     members.kubectl("label service web service.kubernetes.io/service-proxy-name=none");
-    let output = members.home.start_command(members.command("run s.yaml")).end();
+    let output = members.run("run s.yaml");
     assert!(matches!(output.code, Some(1 | 3)), "{}", output.out);
     take_report(&members);
     write_scenario(&members, "service: web", "2s");
@@ -102,7 +102,7 @@ mod long {
         write_scenario(&members, &with_relays(&members), "2s");
         let mut command = members.as_admin("run s.yaml");
         command.env("KUBECONFIG", old_account);
-        members.home.start_command(command).end();
+        members.home.run_command(command);
         assert!(take_report(&members).contains("need the permission to create jobs"));
         members.kubectl("create quota full --hard=pods=4");
         assert_imitated(&members, "check quotas");
@@ -138,7 +138,7 @@ mod long {
         members
             .kubectl(r#"patch service web -p {"spec":{"ports":[{"port":80,"targetPort":9090}]}}"#);
         let new = format!("new --from deployment/web -n {}", members.namespace);
-        members.home.start_command(members.as_admin(&new)).end().expect(0, &[]);
+        members.home.run_command(members.as_admin(&new)).expect(0, &[]);
         assert!(members.home.read("scenario.yaml").contains("service: \"web:80\""));
         write_scenario(&members, "ports: {client: 8080}", "2s");
         assert_imitated(&members, "targetPort");

@@ -55,7 +55,7 @@ mod long {
             let home = &members.home;
             members.grant_permissions();
             let run = "run s.yaml --in-cluster -v";
-            home.run_until_conclusive(|| members.command(run)).expect(0, &["PASS  web-upgraded"]);
+            home.run_command(members.command(run)).expect(0, &["PASS  web-upgraded"]);
             // One of three pods is paused, so 100% availability is not possible.
             let strict = home.read("s.yaml").replace(LIMITS[0][1], "at_least: 100%");
             home.write("strict.yaml", &strict);
@@ -89,6 +89,6 @@ mod long {
             members.await_ready("statefulsets/forgetful");
             members.command("run s.yaml")
         };
-        members.home.run_until_conclusive(recreate).expect(1, &expected);
+        members.home.run_command(recreate()).expect(1, &expected);
     }
 }

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 fn as_admin(members: &Members, arguments: &[&str]) -> RunOutput {
     let mut command = members.as_admin("");
     command.args(arguments);
-    members.home.start_command(command).end()
+    members.home.run_command(command)
 }
 
 fn wait_for_cut(members: &Members, is_cut: bool) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use firedrill_testkit::lab;
 use firedrill_testkit::lab::{Cluster, Members, cluster, ensure, items, text_at};
-use firedrill_testkit::{RunOutput, eventually, wait_up_to};
+use firedrill_testkit::{eventually, wait_up_to};
 
 /// One web server behind a Service. On SIGTERM it writes a file on its Kubernetes node and continues until it is
 /// killed. A new pod is ready after 4 s at the earliest.
@@ -148,10 +148,6 @@ fn change(members: &Members, from: &str, to: &str) {
     members.home.write("s.yaml", &text.replace(from, to));
 }
 
-fn run(members: &Members, arguments: &str) -> RunOutput {
-    members.home.start_command(members.command(arguments)).end()
-}
-
 /// The only pod that is not being deleted, and its Kubernetes node.
 fn pod(members: &Members) -> (String, String) {
     let pods = members.get("pods?labelSelector=app=web");
@@ -194,7 +190,7 @@ fn forced_heal_stops_a_running_drill() {
     let heal = |option: &str| {
         let mut heal = members.as_admin(&format!("heal --out none --cluster-of s.yaml {option}"));
         heal.env("DOCKER_HOST", "unix:///dev/null"); // ignore containers of a local Docker engine
-        members.home.start_command(heal).end()
+        members.home.run_command(heal)
     };
     // A run that the user names has ended, but this one has not.
     let name = members.home.run_folder().file_name().unwrap().display().to_string();
@@ -217,7 +213,7 @@ mod long {
         let first = pod(&members);
         // firedrill measures that the port is closed, whatever its name is.
         let expected = ["its process was killed by SIGKILL", ":8000, where it was,", "PASS  web"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         assert!(!got_sigterm(&members, &first));
         // Clients wait until the new pod is a ready endpoint, although it responds earlier.
         assert!(outage(&members) > Duration::from_secs(3), "{:?}", outage(&members));
@@ -228,11 +224,8 @@ mod long {
         change(&members, &image, "");
         let sigterm_note =
             "asked to end first (SIGTERM, and SIGKILL up to 2 s later): the target names no";
-        run(&members, "plan s.yaml").expect(0, &[sigterm_note]);
-        members
-            .home
-            .run_until_conclusive(|| members.command("run s.yaml -v"))
-            .expect(0, &[sigterm_note, "PASS  web"]);
+        members.run("plan s.yaml").expect(0, &[sigterm_note]);
+        members.run("run s.yaml -v").expect(0, &[sigterm_note, "PASS  web"]);
         wait_up_to(Duration::from_secs(30), "it was asked", || {
             ensure(got_sigterm(&members, &second), || "not yet".into())
         });
@@ -241,7 +234,7 @@ mod long {
         cluster.kubectl(&format!("label namespace {} {label}", members.namespace));
         change(&members, "ports:", &format!("agent_image: '{}', ports:", cluster.image));
         let expected = ["asked to end first", "PodSecurity \"baseline"];
-        run(&members, "plan s.yaml").expect(0, &expected);
+        members.run("plan s.yaml").expect(0, &expected);
     }
 
     #[test]
@@ -249,10 +242,7 @@ mod long {
         let Some(cluster) = lab() else { return };
         let members = cluster.system(LATE, "deployments/web");
         scenario(&members, "  - {at: 2s, for: 5s, inject: {pause: {nodes: web-1}}}\n");
-        members
-            .home
-            .run_until_conclusive(|| members.command("run s.yaml -v"))
-            .expect(0, &["PASS  web"]);
+        members.run("run s.yaml -v").expect(0, &["PASS  web"]);
     }
 
     #[test]
@@ -274,10 +264,7 @@ mod long {
                  prove: [sh, -c, 'test $({replicas}) = 0']\n        heal: {heal}\n"
             ),
         );
-        members
-            .home
-            .run_until_conclusive(|| members.command("run s.yaml -v"))
-            .expect(0, &["PASS  web"]);
+        members.run("run s.yaml -v").expect(0, &["PASS  web"]);
     }
 
     #[test]
@@ -285,19 +272,19 @@ mod long {
         let Some(cluster) = lab() else { return };
         let members = cluster.system(WEB, "deployments/web");
         scenario(&members, "  - {at: 1s, for: 1s, inject: {kill: {nodes: one}}}\n");
-        run(&members, "plan s.yaml").expect(0, &["kill web-1"]);
+        members.run("plan s.yaml").expect(0, &["kill web-1"]);
 
         change(&members, "ports: {http: 8000}", "ports: {}");
         let expected =
             ["s.yaml:3:", "client `http` connects to the pods", "the target has no `ports`"];
-        run(&members, "plan s.yaml").expect(2, &expected);
+        members.run("plan s.yaml").expect(2, &expected);
         change(&members, "ports: {}", "ports: {http: 8000}");
 
         let url = format!("http: {{url: 'http://web.{}.svc:8000/'}}", members.namespace);
         change(&members, "http: {}", &url);
         let expected = ["does not resolve", "run --in-cluster", "leave out `url`"];
-        run(&members, "plan s.yaml").expect(0, &expected);
-        run(&members, "run s.yaml").expect(2, &expected);
+        members.run("plan s.yaml").expect(0, &expected);
+        members.run("run s.yaml").expect(2, &expected);
         change(&members, &url, "http: {}");
 
         // The second pod cannot be scheduled.
@@ -309,11 +296,11 @@ mod long {
             ensure(pods.to_string().contains("Unschedulable"), || pods.to_string())
         });
         let expected = ["s.yaml:3:", "is Pending: Unschedulable: 0/3 nodes are available"];
-        run(&members, "plan s.yaml").expect(2, &expected);
+        members.run("plan s.yaml").expect(2, &expected);
         // `run` refuses a pod that has been pending for longer than the timeout. It would wait for a younger one.
         std::thread::sleep(std::time::Duration::from_secs(2));
         change(&members, "ports: {http: 8000}", "ports: {http: 8000}, ready: {timeout: 1s}");
-        run(&members, "run s.yaml").expect(2, &expected);
+        members.run("run s.yaml").expect(2, &expected);
     }
 
     #[test]
@@ -324,16 +311,16 @@ mod long {
   - {at: 4s, for: 1s, inject: {kill: {nodes: web-1}}}\n";
         scenario(&members, faults);
         change(&members, "recover: 9s", "recover: 2s");
-        run(&members, "plan s.yaml").expect(0, &["faults of processes affect container web"]);
+        members.run("plan s.yaml").expect(0, &["faults of processes affect container web"]);
         let first = pod(&members);
         let expected = ["the fault is in container web", "killed by SIGKILL: web, logs, proxy"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         assert!(!got_sigterm(&members, &first));
         members.assert_no_agents();
 
         // The pod has no readiness probe, so the cluster reports it as ready.
         change(&members, "ports: {http: 8000}", "ports: {http: 8001}, ready: {timeout: 1s}");
-        let output = run(&members, "run s.yaml").expect(3, &["port 8001 accepts no connection"]);
+        let output = members.run("run s.yaml").expect(3, &["port 8001 accepts no connection"]);
         assert!(
             !output.err.contains("is ready") && !output.err.contains("load begins"),
             "{}",

@@ -141,7 +141,7 @@ checks: [{availability: {at_least: 1%}}]
 ";
     scenario(&members, "db", rest);
     let note = "readiness probes and the zone's other pods are not affected";
-    members.home.start_command(members.command("plan s.yaml")).end().expect(0, &[note]);
+    members.run("plan s.yaml").expect(0, &[note]);
     // In the lab, each Kubernetes node is a zone with the same number.
     let pod = |app: &str, kube_node: &str| {
         let pods = members.get(&format!("pods?labelSelector=app={app}"));

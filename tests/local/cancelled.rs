@@ -43,7 +43,7 @@ fn command_of_a_dead_drill_is_named_and_blocks_the_next_drill() {
     assert!(home.path("fault").exists());
     home.run("status --machine --json").expect(0, &["\"dead\": []"]);
     home.run("heal --machine").expect(0, &["nothing to heal"]);
-    home.run_with_retries("run next.yaml").expect(0, &[]);
+    home.run("run next.yaml").expect(0, &[]);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn status_shows_a_fault_whose_heal_has_failed() {
 fn next_drill_heals_with_the_journal_of_its_own_user() {
     let home = Home::new();
     home.kill_all(start_and_inject(&home));
-    home.run_with_retries("run next.yaml --out other")
+    home.run("run next.yaml --out other")
         .expect(0, &["healing the dead drill short-", "ran sh -c"]);
     assert!(!home.path("fault").exists());
     home.assert_nothing_left();
@@ -189,5 +189,5 @@ fn drill_runs_in_a_pid_namespace() {
         .current_dir(home.path(""))
         .env("FIREDRILL_STATE_DIR", home.path("state"))
         .env("TMPDIR", home.path("tmp"));
-    home.start_command(command).end().expect(0, &["nodes are ready"]);
+    home.run_command(command).expect(0, &["nodes are ready"]);
 }

@@ -107,7 +107,7 @@ fn mistakes_name_their_remedy() {
         ("checks.0.calls.at_most=0.5x", "a factor of at least 1x"),
         ("checks.0.calls={to: push}", "expected `at_most`, `retry_after` or `guarantee`"),
     ] {
-        home.start_command(command(&home, "s.yaml", &[setting])).end().expect(2, &[expected]);
+        home.run_command(command(&home, "s.yaml", &[setting])).expect(2, &[expected]);
     }
 }
 
@@ -124,7 +124,7 @@ mod long {
             "--set",
             "target.local.groups.api.env.NEEDS='http://{peers.users}'",
         ]);
-        home.start_command(search).end().expect(
+        home.run_command(search).expect(
             1,
             &["the service cannot do without users", "the service went on without push"],
         );
@@ -156,7 +156,7 @@ mod long {
         else {
             return;
         };
-        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        home.run_command(command(&home, "s.yaml", &[])).expect(3, &[]);
         assert_case(&home, "fault 1 dependency: calls", "no-calls", "`path`");
     }
 
@@ -170,16 +170,13 @@ mod long {
         provider.arg(home.path("scenarios/chat-api/provider.py")).arg(format!("127.0.0.1:{port}"));
         let _provider = home.start_command(provider);
         let host = format!("dependencies.sms={{host: localhost, port: {port}}}");
-        home.start_command(command(&home, "s.yaml", &[&host]))
-            .end()
+        home.run_command(command(&home, "s.yaml", &[&host]))
             .expect(2, &["pass `{dependencies.NAME}`"]);
-        let output = home.run_until_conclusive(|| {
-            command(
-                &home,
-                "s.yaml",
-                &[&host, "target.local.groups.api.env.NEEDS='http://{dependencies.sms}'"],
-            )
-        });
+        let output = home.run_command(command(
+            &home,
+            "s.yaml",
+            &[&host, "target.local.groups.api.env.NEEDS='http://{dependencies.sms}'"],
+        ));
         output.expect(1, &["FAIL  availability", &format!("the outside host localhost:{port}")]);
     }
 }

@@ -101,7 +101,7 @@ mod long {
         );
         let (file, witness) =
             (format!("scenarios/deploy/{protocol}.yaml"), Witness::start_writer(home, protocol));
-        let output = home.start_command(command(home, &file, &[&announce, setting])).end();
+        let output = home.run_command(command(home, &file, &[&announce, setting]));
         let run = Run::read(&find_history(&home.runs().pop().unwrap()).unwrap()).unwrap();
         let origin: jiff::Timestamp = run.record.header.began.parse().unwrap();
         let times = |step: &DeployStep| [step.from, step.to].map(|at| at.since(Time::ZERO));

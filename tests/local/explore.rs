@@ -32,8 +32,8 @@ fn finding_is_resumed_and_its_drill_fails() {
     assert!(home.read("junit.xml").contains("<testcase name=\"linearizable: "));
     fs::copy(&files(&home.run_folder().join("findings"))[0], home.path("found.yaml")).unwrap();
     let run = "run found.yaml";
-    home.run_with_retries(run).expect(1, &["FAIL  linearizable"]);
-    home.run_with_retries(&format!("{run} --set target.local.bugs=[]")).expect(0, &[]);
+    home.run(run).expect(1, &["FAIL  linearizable"]);
+    home.run(&format!("{run} --set target.local.bugs=[]")).expect(0, &[]);
     home.assert_nothing_left();
 }
 
@@ -69,8 +69,7 @@ mod long {
     #[test]
     fn shards_pass_only_together() {
         let home = home("{faults: [pause, kill], nodes: [follower], for: 1s}");
-        let shard =
-            |index| home.run_with_retries(&format!("explore s.yaml --trials 1 --shard {index}/2"));
+        let shard = |index| home.run(&format!("explore s.yaml --trials 1 --shard {index}/2"));
         shard(0).expect(0, &["Nothing found in 1 trial"]);
         fs::rename(home.path("reports"), home.path("first")).unwrap();
         home.run("explore --merge first --out partial").expect(3, &["Missing shards: 1"]);

@@ -54,7 +54,7 @@ checks:
     );
     home.run("plan s.yaml")
         .expect(0, &["group db: db1, db2, db3", "kill the leader of db", "initialize runs: sh -c"]);
-    home.run_with_retries("run s.yaml --json j.json").expect(0, &["pause web1", "home: "]);
+    home.run("run s.yaml --json j.json").expect(0, &["pause web1", "home: "]);
     let found = home.read("found");
     assert!(found.starts_with("web2 127.") && found.ends_with(" {x}\n"), "{found}");
     let report = report(&home);
@@ -76,7 +76,7 @@ fn command_finds_the_leader() {
 faults: [{at: 2s, for: 500ms, inject: {pause: {nodes: web/leader}}}]
 checks: [{availability: {at_least: 20%}}]",
     );
-    home.run_with_retries("run s.yaml").expect(0, &["pause web1"]);
+    home.run("run s.yaml").expect(0, &["pause web1"]);
 }
 
 #[test]
@@ -157,7 +157,7 @@ checks: [{{availability: {{at_least: 20%}}}}]"
         );
         let home = Home::new();
         home.write("s.yaml", &SCENARIO.replace("db: {count: 3}", &groups).replace("REST", &rest));
-        home.run_with_retries("run s.yaml").expect(0, &[]);
+        home.run("run s.yaml").expect(0, &[]);
         assert_eq!(home.read("seen"), "OK\nold\nold\n");
     }
 }

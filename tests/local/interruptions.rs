@@ -178,7 +178,7 @@ fn heal_reverts_faults_once_after_runner_and_watchdog_were_killed() {
     fs::write(&journal, fs::read_to_string(&journal).unwrap() + r#"{"undo":{"id":99,"#).unwrap();
     let mut from_elsewhere = home.command(&heal);
     from_elsewhere.current_dir("/");
-    let healed = home.start_command(from_elsewhere).end();
+    let healed = home.run_command(from_elsewhere);
     healed.expect(0, &["removed ", "ran rm -f own-fault", "healed"]);
     assert!(!home.path("own-fault").exists());
     home.assert_nothing_left();

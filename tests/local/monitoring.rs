@@ -175,12 +175,10 @@ mod long {
         let limits = "--set faults.0.for=40s --set checks.0.alert.fires=30s \
                       --set checks.1.alert.delivered=35s --set checks.2.probe.within=40s \
                       --set checks.4.recovery.within=1m --set steady_state.wait=5m";
-        let output = home.run_until_conclusive(|| {
-            let mut command =
-                home.command(&format!("run scenarios/monitoring/member-killed.yaml {limits}"));
-            command.env("PATH", &path);
-            command
-        });
+        let mut command =
+            home.command(&format!("run scenarios/monitoring/member-killed.yaml {limits}"));
+        command.env("PATH", &path);
+        let output = home.run_command(command);
         output
             .expect(0, &["PASS  member-killed", "StoreMemberDown arrived", "replicas: back after"]);
         home.assert_nothing_left();

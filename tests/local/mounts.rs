@@ -21,7 +21,7 @@ fn run_with_disk(home: &Home, script: &str) -> Option<RunOutput> {
     command.args([options, "sh", "-c", &format!("firedrill() {{ \"$0\" \"$@\"; }}; {script}")]);
     command.arg(firedrill_testkit::binary()).current_dir(home.path(""));
     command.env("FIREDRILL_STATE_DIR", home.path("state")).env("TMPDIR", home.path("tmp"));
-    let output = home.start_command(command).end();
+    let output = home.run_command(command);
     assert_eq!(home.read("disk/older"), "mine", "{output:?}");
     assert!(!format!("{output:?}").contains("rm -r"), "{output:?}");
     Some(output)

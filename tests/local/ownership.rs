@@ -48,7 +48,7 @@ fn daemonized_server_is_stopped_by_faults_and_by_the_end_of_the_drill() {
     // A process that `setup` starts in the background belongs to the user.
     let setup = "setup: [{run: [sh, -c, 'setsid sleep 600 >/dev/null 2>&1 & echo $! >own']}]\n";
     home.write("s.yaml", &format!("{DAEMON}{setup}"));
-    let output = home.run_with_retries("run s.yaml -v");
+    let output = home.run("run s.yaml -v");
     let user_process = Pid::from_raw(home.read("own").trim().parse().unwrap()).unwrap();
     let is_alive = test_kill_process(user_process).is_ok();
     let _ = kill_process(user_process, Signal::KILL);
@@ -142,9 +142,7 @@ fn heal_reports_where_it_found_no_runs() {
     heal(&home, "").expect(0, &["no runs in reports"]);
     let mut command = home.command("heal");
     command.env("DOCKER_HOST", "unix:///dev/null");
-    home.start_command(command)
-        .end()
-        .expect(4, &["cannot look for dead drills in the Docker engine"]);
+    home.run_command(command).expect(4, &["cannot look for dead drills in the Docker engine"]);
 }
 
 /// Starts a fake API server with one Kubernetes node that a run has cordoned, and writes a kubeconfig for it.

@@ -47,7 +47,7 @@ fn node_that_hangs_after_a_restart_is_reported_missing() {
     let home = Home::new();
     let once = "if [ -e \"$0\"/was ]; then exec sleep 600; fi; mkdir -p \"$0\"; : >\"$0\"/was; exec \"$@\"";
     home.write("s.yaml", &store(once));
-    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = home.run("run s.yaml --json j.json");
     let output = output.expect(1, &["waiting for all members to catch up", "FAIL  lost-member"]);
     let (status, text) = redundancy(&home, &output);
     assert_eq!(status, "fail", "{text}");
@@ -84,7 +84,7 @@ target:
 workload: {client: etcd, model: register, workers: 10, rate: 50/s, keys: 5, timeout: 500ms}
 ";
         home.write("s.yaml", &(scenario.to_string() + WORKLOAD));
-        let output = home.run_with_retries("run s.yaml --json j.json");
+        let output = home.run("run s.yaml --json j.json");
         let output = output.expect(1, &["FAIL  lost-member"]);
         let (status, text) = redundancy(&home, &output);
         assert_eq!(status, "fail", "{text}");

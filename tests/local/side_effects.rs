@@ -120,7 +120,7 @@ recover: 3s
         limited.arg(format!("--nofile={limits}")).arg(drill.get_program()).args(drill.get_args());
         limited.envs(drill.get_envs().filter_map(|(name, value)| Some((name, value?))));
         limited.current_dir(home.path(""));
-        home.start_command(limited).end()
+        home.run_command(limited)
     };
     run_with("100:512", "run s.yaml --json j.json").expect(0, &["run out of open files"]);
     assert_eq!(case(&home, "lost-writes")["code"], "ok");

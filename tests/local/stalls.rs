@@ -12,9 +12,7 @@ fn paused_drill(options: &str) -> (Home, firedrill_testkit::RunOutput) {
     let scenario = SHORT.replace("checks: [", "checks: [{probe: {name: good}}, ");
     let scenario = scenario.replace("for: 1s", "for: 6s").replace("duration: 3s", "duration: 9s");
     home.write("s.yaml", &(scenario + probe));
-    let mut command = home.command(&format!("run s.yaml {options}"));
-    command.env_remove("FIREDRILL_TOLERATE_STALLS");
-    let mut drill = home.start_command(command);
+    let mut drill = home.start(&format!("run s.yaml {options}"));
     drill.wait_for("fault 1: injected").signal(Signal::STOP);
     // A sample that is in flight ends.
     std::thread::sleep(Duration::from_millis(700));
@@ -27,9 +25,12 @@ fn paused_drill(options: &str) -> (Home, firedrill_testkit::RunOutput) {
 }
 
 #[test]
-fn stall_prevents_a_pass_of_data_and_probes() {
-    let expected = ["??    probe", "??    linearizable", "??    lost-writes", "stood still for"];
-    paused_drill("").1.expect(3, &expected);
+fn long_stall_prevents_a_pass_of_data_and_probes_and_may_be_repeated() {
+    let (home, output) = paused_drill("--retries 1 --json j.json");
+    let first = ["??    probe", "??    linearizable", "??    lost-writes", "stood still for"];
+    output.expect(0, &first).expect(0, &["repeating the drill: attempt 2 of 2", "PASS  short"]);
+    assert!(home.read("j.json").contains("attempt 1 was inconclusive"));
+    home.run(&format!("check {}", home.runs()[0].display())).expect(3, &first);
 }
 
 mod long {

@@ -13,7 +13,7 @@ fn curve_from_a_file_sets_the_rate_and_the_duration() {
     home.run("plan s.yaml").expect(2, &["s.yaml:3", "day.csv"]);
     home.write("day.csv", "\u{feff}Zeit;Rate\r\n0:00;10\r\n3:00;50,0\r\n6:00;10\r\n");
     home.run("plan s.yaml").expect(0, &["6.000 s of load"]);
-    home.run_with_retries("run s.yaml").expect(0, &["10 to 50 operations/s"]);
+    home.run("run s.yaml").expect(0, &["10 to 50 operations/s"]);
     scenario("[{hold: 10/s, for: 30s}, {ramp: 50/s, for: 20s}]");
     home.run("plan s.yaml").expect(0, &["50.000 s of load"]);
     scenario("[{ramp: 50/s, for: 20s}]");
@@ -30,10 +30,10 @@ mod long {
         let home = Home::new();
         std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
         let run = "run scenarios/surge/retry-storm.yaml";
-        home.run_with_retries(run).expect(1, &["FAIL  recovery"]);
+        home.run(run).expect(1, &["FAIL  recovery"]);
         let page = std::fs::read_to_string(home.runs().pop().unwrap().join("report.html")).unwrap();
         assert!(page.contains("Offered and useful operations per second"));
-        home.run_with_retries(&format!("{run} --set target.local.command.4=10 -v"))
+        home.run(&format!("{run} --set target.local.command.4=10 -v"))
             .expect(0, &["planned operations started"]);
     }
 }

@@ -55,7 +55,7 @@ const PARTITION: &str = "{at: 3s, for: 3s, inject: {partition: {halves: [api, db
 fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
     let faults = format!("{PARTITION}, {{at: 8s, for: 1s, inject: {{kill: {{nodes: spare}}}}}}");
     let home = home("{nodes.db.sql}", REQUESTS, &faults);
-    let output = home.run_with_retries("run s.yaml --json j.json");
+    let output = home.run("run s.yaml --json j.json");
     output.expect(0, &["spare got little or none of the load before the fault (unused-node)"]);
     let report: serde_json::Value = serde_json::from_str(&home.read("j.json")).unwrap();
     let cases = report["runs"][0]["cases"].as_array().unwrap();
@@ -66,7 +66,7 @@ fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
 #[test]
 fn connection_past_the_proxy_makes_a_partition_inconclusive() {
     let home = home("found", REQUESTS, PARTITION);
-    home.run_with_retries("run s.yaml").expect(3, &["api reached db directly at its port"]);
+    home.run("run s.yaml").expect(3, &["api reached db directly at its port"]);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn url_of_another_system_ends_the_drill_before_any_write() {
     command.args(["tiers.py", &address]).env("LOG", "other.log").current_dir(home.path(""));
     let mut other = command.spawn().unwrap();
     eventually("its port", || TcpStream::connect(&address).map(drop).map_err(|e| e.to_string()));
-    let output = home.run_with_retries("run s.yaml");
+    let output = home.run("run s.yaml");
     other.kill().unwrap();
     other.wait().unwrap();
     output.expect(3, &[&format!("leads to {address}, which belongs to process ")]);
@@ -106,7 +106,7 @@ mod long {
             {
                 let home =
                     home(upstream, REQUESTS, &format!("{{at: 3s, for: 4s, inject: {{{fault}}}}}"));
-                home.run_with_retries("run s.yaml --set checks.0.availability.at_least=80%")
+                home.run("run s.yaml --set checks.0.availability.at_least=80%")
                     .expect(code, &[text]);
             }
         }
@@ -126,8 +126,7 @@ elif sys.argv[2] != 'none':
         time.sleep(0.05)
 ";
         home.write("tiers.py", &format!("{connect}{SERVER}"));
-        home.run_with_retries("run s.yaml")
-            .expect(3, &["api reached db directly at a Unix socket"]);
+        home.run("run s.yaml").expect(3, &["api reached db directly at a Unix socket"]);
     }
 
     #[test]
@@ -136,10 +135,10 @@ elif sys.argv[2] != 'none':
         let home =
             home("{nodes.db.sql}", client, "{at: 3s, for: 2s, inject: {kill: {nodes: api}}}");
         home.write("client.py", CLIENT_OF_OWN_SERVER);
-        home.run_with_retries("run s.yaml").expect(3, &["got answers, and no node got a request"]);
+        home.run("run s.yaml").expect(3, &["got answers, and no node got a request"]);
         // Without an answer to that read, the record decides.
         let refusal = "if call and (totals or call['f'] == 'add'):";
         home.write("client.py", &CLIENT_OF_OWN_SERVER.replace("if call:", refusal));
-        home.run_with_retries("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
+        home.run("run s.yaml").expect(3, &["the load caused no traffic at any node"]);
     }
 }

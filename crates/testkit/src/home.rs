@@ -78,8 +78,6 @@ impl Home {
         let mut command = Command::new(crate::binary());
         command.args(arguments.split_whitespace()).current_dir(self.folder.path());
         command.env("FIREDRILL_STATE_DIR", self.path("state"));
-        // Other tests keep the machine busy.
-        command.env("FIREDRILL_TOLERATE_STALLS", "5s");
         command.env("TMPDIR", self.path("tmp")).stdin(Stdio::null());
         for name in ["CI", "GITHUB_ACTIONS", "FIREDRILL_LOG", "RUST_LOG", "RUST_BACKTRACE"] {
             command.env_remove(name);
@@ -92,44 +90,9 @@ impl Home {
         self.start(arguments).end()
     }
 
-    /// Repeats a drill that was inconclusive because a node started too late or the clients completed too few
-    /// operations, which happens on a busy machine. Keeps only the run folders of the last attempt.
-    pub fn run_with_retries(&self, arguments: &str) -> RunOutput {
-        let busy_machine = [
-            "not enough work",
-            "the steady state did not hold",
-            "machine was too busy",
-            "too uncertain for a verdict",
-            "too much for the demo store",
-            "is running, but did not accept a connection",
-        ];
-        let is_busy_machine = |output: &RunOutput| {
-            busy_machine.iter().any(|text| one_line(&output.out).contains(text))
-        };
-        self.retry_while(|| self.command(arguments), is_busy_machine)
-    }
-
-    /// Like `run_with_retries`, with a separate command, but repeats the drill until it is conclusive. On a busy
-    /// machine, the confirmation of a fault may also time out.
-    pub fn run_until_conclusive(&self, command: impl Fn() -> Command) -> RunOutput {
-        self.retry_while(command, |_| true)
-    }
-
-    fn retry_while(
-        &self,
-        command: impl Fn() -> Command,
-        should_retry: impl Fn(&RunOutput) -> bool,
-    ) -> RunOutput {
-        const ATTEMPTS: usize = 5;
-        for _ in 1..ATTEMPTS {
-            let output = self.start_command(command()).end();
-            if output.code != Some(3) || !should_retry(&output) {
-                return output;
-            }
-            println!("again: {}", output.out);
-            fs::remove_dir_all(self.path("reports")).unwrap();
-        }
-        self.start_command(command()).end()
+    /// Likewise, for a command with further settings.
+    pub fn run_command(&self, command: Command) -> RunOutput {
+        self.start_command(command).end()
     }
 
     /// Starts a command without waiting for it.

@@ -57,7 +57,7 @@ pub fn run(home: &Home, like: &Command, line: &str, shown: &str) -> RunOutput {
     });
     let (starts, codes): (Vec<_>, Vec<_>) = results.unzip();
     let code = codes.into_iter().max().unwrap_or(0);
-    let output = home.start_command(shell).end().expect(code, &starts);
+    let output = home.run_command(shell).expect(code, &starts);
     println!("$ {line}\n{}", output.out);
     assert_eq!(output.code, Some(code));
     output

@@ -57,7 +57,7 @@ impl Drill {
 
     /// Runs a scenario, and asserts the exit code.
     fn run(&self, scenario: &str, settings: &[&str], code: i32) -> RunOutput {
-        let output = self.home.run_until_conclusive(|| self.command(scenario, settings));
+        let output = self.home.run_command(self.command(scenario, settings));
         assert_eq!(output.code, Some(code), "{}\n{}", output.out, output.err);
         println!("{}", output.out);
         self.home.assert_nothing_left();

@@ -73,7 +73,7 @@ authorization {{users: [{{user: drill, password: correct-horse}}, {{nkey: {PUBLI
             let client = format!("workload.client={{{}: {{{options}}}}}", self.client);
             let settings = [self.settings, &[client.as_str()]].concat();
             let command = self.drill.command(self.scenario, &settings);
-            self.drill.home.start_command(command).end().expect(3, &[reason, "never injected"]);
+            self.drill.home.run_command(command).expect(3, &[reason, "never injected"]);
         }
     }
 }

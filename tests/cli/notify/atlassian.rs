@@ -33,7 +33,7 @@ fn drill(home: &Home, should_pass: bool, out: &str) -> RunOutput {
         if should_pass { 5 } else { 1 }
     );
     home.write("s.yaml", &scenario);
-    let output = home.start_command(command(home, &format!("run s.yaml --out {out}"))).end();
+    let output = home.run_command(command(home, &format!("run s.yaml --out {out}")));
     assert!(!output.out.contains("not notified"), "{}", output.out);
     output.expect(i32::from(!should_pass), &[])
 }
@@ -105,7 +105,7 @@ fn test_names_what_is_wrong() {
     let (home, (server, site)) = (Home::new(), start(true));
     let test = |notify: &Value| {
         home.write("firedrill.yaml", &format!("notify: {notify}"));
-        home.start_command(command(&home, "notify --test")).end()
+        home.run_command(command(&home, "notify --test"))
     };
     home.run("notify --test").expect(2, &["no receiver"]);
     for (path, value, message) in [

@@ -126,7 +126,7 @@ fn tokens_of_urls_are_neither_quoted_nor_copied() {
     home.write("firedrill.yaml", &config.to_string());
     let mut command = home.command("run s.yaml -vv --json report.json --junit junit.xml");
     command.env("SLACK", format!("{url}/services/T01/B02/Kumquat"));
-    let output = home.start_command(command).end().expect(3, &["Cannot POST /<redacted>"]);
+    let output = home.run_command(command).expect(3, &["Cannot POST /<redacted>"]);
     assert_eq!(receiver.requests_to("/").iter().filter(|r| r.path.contains("Kumquat")).count(), 6);
     let files = std::fs::read_dir(home.run_folder()).unwrap().map(|entry| entry.unwrap().path());
     let files = files.filter_map(|path| std::fs::read_to_string(path).ok());
@@ -146,7 +146,7 @@ fn proxy_of_the_environment_is_chosen_as_for_the_cluster() {
     home.write("s.yaml", &with_failing_setup(&notify));
     let mut command = home.command("run s.yaml");
     command.env("HTTP_PROXY", proxy.url()).env("NO_PROXY", "hooks.invalid:81");
-    home.start_command(command).end().expect(3, &[]);
+    home.run_command(command).expect(3, &[]);
     assert_eq!(receiver.requests_to("/").len(), 1);
     let proxied: Vec<String> = proxy.requests().into_iter().map(|request| request.path).collect();
     assert_eq!(proxied, ["http://hooks.invalid/a"]);

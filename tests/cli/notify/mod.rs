@@ -42,7 +42,7 @@ fn drill(home: &Home, notify: &[Value]) -> RunOutput {
     for name in ["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"] {
         command.env_remove(name);
     }
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 fn unescaped(html: &str) -> String {
@@ -200,7 +200,7 @@ fn pushgateway_keeps_only_the_time_of_the_last_pass() {
     let never =
         "probes: [{name: never, command: {run: ['false']}}]\nchecks: [{probe: {name: never}}, ";
     home.write("s.yaml", &home.read("s.yaml").replace("checks: [", never));
-    home.run_with_retries("run s.yaml").expect(1, &["FAIL"]);
+    home.run("run s.yaml").expect(1, &["FAIL"]);
     let failed = metrics().unwrap();
     let last_pass = "firedrill_last_pass_timestamp_seconds{";
     assert_eq!(value(&failed, last_pass), value(&passed, last_pass));

@@ -12,6 +12,8 @@ use firedrill_testkit::{Home, RunOutput};
 /// A short drill without faults. `options` are those of the client, except for the URL.
 fn scenario(server: &str, model: &str, options: &str, checks: &str) -> String {
     let node = "[python3, -m, http.server, -b, '{listen.client.host}', '{listen.client.port}']";
+    // The mock has no queue.
+    let checks = checks.replace("lost-writes", "lost-writes: {wait: 1s}");
     format!(
         "name: api\ntarget: {{local: {{nodes: {{a: dc1}}, command: {node}}}}}\nduration: 2s\n\
          checks: {checks}\nworkload:\n  model: {model}\n  rate: 100/s\n  keys: 2\n  workers: 8\n  \

@@ -75,7 +75,7 @@ fn cordon_drain_and_taint_are_reverted() {
     );
     let old_uid = uid(&members, "etcd-2");
     let expected = ["its pod is driven out", "broken:NoExecute", "fault 1 taint: healed"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    members.run("run s.yaml -v").expect(0, &expected);
     assert_ne!(uid(&members, "etcd-2"), old_uid);
     assert_eq!(settings(&members), before);
 
@@ -186,7 +186,7 @@ fn controller_is_scaled_restored_and_restarted() {
 
     // A fault that changes nothing does not count as injected.
     prepare(&members, "  - {at: 1s, for: 1s, inject: {scale: {to: 3}}}\n");
-    let output = members.home.start_command(members.command("run s.yaml")).end();
+    let output = members.run("run s.yaml");
     output.expect(3, &["it already has 3 replicas, so the fault has no effect"]);
 
     // The watchdog restores the replicas after the runner was killed.
@@ -212,10 +212,10 @@ fn controller_is_scaled_restored_and_restarted() {
     };
     set_strategy("OnDelete");
     let expected = ["once they are deleted (OnDelete)"];
-    members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
+    members.run("plan s.yaml").expect(2, &expected);
     set_strategy("RollingUpdate");
     let expected = ["its pods anew", "fault 1 rollout-restart: healed", "PASS  pods"];
-    members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+    members.run("run s.yaml -v").expect(0, &expected);
     let after = ["etcd-0", "etcd-1", "etcd-2"].map(|pod| uid(&members, pod));
     assert!(uids.iter().zip(&after).all(|(before, after)| before != after), "{uids:?} {after:?}");
 }
@@ -250,7 +250,7 @@ mod long {
             members.home.write("s.yaml", &text);
         };
         impatient("  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1}}}\n");
-        let run = || members.home.start_command(members.command("run s.yaml -v")).end();
+        let run = || members.run("run s.yaml -v");
         let expected =
             ["was not evicted: the cluster refused 2 times", "disruption budget", "INCONCLUSIVE"];
         run().expect(3, &expected);
@@ -258,7 +258,7 @@ mod long {
             "  - {at: 1s, for: 1s, inject: {evict: {nodes: etcd-1, expect_refusal: true}}}\n",
         );
         let expected = ["its eviction is refused, as expected", "disruption budget", "PASS  pods"];
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         assert_eq!(uid(&members, "etcd-1"), old_uid);
         // A retried eviction succeeds once the budget allows it.
         prepare(&members, "  - {at: 1s, for: 10m, inject: {evict: {nodes: etcd-1}}}\n");
@@ -286,7 +286,7 @@ mod long {
         prepare(&members, "  - {at: 1s, for: 2s, inject: {machine-off: {nodes: etcd-2}}}\n");
         // This fault needs a command.
         let expected = ["s.yaml:9:31: machine-off", "node_commands", "`kill` and `start`"];
-        members.home.start_command(members.command("plan s.yaml")).end().expect(2, &expected);
+        members.run("plan s.yaml").expect(2, &expected);
         // The lab's Kubernetes nodes are called n1 to n3, and its script takes the number.
         let script = lab::scripts().join("node");
         // The test ends all processes with its TMPDIR, but the Kubernetes node must continue.
@@ -315,7 +315,7 @@ mod long {
             .map(|kube_node| format!("Kubernetes node {kube_node} is not ready"));
         let healed = ["fault 1 machine-off: healed", "fault 2 machine-cut: healed", "PASS  pods"];
         let expected: Vec<&str> = lost.iter().map(String::as_str).chain(healed).collect();
-        members.home.run_until_conclusive(|| members.command("run s.yaml -v")).expect(0, &expected);
+        members.run("run s.yaml -v").expect(0, &expected);
         for kube_node in kube_nodes {
             let now = cluster.get(&format!("nodes/{kube_node}"));
             let conditions = now["status"]["conditions"].as_array().unwrap();

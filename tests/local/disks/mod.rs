@@ -34,7 +34,7 @@ target:
     ports: [client]
 workload: {{client: {{http: {{operations: {operations}}}}}, model: set, rate: 30/s, keys: 2}}
 faults: [{faults}]
-checks: [lost-writes]
+checks: [lost-writes: {{wait: 1s}}]
 recover: 2s
 ",
             server.display()

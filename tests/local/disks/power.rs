@@ -126,7 +126,7 @@ mod long {
         for mode in ["never", "reopen", "mapped"] {
             let Some(home) = home("python3") else { return };
             write_journal_drill(&home, (mode, home.path("").to_str().unwrap()), CUT);
-            home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+            home.run_command(command(&home, "s.yaml", &[])).expect(3, &[]);
             assert_case(&home, DISKS, "data-elsewhere", "/journal, which the fault does not reach");
         }
     }
@@ -166,7 +166,7 @@ mod long {
         {
             let Some(home) = home("python3") else { return };
             write_journal_drill(&home, (mode, "{data}"), faults);
-            home.start_command(command(&home, "s.yaml", &[])).end().expect(code, &[]);
+            home.run_command(command(&home, "s.yaml", &[])).expect(code, &[]);
             if faults == CUT {
                 assert_case(&home, DISKS, "syncs-not-held", "during a `disk-stall`");
             }

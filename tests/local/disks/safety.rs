@@ -63,7 +63,7 @@ fn plan_names_the_missing_privilege() {
         std::os::unix::fs::chown(home.path(""), Some(65534), None).unwrap();
         plan.uid(65534);
     }
-    home.start_command(plan).end().expect(2, &["which needs root"]);
+    home.run_command(plan).expect(2, &["which needs root"]);
 }
 
 #[test]

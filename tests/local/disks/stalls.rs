@@ -59,7 +59,7 @@ mod long {
     fn stall_without_a_sync_is_inconclusive() {
         let Some(home) = home("python3") else { return };
         write_journal_drill(&home, ("never", "{data}"), &stall(""));
-        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        home.run_command(command(&home, "s.yaml", &[])).expect(3, &[]);
         assert_case(&home, DISKS, "no-syncs", "");
     }
 
@@ -85,7 +85,7 @@ mod long {
         let Some(home) = home("python3") else { return };
         let cut = "{at: 9s, for: 1s, inject: {power-loss: {nodes: all}}}";
         write_journal_drill(&home, ("syncfs", "{data}"), &format!("{}, {cut}", stall("")));
-        home.start_command(command(&home, "s.yaml", &[])).end().expect(3, &[]);
+        home.run_command(command(&home, "s.yaml", &[])).expect(3, &[]);
         assert_case(
             &home,
             "fault 2 power-loss: injected",

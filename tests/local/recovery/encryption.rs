@@ -98,8 +98,7 @@ mod long {
                 &prepare,
                 &probe,
             ];
-            home.start_command(super::super::command(&home, "s.yaml", &settings))
-                .end()
+            home.run_command(super::super::command(&home, "s.yaml", &settings))
                 .expect(exit_code, &[]);
             assert!(home.read("j.json").contains(text), "{rules}: {}", home.read("j.json"));
         }
@@ -156,7 +155,7 @@ mod long {
         };
         let drill = |end| {
             let settings = [&backup(end), "faults=[]", "checks=[{no-plaintext: {in: [backups]}}]"];
-            home.start_command(super::super::command(&home, "redis-restore", &settings)).end()
+            home.run_command(super::super::command(&home, "redis-restore", &settings))
         };
         drill("ln -s {data}/dump.rdb {backups}/latest").expect(1, &["backups (latest)"]);
         drill("xz <{data}/dump.rdb >{backups}/dump.xz").expect(3, &["cannot open its compression"]);

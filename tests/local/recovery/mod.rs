@@ -49,7 +49,7 @@ pub fn command(home: &Home, scenario: &str, settings: &[&str]) -> Command {
 }
 
 pub fn run(home: &Home, scenario: &str, settings: &[&str]) -> RunOutput {
-    let output = home.run_until_conclusive(|| command(home, scenario, settings));
+    let output = home.run_command(command(home, scenario, settings));
     println!("{}", output.out);
     home.assert_nothing_left();
     output

@@ -29,7 +29,7 @@ fn erased_elements_are_gone_from_snapshots_but_not_from_the_journal() {
     map_parallel(2, &rows, |(settings, exit_code, code, text)| {
         let Some(home) = home("redis-server") else { return };
         home.write("s.yaml", REDIS);
-        home.start_command(super::command(&home, "s.yaml", settings)).end().expect(*exit_code, &[]);
+        home.run_command(super::command(&home, "s.yaml", settings)).expect(*exit_code, &[]);
         assert_case(&home, "erasure", code, text);
     });
 }
@@ -76,8 +76,7 @@ mod long {
                 "checks=[{no-plaintext: {in: [logs]}}]",
                 "target.local.command=[sh, server, '{listen.client.host}', '{listen.client.port}', '{data}']",
             ];
-            home.start_command(super::super::command(&home, "s.yaml", &settings))
-                .end()
+            home.run_command(super::super::command(&home, "s.yaml", &settings))
                 .expect(*exit_code, &[]);
             assert!(home.read("j.json").contains(text), "{logger}: {}", home.read("j.json"));
         });

@@ -69,8 +69,7 @@ fn only_data_of_the_run_is_destroyed() {
     std::fs::create_dir(home.path("mine")).unwrap();
     home.write("mine/file", "text");
     let link = format!("backup.run=[ln, -sfn, {}, '{{data}}/link']", home.path("mine").display());
-    home.start_command(command(&home, "redis-restore", &[&link, "faults.0.at=6s"]))
-        .end()
+    home.run_command(command(&home, "redis-restore", &[&link, "faults.0.at=6s"]))
         .expect(3, &["did not create"]);
     assert_eq!(home.read("mine/file"), "text");
     home.write(
@@ -88,7 +87,7 @@ fn only_data_of_the_run_is_destroyed() {
     for target in ["{docker:{project:shop}}", "{kubernetes:{statefulset:db}}"] {
         let mut plan = home.command("plan s.yaml --set");
         plan.arg(format!("target={}", target.replace(':', ": ")));
-        home.start_command(plan).end().expect(2, &["destroys only data that this run created"]);
+        home.run_command(plan).expect(2, &["destroys only data that this run created"]);
     }
 }
 

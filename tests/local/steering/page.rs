@@ -35,7 +35,7 @@ fn browser_leads_a_game_day_while_another_one_watches() {
     browser.arg(repository().join("tests/fixtures/game-day.cjs"));
     browser.args(["control", "watch"].map(|name| Api::of(&mut drill, name).link()));
     browser.env("NODE_PATH", repository().join("target/javascript/node_modules"));
-    assert_eq!(home.start_command(browser).end().expect(0, &[]).out, "");
+    assert_eq!(home.run_command(browser).expect(0, &[]).out, "");
     let expected =
         ["refuted by facilitator", "skipped by facilitator", "time to detect", "time to mitigate"];
     drill.end().expect(1, &expected);

@@ -23,7 +23,7 @@ fn schedule_with(
     let mut command = home.command(&format!("schedule --timezone Europe/Berlin --as {scheduler}"));
     command.env_clear().env("HOME", home.path("")).env("FIREDRILL_STATE_DIR", STATE);
     command.args([NAME, "--cron", cron]).envs(variables.iter().copied());
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 /// Runs a program without the variables of the shell that printed the job.
@@ -33,7 +33,7 @@ fn run(home: &Home, program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) ->
         .args(arguments)
         .current_dir(home.path(""))
         .env("FIREDRILL_STATE_DIR", home.path("state"));
-    home.start_command(command).end()
+    home.run_command(command)
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn line_for_cron_starts_the_drill_only_at_its_time() {
     home.write(NAME, SHORT);
     let mut halt = home.command("halt --machine --reason reached");
     halt.env("FIREDRILL_STATE_DIR", STATE);
-    home.start_command(halt).end().expect(0, &[]);
+    home.run_command(halt).expect(0, &[]);
     let start = |cron: &str| {
         let job = schedule(&home, cron, "cron").expect(0, &[]).out;
         let command = job.lines().last().unwrap().splitn(6, ' ').last().unwrap();
@@ -201,8 +201,7 @@ fn times_that_never_fit_into_a_window_get_a_warning() {
     let refused = |cron: &str, arguments: &str| {
         let mut command = home.command(&format!("schedule --as cron a.yaml {arguments}"));
         command.args(["--cron", cron]);
-        let warnings =
-            home.start_command(command).end().expect(0, &["--config=firedrill.yaml"]).err;
+        let warnings = home.run_command(command).expect(0, &["--config=firedrill.yaml"]).err;
         ["short", "second"].map(|name| warnings.contains(&format!("{name} would never run")))
     };
     assert_eq!(refused("0 10 * * *", "b.yaml"), [true, true], "10:00 UTC is 19:00 in Tokyo");
@@ -222,7 +221,7 @@ fn late_pod_of_a_cronjob_injects_nothing() {
     let start = |job: &str| {
         let mut command = home.command("run s.yaml --yes");
         command.env("FIREDRILL_JOB_NAME", job);
-        home.start_command(command).end()
+        home.run_command(command)
     };
     start("firedrill-short-29453760")
         .expect(3, &["not run: the pod started", "2026-01-01 00:00 UTC"]);

@@ -127,7 +127,7 @@ fn example_for_pytest_passes() {
         .args(["-p", "no:cacheprovider"])
         .arg(folder);
     command.env("PYTHONDONTWRITEBYTECODE", "1");
-    home.start_command(command).end().expect(0, &["1 passed"]);
+    home.run_command(command).expect(0, &["1 passed"]);
 }
 
 #[test]

@@ -252,6 +252,11 @@ impl Members {
         text_at(&self.get(&format!("pods/{pod}")), "/spec/nodeName")
     }
 
+    /// Runs [`Members::command`] until it exits.
+    pub fn run(&self, arguments: &str) -> crate::RunOutput {
+        self.home.run_command(self.command(arguments))
+    }
+
     /// A firedrill command. `run` uses a service account that has only the roles that `manifests rbac` prints for the
     /// scenario.
     pub fn command(&self, arguments: &str) -> Command {

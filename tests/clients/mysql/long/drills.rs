@@ -23,7 +23,7 @@ fn replica_that_filters_the_data_has_not_caught_up() {
          drill, password: drill-password}}, model: counter, rate: 20/s}\nfaults: [{at: 4s, for: 1s, inject: {kill: {nodes: n2}}}]\n\
          recover: 3s\nchecks: [{redundancy: {within: 8s}}]\n",
     );
-    home.run_with_retries("run s.yaml").expect(1, &["FAIL  redundancy"]);
+    home.run("run s.yaml").expect(1, &["FAIL  redundancy"]);
 }
 
 /// The primary acknowledges writes that its replica does not receive, and dies. Then the replica is promoted.
