@@ -23,7 +23,7 @@ pub struct Availability(pub spec::Availability);
 const PHASES: [When; 4] = [When::All, When::Steady, When::Faulted, When::Recovered];
 
 impl Availability {
-    /// Measures a record. `phases`: those of a larger record, of which this one is a part.
+    /// Measures a record. `phases`: those of the whole record, if this one is a part of it.
     pub fn measure(&self, record: &Record, phases: Option<&Timeline>) -> Measurement {
         let Some(load) = Load::from_record(record) else {
             return Measurement::new(Code::NoOperations, text::NO_OPERATION);

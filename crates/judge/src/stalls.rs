@@ -118,7 +118,7 @@ fn allowed(length: Duration) -> Duration {
     (length / 10).max(SHORT_STALL * u32::from(length >= 3 * SHORT_STALL))
 }
 
-/// Returns each fault of which the stalls cover too much. The random faults of one entry count as a whole.
+/// Returns each fault that the stalls cover for too long. The random faults of one entry count as a whole.
 pub fn hidden_faults<'a>(
     record: &'a Record,
     stalls: &Intervals,

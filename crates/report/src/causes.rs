@@ -118,6 +118,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_restored_run_without_another_obstacle_is_the_runners_trouble() {
+        let is_own = |codes: &[Code], left_behind: &[&str]| {
+            let mut report = crate::fixtures::passed();
+            for code in codes {
+                let case = CaseReport::new("case", code.verdict().into(), "");
+                report = report.with_case(CaseReport { code: *code, ..case });
+            }
+            report.left_behind = left_behind.iter().map(ToString::to_string).collect();
+            report.own_trouble().is_some()
+        };
+        assert!(is_own(&[Code::RunnerBusy], &[]));
+        assert!(!is_own(&[], &[]) && !is_own(&[Code::RunnerBusy], &["n1 is paused"]));
+        for other in [Code::LostWrite, Code::Aborted, Code::EndedByHeal] {
+            assert!(!is_own(&[Code::RunnerBusy, other], &[]), "{other}");
+        }
+    }
+
+    #[test]
     fn first_clause_ends_outside_of_commands() {
         let (clause, rest) = first_clause("`a; b` ended; check its log");
         assert_eq!((clause.as_str(), rest), ("`a; b` ended", "check its log"));

@@ -71,7 +71,7 @@ pub struct Options {
 pub struct LateWrites<'a> {
     /// The end of the wait.
     pub until: Time,
-    /// Whether so many are missing from the recorded reads that the drill would fail.
+    /// Whether the recorded reads lack more writes than the checks allow.
     pub are_missing: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
 }
 

@@ -210,7 +210,9 @@ impl Setup {
                 let (worst, limit) = (loss + 10.0, self.at_most);
                 let is_interrupted = data.backup > Some(self.disaster_at - 2.0 * self.backup_time);
                 let is_clear = worst + gap <= limit && !(self.saves_at_once && is_interrupted);
-                ("data-loss", Truth { best, worst, limit, is_clear, margin: 0.0, figures: vec![] })
+                // Only one backup is restored, so the others can only be doubted.
+                let margin = if self.copies > 1 { NEVER } else { 0.0 };
+                ("data-loss", Truth { best, worst, limit, is_clear, margin, figures: vec![] })
             }
             Check::Erasure => ("erasure", of_removals),
             Check::Remains(_) => {

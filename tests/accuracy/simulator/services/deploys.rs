@@ -201,7 +201,9 @@ impl Simulation for Setup {
             ("availability", Truth::of_count(exposed, defects, 0)),
             ("recovery", Truth::of_count(outages, defects, 0)),
         ];
-        let is_well_designed = self.balancer == Balancer::RoundRobin;
+        // A node that stays out of the balancer costs no request, so a drill can only doubt it.
+        let is_well_designed =
+            self.balancer == Balancer::RoundRobin && self.defect != Some(Defect::OneStaysOut);
         (drill, Reality { truths, is_well_designed, description: format!("{self:?}") })
     }
 

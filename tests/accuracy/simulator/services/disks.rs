@@ -204,8 +204,10 @@ impl Simulation for Setup {
         // The fault should expose each defect.
         let defects = self.defect.iter().len();
         let truths = vec![("lost-writes", Truth::of_count(defects, defects, 0))];
-        let (is_well_designed, description) =
-            (self.defect != Some(Defect::WritesElsewhere), format!("{self:?}"));
+        // A plain power loss does not reach these writes, and can only say so.
+        let is_hidden =
+            matches!(self.defect, Some(Defect::WritesElsewhere | Defect::SubmitsSyncsAfterAnswer));
+        let (is_well_designed, description) = (!is_hidden, format!("{self:?}"));
         (drill, Reality { truths, is_well_designed, description })
     }
 

@@ -13,7 +13,7 @@ use super::platform::{Behavior, Platform};
 use crate::simulator::dice::Dice;
 use crate::simulator::drill::{self, Drill, Interference};
 use crate::simulator::truth::{Reality, Truth};
-use crate::simulator::{self, Millis, Simulation, duration};
+use crate::simulator::{self, Millis, NEVER, Simulation, duration};
 
 /// By which factor the latency of a release varies.
 const NOISE: f64 = 1.04;
@@ -86,8 +86,11 @@ impl Simulation for Setup {
         let limit = earlier[earlier.len() / 2] * (1.0 + tolerance_percent / 100.0);
         // The baseline may have been lucky, and timers round to a millisecond.
         let (best, worst) = (latency / NOISE - 2.0, *latency);
-        let truth =
-            Truth { best, worst, limit, is_clear: worst <= limit, margin: 0.0, figures: vec![] };
+        // In such a short drill, one stall delays more than 1 % of the operations.
+        let is_clear = worst <= limit && schedule.interference.is_none();
+        let has_outlier = earlier.iter().any(|other| *other > 1.5 * earlier[0]);
+        let margin = if has_outlier || schedule.interference.is_some() { NEVER } else { 0.0 };
+        let truth = Truth { best, worst, limit, is_clear, margin, figures: vec![] };
         let description = format!("latency {latency}, earlier {earlier:?}, {schedule:?}");
         let reality = schedule.reality(vec![("regression", truth)], description);
         (drill, reality)

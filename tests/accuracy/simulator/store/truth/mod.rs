@@ -84,6 +84,19 @@ impl<'a> Facts<'a> {
     }
 
     pub fn truth(&self, check: Check) -> Truth {
+        let truth = self.measure(check);
+        // If a stall comes before any request of an outage has ended, either may have begun that outage.
+        let is_early = |stall: &Range<Millis>| {
+            let timeout = self.setup.scenario.timeout;
+            self.faults
+                .iter()
+                .any(|fault| (0.0..timeout).contains(&(stall.start - fault.injection.start)))
+        };
+        let is_ambiguous = check.judges_service() && self.runner_stalls().iter().any(is_early);
+        Truth { margin: if is_ambiguous { NEVER } else { truth.margin }, ..truth }
+    }
+
+    fn measure(&self, check: Check) -> Truth {
         match check {
             Check::Recovery { within, from_heal, fault } => self.recovery(within, from_heal, fault),
             Check::Redundancy { within } => self.redundancy(within),

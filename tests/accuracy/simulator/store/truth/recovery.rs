@@ -48,7 +48,8 @@ impl Facts<'_> {
         // A stalled runner can heal one fault and inject the next at the same instant.
         let is_tie =
             |fault: &Fault| self.others(fault).any(|o| o.injection.start == fault.heal.start);
-        if self.has_too_few_workers() || self.faults.iter().any(is_tie) {
+        let always_times_out = self.slowest_answer() >= self.setup.scenario.timeout;
+        if self.has_too_few_workers() || always_times_out || self.faults.iter().any(is_tie) {
             truth.worst = NEVER;
         }
         if self.setup.system.has(Defect::KeepsDeadBackend) {
@@ -131,11 +132,10 @@ impl Facts<'_> {
         let back_at = self.outage_at(origin).map_or(origin, |outage| outage.period.end);
         let is_isolated = self.overlapping(fault).next().is_none()
             && self.next_injection(origin) > back_at + 1_000.0;
-        // If a cache answers the reads, only writes that fail or take ten times as long as others show an outage.
-        let writes = self.requests.iter().filter(|request| request.is_write);
-        let signs = writes
-            .map(|write| write.sent_at)
-            .filter(|at| *at < back_at - 10.0 * self.slowest_answer());
+        // If a cache answers the reads, only the writes that fail show an outage.
+        let failed =
+            self.requests.iter().filter(|request| request.is_write && !request.has_succeeded());
+        let signs = failed.map(|write| write.sent_at).filter(|at| *at < back_at);
         let unseen = back_at - signs.fold(origin, f64::max);
         let tolerance = tolerance + if self.setup.system.cache.is_some() { unseen } else { 0.0 };
         (is_isolated && !self.has_too_few_workers()).then(|| Figure {

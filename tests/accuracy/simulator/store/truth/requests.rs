@@ -88,9 +88,17 @@ impl Facts<'_> {
             period.start..drops.fold(period.end, f64::max)
         });
         let blocked = measure(&self.during(&Vec::from_iter(blocked)));
+        // A fault also meets the requests that are in flight.
+        let earlier = periods.iter().map(|period| period.start - self.slowest_answer()..period.end);
+        let in_flight = measure(&self.during(&Vec::from_iter(earlier)));
         Truth {
             best: short.best.min(long.best).min(shortest.best),
-            worst: short.worst.max(long.worst).max(shortest.worst).max(blocked.worst),
+            worst: short
+                .worst
+                .max(long.worst)
+                .max(shortest.worst)
+                .max(blocked.worst)
+                .max(in_flight.worst),
             limit: short.limit,
             is_clear: short.is_clear && long.is_clear && shortest.is_clear,
             margin: short.margin,
