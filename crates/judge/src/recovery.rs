@@ -156,16 +156,15 @@ impl Recovery {
         Service { load, outages, kinds, rule, within: self.0.within.0 }
     }
 
-    /// Whether service was back at this time of a fault: after an outage, or without one for as long as the limit.
+    /// Whether service was back at this time of a fault. Before the first timeout, operations may still be hanging.
     pub fn has_survived(&self, record: &Record, fault: &FaultSpan, at: Time) -> bool {
         let Some((load, injected)) = Load::from_record(record).zip(fault.injected.as_ref()) else {
             return false;
         };
         let (service, origin) = (self.service(&load), injected.effective);
-        let had_outage = service.outages.iter().any(|outage| outage.within(origin, at) > WAIT);
         let back =
             service.back(origin, at).latest().filter(|back| service.was_served(origin, *back, at));
-        back.is_some() && (had_outage || at.since(origin) >= service.within)
+        back.is_some() && at.since(origin) > record.header.workload.timeout.0 + self.0.window.0
     }
 
     fn judges(&self, fault: &FaultSpan) -> bool {

@@ -6,9 +6,9 @@
 //! | more | a *stall*: the operations of that time show no outage and no latency |
 //! | more than [`MISSED_START`] | the drill was also *blind*: the stall has no witnesses |
 //!
-//! What a stall can hide depends on its time and its size. One that is short, lies between successes, and meets no
-//! injection and no heal is *quiet*. Like the time between two operations, it is only a gap in the sample, as long as
-//! such gaps are a small part of the load.
+//! What a stall can hide depends on its time and its size. One that is short, lies between successes, and does not hide
+//! the moments after an injection or a heal is *quiet*. Like the time between two operations, it is only a gap in the
+//! sample, as long as such gaps are a small part of the load.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -108,9 +108,15 @@ pub fn blind(record: &Record) -> Intervals {
     let (mut all, began) = (Vec::from_iter(all), record.load.map_or(Time::ZERO, |load| load.began));
     all.sort_unstable();
     let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);
-    runs.map(|run| run[0].0..run[run.len() - 1].0 + MISSED_START)
-        .filter(|one| one.end > began)
-        .collect()
+    // The last missed operation was due that long before the end, unless the runner has measured an earlier end.
+    let stalls = runner.stalls();
+    let end = |last: Time| {
+        stalls
+            .iter()
+            .filter(|stall| stall.contains(&last))
+            .fold(last + MISSED_START, |end, stall| end.min(stall.end))
+    };
+    runs.map(|run| run[0].0..end(run[run.len() - 1].0)).filter(|one| one.end > began).collect()
 }
 
 /// How much of a time stalls may cover: a tenth, or [`SHORT_STALL`] of a time that is three times as long.
@@ -149,9 +155,13 @@ pub fn quiet(
     is_calm: impl Fn(&Range<Time>) -> bool,
 ) -> Intervals {
     let changes = record.faults.iter().flat_map(|fault| [&fault.injected, &fault.healed]).flatten();
-    let changes = changes.map(|change| change.issued..change.effective + LATE_START);
+    // The runner makes an overdue heal at the end of its stall, and then it sees all that follows.
+    let hides_change = |stall: &Range<Time>| {
+        let mut all = changes.clone();
+        all.any(|c| stall.end > c.issued + MISSED_START && stall.start < c.effective + MISSED_START)
+    };
     let hidden = hidden_faults(record, &blind(record)).into_iter().map(|(_, time)| time);
-    let eventful: Intervals = changes.chain(hidden).collect();
+    let hidden: Intervals = hidden.collect();
     let short = stalls.iter().filter(|stall| length(stall) <= SHORT_STALL);
     let load = record.load.and_then(|load| Some(load.ended?.since(load.began)));
     if short.clone().map(|stall| length(&stall)).sum::<Duration>()
@@ -159,8 +169,8 @@ pub fn quiet(
     {
         return Intervals::default();
     }
-    let short = short.map(|stall| stall.start - LATE_START..stall.end + LATE_START);
-    short
-        .filter(|time| eventful.touching(time.start, time.end).is_empty() && is_calm(time))
-        .collect()
+    let short = short.filter(|stall| !hides_change(stall));
+    // Its burst delays the next operations, too.
+    let short = short.map(|stall| stall.start - LATE_START..stall.end + MISSED_START + LATE_START);
+    short.filter(|time| hidden.touching(time.start, time.end).is_empty() && is_calm(time)).collect()
 }

@@ -40,6 +40,16 @@ fn only_a_long_stall_between_successes_can_hide_slower_answers() {
 }
 
 #[test]
+fn stall_that_ends_with_a_heal_hides_nothing_after_it() {
+    let code = |stall| {
+        let mut run = stalled(stall, 0.0..0.0);
+        run.record.faults = vec![kill(0, ms(3000.0), ms(7000.0))];
+        code(&run, r#"{"availability": {"at_least": "99%"}}"#)
+    };
+    assert_eq!([code(6500.0..7000.0), code(7000.0..7500.0)], [Code::Ok, Code::RunnerBusy]);
+}
+
+#[test]
 fn many_short_stalls_leave_too_little_of_the_load() {
     let mut run = stalled(6000.0..6700.0, 0.0..0.0);
     let other = stalled(8000.0..8700.0, 0.0..0.0).record;

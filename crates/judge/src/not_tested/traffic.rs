@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::{NotTestedCode, text};
 use crate::delivery::untested_nodes;
-use crate::traffic::{NetworkFault, Reach, busy_at_times, reach, steady};
-use crate::window::Window;
+use crate::traffic::{NetworkFault, Reach, Share, busy_at_times, reach, steady};
+use crate::window::{Window, first_injection};
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::traffic::{Period, Route};
+use firedrill_record::history::traffic::Route;
 use firedrill_record::history::{FaultSpan, NodeEventKind, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
@@ -97,7 +97,9 @@ fn unused_nodes(run: &Run) -> Option<String> {
                 let is_unused = is_balanced && has_answered
                     || serves(&was_busy) && !serves(&is_busy)
                     || talks(&was_busy) && !talks(&is_busy);
-                after.extend(is_unused.then_some(node.as_str()));
+                after.extend(
+                    (is_unused && !has_rejoined(run, node, healed)).then_some(node.as_str()),
+                );
             }
         }
     }
@@ -105,17 +107,19 @@ fn unused_nodes(run: &Run) -> Option<String> {
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
 }
 
+/// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
+fn has_rejoined(run: &Run, node: &NodeId, healed: Time) -> bool {
+    let times = first_injection(&run.record).zip(run.record.load.and_then(|load| load.ended));
+    let curve = run.record.planned_rate();
+    let share = times.and_then(|times| Share::of(node, &run.traffic, curve.as_ref(), times.into()));
+    share.is_some_and(|share| share.is_back_since(healed))
+}
+
 /// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
 fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
     let healed = Window::all(&run.record).map(|window| window.end()).max()?;
-    let ended = run.record.load?.ended?;
-    let later =
-        Some(run.traffic.within(healed, ended)).filter(|later| later.length() > RETURN_TIME)?;
-    let servers = |period| {
-        BTreeSet::from_iter(
-            busy_at_times(run, period).into_iter().filter_map(|route| route.server.node()),
-        )
-    };
+    let ended = run.record.load?.ended.filter(|at| at.since(healed) > RECENT)?;
+    let (first, curve) = (first_injection(&run.record)?, run.record.planned_rate());
     // A leader that has been replaced, and a node that an autoscaler has removed, are meant to get no load.
     let is_exempt = |node: &NodeId| {
         let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
@@ -124,15 +128,13 @@ fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
         }) || Window::all(&run.record)
             .any(|window| stopped(run, window.fault).any(|other| other == node))
     };
-    let gone = &servers(steady(run)) - &servers(later);
-    // Irregular background traffic, such as that of a leader election, can look busy at any time.
-    let rate = |period: Period, node| {
-        let flows =
-            period.flows().into_iter().filter(|(route, _)| route.server.node() == Some(node));
-        flows.map(|(_, volume)| volume.messages as f64).sum::<f64>() / period.length().as_secs_f64()
+    let has_none = |node: &NodeId| {
+        let share = Share::of(node, &run.traffic, curve.as_ref(), [first, ended]);
+        share.is_some_and(|share| share.is_absent_since(healed))
     };
-    let gone = gone.into_iter().filter(|node| 2.0 * rate(later, *node) < rate(steady(run), *node));
-    Some(gone.filter(|node| later.measures(node) && !is_exempt(node)).collect())
+    let servers =
+        busy_at_times(run, steady(run)).into_iter().filter_map(|route| route.server.node());
+    Some(servers.filter(|node| !is_exempt(node) && has_none(node)).collect())
 }
 
 fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {

@@ -100,6 +100,13 @@ impl<'a> Share<'a> {
             .is_some_and(|(from, _, status)| from >= at && status == MemberStatus::Full)
     }
 
+    /// Whether there are periods after this time, and each shows the node without its load.
+    pub(crate) fn is_absent_since(&self, at: Time) -> bool {
+        let mut later = self.states().filter(|(from, ..)| *from >= at).peekable();
+        later.peek().is_some()
+            && later.all(|(.., status)| matches!(status, MemberStatus::Absent(_)))
+    }
+
     /// Its states, as the polls of a member. A period shows a return by its end, and an absence only at its start.
     pub(crate) fn polls(&self) -> Vec<NodeEvent> {
         let (mut polls, mut previous) = (Vec::<(Time, Time, MemberStatus)>::new(), Time::ZERO);

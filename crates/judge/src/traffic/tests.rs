@@ -222,7 +222,11 @@ fn balanced(without_n3: std::ops::Range<u32>) -> Run {
     let mut run = run(&[], &[]);
     let flows = |second| {
         let load = if without_n3.contains(&second) { 0 } else { 100 };
-        sample(second, &[(route("n1", "n2"), 200 - load), (route("n1", "n3"), load + 1)])
+        let mut sample =
+            sample(second, &[(route("n1", "n2"), 200 - load), (route("n1", "n3"), load + 1)]);
+        // The answer to a failed health check is longer.
+        sample.reading.flows[1].1.received = 90;
+        sample
     };
     run.traffic.samples = (0..20).map(flows).collect();
     run.traffic.add(Background(sample(0, &[(route("n1", "n3"), 1)])));
