@@ -170,7 +170,6 @@ pub fn quiet(
         return Intervals::default();
     }
     let short = short.filter(|stall| !hides_change(stall));
-    // Its burst delays the next operations, too.
-    let short = short.map(|stall| stall.start - LATE_START..stall.end + MISSED_START + LATE_START);
+    let short = short.map(|stall| stall.start - LATE_START..stall.end + LATE_START);
     short.filter(|time| hidden.touching(time.start, time.end).is_empty() && is_calm(time)).collect()
 }
