@@ -40,8 +40,8 @@ pub enum Timeouts {
 /// The highest recorded latency: 24 hours, in microseconds. It also stands for a latency without an upper bound.
 const HIGHEST_US: u64 = 24 * 3600 * 1_000_000;
 
-/// With more failures for each operation that has a latency, the latencies are not those of the phase. They would stand
-/// for less than a tenth of its operations.
+/// With more failures for each operation that has a latency, the latencies are not those of the phase. They would cover
+/// less than a tenth of its operations.
 const FAILURES_PER_ANSWER_MAX: u64 = 9;
 
 /// The latencies of a phase.

@@ -48,7 +48,7 @@ impl Measurement {
         }
     }
 
-    /// The finding, if there is no further doubt.
+    /// Gives it the verdict of its evaluation. Apply the shared doubts first.
     pub fn into_finding(self) -> Finding {
         let Measurement {
             evaluation,

@@ -54,8 +54,8 @@ fn with_burst(load: &Load, stall: Range<Time>) -> Range<Time> {
     stall.start..end
 }
 
-/// Returns the record in which all operations succeed at once that these stalls may have harmed: by a burst, or by a
-/// late heal. `None`: there is no stall.
+/// Returns the best record without these stalls: each operation that a burst or a late heal may have harmed succeeds at
+/// once. `None`: the set of stalls is empty.
 pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
     stalls.iter().next()?;
     let load = Load::from_record(record)?;
@@ -75,7 +75,7 @@ pub fn without_stalls(record: &Record, stalls: &Intervals) -> Option<Record> {
 }
 
 /// Returns the worst record: the operations that were far too late do not succeed, unless their stall was quiet, and
-/// the time after a heal counts from when it was due. `None`: there is no stall.
+/// the time after a heal counts from when it was due. `None`: the set of stalls is empty.
 pub fn worst_case(record: &Record, stalls: &Intervals) -> Option<Record> {
     stalls.iter().next()?;
     let (runner, quiet) = (Saturation::from_record(record), Load::from_record(record)?.quiet);
