@@ -10,7 +10,9 @@ const express = require("express");
 const { Pool } = require("pg");
 
 const [host, port] = process.argv[2].split(":");
-const pool = new Pool({ connectionString: `postgresql://postgres@${process.argv[3]}` });
+const pool = new Pool({ connectionString: `postgresql://postgres@${process.argv[3]}`, idleTimeoutMillis: 0 });
+// Fills the pool for peaks of load, so that some connections are always idle.
+pool.once("connect", () => Promise.allSettled(Array.from({ length: 9 }, () => pool.query("select 1"))));
 if (process.env.DEFECT !== "no-pool-handler") {
   pool.on("error", (error) => console.error(`idle connection: ${error.message}`));
 }

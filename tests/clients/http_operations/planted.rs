@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use firedrill_testkit::mock::{MockServer, Request, Response};
 use serde_json::{Value, json};
 
-use super::{codes, drill};
+use super::{codes, drill, scenario};
 
 const PAGE: usize = 10;
 /// How far the replica of [`Fault::ReadsStale`] lags behind.
@@ -235,8 +235,8 @@ mod long {
                     output.expect(0, &[]);
                     let check = format!("check {}", home.run_folder().display());
                     home.run(&check).expect(0, &[]);
-                    let strict = home.read("s.yaml").replace("visible_within: 700ms,", "");
-                    home.write("strict.yaml", &strict.replace(&lenient, &checks));
+                    let strict = scenario("http://localhost", model, &operations(model), &checks);
+                    home.write("strict.yaml", &strict);
                     let output =
                         home.run(&format!("{check} --scenario strict.yaml --json report.json"));
                     assert_eq!(codes(&home, 1), [code], "{model}: {}", output.out);
