@@ -4,7 +4,7 @@ import asyncio
 import sys
 
 from firedrill_exec import Client, Json, serve
-from pymongo import AsyncMongoClient
+from pymongo import AsyncMongoClient, timeout
 from pymongo.errors import ConnectionFailure
 
 Connection = AsyncMongoClient[Json]
@@ -20,10 +20,12 @@ class MongoDB(Client):
         await self.cluster.firedrill[self.run].create_index("key")
 
     async def call(self, call: Json) -> Json:
-        if call["f"] == "elements":
-            return await self.elements(self.cluster, call["key"])
-        await self.cluster.firedrill[self.run].insert_one({"key": call["key"], "element": call["element"]})
-        return "done"
+        # Ends before the workload's timeout. If many waiting calls are cancelled, the driver can hang for good.
+        with timeout(1.5):
+            if call["f"] == "elements":
+                return await self.elements(self.cluster, call["key"])
+            await self.cluster.firedrill[self.run].insert_one({"key": call["key"], "element": call["element"]})
+            return "done"
 
     async def replica(self, node: str, call: Json) -> Json:
         return await self.elements(self.nodes[node], call["key"])
