@@ -9,10 +9,11 @@ use super::{assert_case, run};
 const SERVER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/copies.py");
 
 fn drill(model: &str, operations: &str, checks: &str) -> Home {
-    let home = Home::new();
+    // A single credential is often revoked at the time of the backup, which then has none to bring back.
+    let (home, keys) = (Home::new(), if model == "access" { 20 } else { 1 });
     let scenario = format!(
         "name: app\ntarget: {{local: {{zones: {{a: 3}}, ports: [client], command: [python3, '{SERVER}', '{{listen.client.host}}', \
-         '{{listen.client.port}}', '{{data}}']}}}}\nworkload: {{model: {model}, rate: 30/s, timeout: 5s, keys: 1, client: {{http: \
+         '{{listen.client.port}}', '{{data}}']}}}}\nworkload: {{model: {model}, rate: 30/s, timeout: 5s, keys: {keys}, client: {{http: \
          {{operations: {{{operations}}}}}}}}}\nbackup: {{run: [cp, '{{data}}/journal', '{{backups}}/{{name}}']}}\nfaults: [{{at: 9s, inject: \
          {{disaster: {{nodes: n3, restore: [cp, '{{backups}}/n3', '{{data}}/journal']}}}}}}]\nrecover: 1s\nchecks: [{checks}]\n"
     );
