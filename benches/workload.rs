@@ -34,14 +34,9 @@ impl Driver for Null {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(Null))
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
-    }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }
 

@@ -6,6 +6,7 @@ pub mod cron;
 mod display;
 mod error;
 pub mod exit;
+mod limits;
 mod steering;
 
 use std::ffi::OsString;

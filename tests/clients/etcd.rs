@@ -10,6 +10,7 @@ use firedrill::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill::secret::Secret;
 use firedrill::workload::client::etcd::Etcd;
 use firedrill::workload::client::{Client, Driver};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill::workload::generate::Mix;
 use firedrill::workload::{Clock, Model, Sink, engine, final_reads};
 use firedrill_testkit::{ports, signals};

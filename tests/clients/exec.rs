@@ -13,6 +13,7 @@ use firedrill::inventory::{AddressBook, Endpoints, Inventory, Node, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::exec::{Exec, Options};
 use firedrill::workload::client::{Client, Driver};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::ports;
 use serde_json::{Value, json};
 

@@ -8,6 +8,7 @@ use firedrill::inventory::{AddressBook, Endpoints, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::exec::{Exec, Options};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::{Home, WAIT_TIMEOUT, repository};
 use futures::future::join_all;
 use rustix::process::{Pid, Signal, kill_process};

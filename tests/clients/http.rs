@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{AddressBook, Backend, Endpoints, Inventory, Node, NodeId};
+use firedrill::workload::client::RunState;
 use firedrill::workload::client::http::{Http, Options, Request, Routing};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::Home;
@@ -196,7 +197,7 @@ async fn redirects_and_refused_logins_count_only_if_they_are_named_or_not_alone(
         for _ in paths {
             assert!(read(&mut generator.client(0).unwrap()).await.is_ok());
         }
-        runner.merge(generator.state());
+        runner.merge(generator.run_state().unwrap().state());
         let objection = runner.prepare_final_reads().await.err().map(|error| error.to_string());
         assert_eq!(objection.is_some(), expected.is_some(), "{paths:?}: {objection:?}");
         assert!(objection.unwrap_or_default().contains(expected.unwrap_or_default()));

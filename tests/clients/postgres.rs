@@ -9,6 +9,7 @@ use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::Model;
 use firedrill::workload::client::postgres::{Login, Postgres};
 use firedrill::workload::client::{Client, Driver};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 

@@ -11,6 +11,7 @@ use firedrill::history::{Call, Message, Outcome, Reply};
 use firedrill::inventory::{AddressBook, NodeId};
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::ports;
 use rustix::process::Signal;
 

@@ -8,6 +8,7 @@ use crate::redis_servers::{Extra, Group, SECOND, member_statuses, ok};
 use firedrill::history::{Call, Outcome};
 use firedrill::secret::Secret;
 use firedrill::workload::client::Driver;
+use firedrill::workload::client::Leadership;
 use firedrill::workload::client::redis::{Login, Options};
 use firedrill::workload::client::tls::Tls;
 use firedrill_testkit::certificates;

@@ -8,6 +8,7 @@ use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::Inventory;
 use firedrill::workload::client::Driver;
 use firedrill::workload::client::redis::{Options, Redis};
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::Home;
 use tempfile::TempDir;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{Inventory, Node};
+use firedrill::workload::client::Replicas;
 use firedrill::workload::client::redis::{Options, Redis};
 use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::{ports, signals};

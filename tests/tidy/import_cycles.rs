@@ -6,9 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Source, is_within, only_for_tests, repository};
 
-/// Modules that still import each other in a circle: their parent folder, and their names.
+/// The modules of `consistency` that import each other in a circle: their parent folder, and their names.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("src/cli", &["args", "commands", "display", "error", "steering"]),
     (
         "crates/consistency/src",
         &[
@@ -23,11 +22,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("crates/consistency/src/objects", &["models", "monitor"]),
-    ("crates/kubernetes/src", &["error", "permissions", "pod", "selection"]),
-    ("crates/record/src/history", &["foreign", "transactions"]),
-    ("crates/report/src", &["html", "runs", "text"]),
-    ("crates/scenario/src", &["fault", "node_commands", "target"]),
-    ("crates/store/src", &["election_timer", "peer"]),
 ];
 
 /// A module of a package, read from one file.

@@ -19,6 +19,7 @@ use crate::PlannedNode;
 use crate::error::Error;
 use firedrill_agent::network::protocol::{Mac, Transport};
 use firedrill_record::inventory::NodeId;
+use firedrill_record::shorten;
 pub(super) use firedrill_target::restore_docker::PROJECT;
 use firedrill_target::versions::without_secrets;
 pub(super) use resources::{names, resources};
@@ -405,8 +406,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
     let health_output = last_check.and_then(|check| {
         let line = check.output.as_deref().and_then(|output| output.trim().lines().last());
         let variables = config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
-        let line =
-            line.map(|line| without_secrets(line.into(), variables).chars().take(200).collect());
+        let line = line.map(|line| shorten::text(&without_secrets(line.into(), variables), 200));
         line.or_else(|| Some(format!("exit code {}", check.exit_code?)))
     });
     let health = state.health.and_then(|h| h.status);

@@ -13,7 +13,6 @@ use std::time::Duration;
 use bollard::models::{EventMessage, EventMessageTypeEnum};
 use bollard::query_parameters::EventsOptionsBuilder;
 use futures::StreamExt;
-use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::member::Member;
@@ -24,13 +23,13 @@ use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::Exit;
 use firedrill_target::TargetError;
-use firedrill_target::managed::{self, NewAgent};
+use firedrill_target::agents::Losses;
 
 /// The delay before reconnecting to an engine that went away.
 const RECONNECT_DELAY: Duration = Duration::from_millis(200);
 
 /// Until the drill ends, handles the engine's events and the loss of agents.
-pub(super) fn watch(target: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewAgent>) {
+pub(super) fn watch(target: Arc<RunningTarget>, agents: Losses) {
     runtime::spawn(async move {
         let lost = |id: &NodeId| {
             if let Some(member) = target.members.get(id) {
@@ -38,9 +37,9 @@ pub(super) fn watch(target: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<
             }
         };
         tokio::select! {
-            () = target.shutdown.cancelled() => {}
+            () = target.context.agents.shutdown.cancelled() => {}
             () = listen(target.clone()) => {}
-            () = managed::watch_agents(agents, lost) => {}
+            () = agents.watch(lost) => {}
         }
     });
 }
@@ -173,7 +172,7 @@ fn spawn_reconcile(target: &Arc<RunningTarget>, member: &Member, reason: &'stati
                 // The node has ended again. It is reconciled when it starts.
                 return;
             }
-            managed::note(&mut state.lapses, reason);
+            state.agents.note(reason);
         }
     });
 }
@@ -184,7 +183,7 @@ fn spawn_follow_networks(target: &Arc<RunningTarget>, member: &Member) {
         let Some(member) = target.members.get(&id) else { return };
         if let Err(e) = follow_networks(&target, member).await {
             tracing::warn!("{e}");
-            member.state.lock().await.lapses.push(e.to_string());
+            member.state.lock().await.agents.lapses.push(e.to_string());
         }
     });
 }
@@ -193,7 +192,7 @@ fn spawn_follow_networks(target: &Arc<RunningTarget>, member: &Member) {
 /// process has changed, because it is reconciled after its start event.
 async fn follow_networks(target: &Arc<RunningTarget>, member: &Member) -> Result<(), TargetError> {
     let mut state = member.state.lock().await;
-    if target.shutdown.is_cancelled() || !state.observed.running {
+    if target.context.agents.shutdown.is_cancelled() || !state.observed.running {
         return Ok(());
     }
     let pid = state.observed.pid;
@@ -202,8 +201,8 @@ async fn follow_networks(target: &Arc<RunningTarget>, member: &Member) -> Result
         return Ok(());
     }
     let Some(new) = target.record_addresses(member, &state) else { return Ok(()) };
-    let faults = state.node_network.describe_faults();
-    state.node_network.mark_stale();
+    let faults = state.agents.network.describe_faults();
+    state.agents.network.mark_stale();
     target.apply_network_faults(member, &mut state).await?;
     drop(state);
     target.update_peers(&member.id).await?;
@@ -214,7 +213,7 @@ async fn follow_networks(target: &Arc<RunningTarget>, member: &Member) -> Result
                 "its networks changed: {fault} were unaffected until the faults were applied again"
             )
         };
-        member.state.lock().await.lapses.extend(faults.into_iter().map(describe_lapse));
+        member.state.lock().await.agents.lapses.extend(faults.into_iter().map(describe_lapse));
     }
     Ok(())
 }
@@ -229,12 +228,12 @@ async fn reconcile(
 ) -> Result<(), TargetError> {
     let context = &target.context;
     let mut state = member.state.lock().await;
-    if target.shutdown.is_cancelled() {
+    if target.context.agents.shutdown.is_cancelled() {
         return Ok(());
     }
     let pid = state.observed.pid;
     member.refresh(context, &mut state).await?;
-    let has_agent = state.node_network.alive().is_some();
+    let has_agent = state.agents.network.alive().is_some();
     if !state.observed.running {
         if state.life.has_process() && !member.exit_reported.swap(true, Ordering::AcqRel) {
             member.notice(context, NodeEventKind::Died(format!("detected after {reason}")));
@@ -250,13 +249,13 @@ async fn reconcile(
         return Ok(());
     }
     if !same_process || !has_agent {
-        let faults = state.node_network.describe_faults();
-        state.node_network.remove_agent();
+        let faults = state.agents.network.describe_faults();
+        state.agents.network.remove_agent();
         target.apply_network_faults(member, &mut state).await?;
         // If the node restarted, this is not a lapse: the restart is the node's own, and its peers kept their faults.
         // If only the agent was lost, firedrill is responsible.
         if same_process {
-            state.lapses.extend(managed::gap(reason, faults));
+            state.agents.note_gap(reason, faults);
         }
     }
     // Restore the network faults first, because that takes less time.
@@ -273,7 +272,7 @@ async fn reconcile(
     }
     let can_start = state.can_start();
     tokio::select! {
-        () = target.shutdown.cancelled() => Ok(()),
+        () = target.context.agents.shutdown.cancelled() => Ok(()),
         ready = member.await_ready(context, &mut state, can_start, false) => ready,
     }
 }

@@ -1,8 +1,7 @@
 //! A node: its container across restarts, and the agents that apply its faults.
 //!
-//! Invariant: `requested` is the condition that firedrill requested last. It stays the same when the container dies by
-//! itself, because that death is a finding and firedrill does not repair it. If an agent is lost, firedrill starts a
-//! new one, which applies the faults again. The time without faults is a lapse, and the next proof reports it.
+//! Invariant: the condition that firedrill requested last stays the same when the container dies by
+//! itself, because that death is a finding and firedrill does not repair it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -27,12 +26,12 @@ use crate::error::{Error, NodeError, describe};
 
 use super::resource_agents::ResourceAgents;
 use super::{Options, network_agent};
-use firedrill_agent::control::{self, Agent, NodeNetwork, ProcessFaults};
+use firedrill_agent::control::{self, Agent};
 use firedrill_core::condition::Life;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::Exit;
-use firedrill_target::managed::NewAgent;
+use firedrill_target::agents::{Agents, NodeAgents};
 use firedrill_target::node_log::NodeLog;
 use firedrill_target::{Notice, TargetError};
 
@@ -79,14 +78,10 @@ pub(super) struct NodeState {
     pub observed: ContainerState,
     /// The requested life.
     pub life: Life,
-    /// The requested faults of its resources.
-    pub requested: ProcessFaults,
-    /// Its network faults, and its network agent.
-    pub node_network: NodeNetwork,
+    /// Its requested faults, and its network agent.
+    pub agents: NodeAgents,
     /// Its resource agents.
     pub resource_agents: ResourceAgents,
-    /// Periods in which a requested fault was not in effect, as text.
-    pub lapses: Vec<String>,
     /// The packets that its network agent counts, because they may bypass its links.
     pub counters: Vec<Counter>,
     /// The PID of the process that a crash fault killed.
@@ -97,8 +92,6 @@ pub(super) struct NodeState {
     /// When the run paused the container, by the engine's clock, in milliseconds since 1970.
     pub paused_at_ms: Option<i64>,
     pub ready: bool,
-    /// Whether a command of the user is in effect, which may stop the node or close its port.
-    pub has_user_command: bool,
     /// Whether its syncs are delayed or fail.
     pub is_stalled: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
@@ -109,12 +102,12 @@ pub(super) struct NodeState {
 impl NodeState {
     /// Whether no fault keeps it from becoming ready.
     pub fn can_start(&self) -> bool {
-        self.node_network.links.is_healthy() && !self.is_stalled
+        self.agents.network.links.is_healthy() && !self.is_stalled
     }
 
     /// Forgets the node's agents: its process has ended, so no process uses their namespaces any more.
     pub fn forget_agents(&mut self) {
-        self.node_network.remove_agent();
+        self.agents.network.remove_agent();
         self.resource_agents.forget();
     }
 
@@ -187,8 +180,7 @@ pub(super) struct Context {
     /// How this machine reaches the nodes.
     pub route: Route,
     pub notices: mpsc::UnboundedSender<Notice>,
-    /// Receives each new agent, so that the node is reconciled when the agent is gone.
-    pub agents: mpsc::UnboundedSender<NewAgent>,
+    pub agents: Agents,
     /// How far the engine's clock is ahead, at most, if it is known.
     pub clock_offset_ms: Option<i64>,
 }
@@ -291,7 +283,10 @@ impl Member {
             // If this fails, the change itself reports the error.
             let is_refreshed = self.refresh(context, state).await.is_ok();
             if is_refreshed && state.observed.running && !state.observed.paused {
-                state.lapses.push("the fault ended early: its container was running again".into());
+                state
+                    .agents
+                    .lapses
+                    .push("the fault ended early: its container was running again".into());
             }
         }
         if before == Life::Paused && state.is_paused_by_others(context).await {
@@ -457,7 +452,7 @@ impl Member {
         context: &Context,
         state: &mut NodeState,
     ) -> Result<Arc<Agent>, TargetError> {
-        if let Some(agent) = state.node_network.alive() {
+        if let Some(agent) = state.agents.network.alive() {
             return Ok(agent.clone());
         }
         if state.observed.host_network {
@@ -467,9 +462,8 @@ impl Member {
         let mut spec = self.agent_spec(context);
         spec.host.cap_add = context.options.searches_links.then(|| vec!["NET_RAW".into()]);
         let agent = network_agent::start(&context.api, spec, &network).await;
-        let agent = Arc::new(agent.map_err(|e| self.error(e))?);
-        let _ = context.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
-        state.node_network.set_agent(agent.clone());
+        let agent = context.agents.adopt(&self.id, agent.map_err(|e| self.error(e))?);
+        state.agents.network.set_agent(agent.clone());
         Ok(agent)
     }
 

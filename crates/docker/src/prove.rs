@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::member::{Context, Member, NodeState, POLL_INTERVAL};
 use super::ready::{PortState, accepted};
 use super::running::{PORT_NAMES, RunningTarget};
-use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
+use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::control::{Agent, NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::condition::{Life, Peer};
@@ -30,7 +30,7 @@ impl Topology for RunningTarget {
         async move {
             // Lock one member at a time. Holding one lock while waiting for another could cause a deadlock.
             let state = self.members.get(id)?.state.lock().await;
-            Some(state.node_network.node(state.place()))
+            Some(state.agents.network.node(state.place()))
         }
         .boxed()
     }
@@ -40,7 +40,7 @@ impl Topology for RunningTarget {
     }
 
     fn prober(&self) -> Option<&Prober> {
-        self.context.route.is_direct().then_some(&self.prober)
+        self.context.route.is_direct().then_some(&self.context.agents.prober)
     }
 
     fn client_agent(&self) -> Option<Arc<Agent>> {
@@ -56,9 +56,9 @@ impl RunningTarget {
         let life = self.prove_life(member, &mut state).await;
         // The engine may have restarted since.
         self.ensure_client().await;
-        let (network, proven) = state.node_network.prove(self, &member.id, &state.place()).await;
-        let mut findings: Vec<Finding> = life.into_iter().chain(network).collect();
-        if state.node_network.links.involves(&Peer::Clients)
+        let (network, proven) = state.agents.network.prove(self, &member.id, &state.place()).await;
+        let mut findings: Vec<Measurement> = life.into_iter().chain(network).collect();
+        if state.agents.network.links.involves(&Peer::Clients)
             && let Some(reason) = self.context.route.unmeasurable()
         {
             findings
@@ -68,21 +68,14 @@ impl RunningTarget {
         findings.extend(member.prove_resource_faults(&state).await);
         let mut current = member.state.lock().await;
         self.find_bypasses(member, &mut current).await;
-        // A failed proof may be repeated, and the repetition must contain all evidence.
-        if findings.iter().all(|finding| finding.is_confirmed) {
-            current.node_network.settle(proven);
-            if state.observed.running {
-                current.resource_agents.load.settle(&state.resource_agents.load);
-                current
-                    .resource_agents
-                    .disk_and_clock
-                    .settle(&state.resource_agents.disk_and_clock);
-            }
+        let proof = current.agents.conclude(findings, proven);
+        if proof.unproven.is_none() && state.observed.running {
+            current.resource_agents.settle(&state.resource_agents);
         }
-        Proof::of(findings, std::mem::take(&mut current.lapses))
+        proof
     }
 
-    async fn prove_life(&self, member: &Member, state: &mut NodeState) -> Vec<Finding> {
+    async fn prove_life(&self, member: &Member, state: &mut NodeState) -> Vec<Measurement> {
         let context = &self.context;
         if let Err(e) = member.refresh(context, state).await {
             return vec![refuted(e.to_string())];
@@ -98,12 +91,12 @@ impl RunningTarget {
             }
             Life::Running if !observed.running => {
                 let down = format!("container {name} is down (exit code {})", observed.exit_code);
-                let requested = &state.requested;
+                let requested = &state.agents.requested;
                 let disk_findings =
                     state.resource_agents.disk_and_clock.faults.last_disk_findings(&requested.disk);
                 // The death itself is reported as an event of the node. A fault that may have caused it is proven if
                 // it was measured before the death.
-                let is_otherwise_healthy = state.node_network.is_healthy()
+                let is_otherwise_healthy = state.agents.network.is_healthy()
                     && requested.load.is_healthy()
                     && requested.clock.is_none();
                 let is_disk_confirmed = !disk_findings.is_empty()
@@ -149,12 +142,12 @@ impl RunningTarget {
         member: &Member,
         state: &NodeState,
         can_start: bool,
-    ) -> Option<Finding> {
+    ) -> Option<Measurement> {
         let port = member.ready_port(context)?;
         let started_at = Instant::now();
         loop {
             // The node may have a new agent since the last attempt.
-            let agent = member.state.lock().await.node_network.alive().cloned();
+            let agent = member.state.lock().await.agents.network.alive().cloned();
             let accepted = match &agent {
                 Some(agent) => accepted(agent, &state.observed, port).await,
                 None => PortState::Closed(state.observed.endpoint(port)?),
@@ -168,7 +161,7 @@ impl RunningTarget {
                     confirmed(format!("{address}: not ready, because it has other faults"))
                 }
                 PortState::Closed(_)
-                    if !state.has_user_command && started_at.elapsed() < ACCEPT_TIMEOUT =>
+                    if !state.agents.has_command && started_at.elapsed() < ACCEPT_TIMEOUT =>
                 {
                     sleep(POLL_INTERVAL * 10).await;
                     continue;

@@ -39,9 +39,9 @@ impl Member {
 
     /// Waits until one of the node's ports accepts a connection. After that, the node is ready only if this port does.
     async fn find_fallback_port(&self, target: &RunningTarget) {
-        while !target.shutdown.is_cancelled() {
+        while !target.context.agents.shutdown.is_cancelled() {
             let state = self.state.lock().await.clone();
-            if let Some(agent) = state.node_network.alive() {
+            if let Some(agent) = state.agents.network.alive() {
                 for port in self.ports.values() {
                     if let PortState::Open(_) = accepted(agent, &state.observed, *port).await {
                         let _ = self.fallback_port.set(*port); // only this task sets it

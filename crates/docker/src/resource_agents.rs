@@ -11,13 +11,12 @@
 //! Agents write limits to the control groups directly. Rejected: `docker update`, which ignores disk throughput, cannot
 //! distinguish no quota from an absent one, and changes the container's configuration.
 
-use std::sync::Arc;
-
 use bollard::models::{HostConfig, HostConfigCgroupnsModeEnum};
 
 use super::agent_container::AgentSpec;
-use firedrill_agent::control::{InjectedFaults, ProcessAgent as Agent, ProcessFaults};
+use firedrill_agent::control::ProcessFaults;
 use firedrill_agent::node_process::{CGROUPS, Limits};
+use firedrill_target::agents::ProcessSlot;
 
 /// The path of the control groups on the engine's host.
 const HOST_CGROUPS: &str = "/sys/fs/cgroup";
@@ -25,19 +24,12 @@ const HOST_CGROUPS: &str = "/sys/fs/cgroup";
 /// The resource agents of one node.
 #[derive(Debug, Default, Clone)]
 pub(super) struct ResourceAgents {
-    pub load: AgentSlot,
-    pub disk_and_clock: AgentSlot,
+    pub load: ProcessSlot,
+    pub disk_and_clock: ProcessSlot,
+    /// The agents for which the plan has faults. They start before the first fault.
+    pub planned: Vec<Access>,
     /// The node's original limits, once they have been read.
     pub original_limits: Option<Limits>,
-}
-
-/// One resource agent, and its faults.
-#[derive(Debug, Default, Clone)]
-pub(super) struct AgentSlot {
-    pub agent: Option<Arc<Agent>>,
-    /// Whether the plan has faults for this agent. If so, the agent starts before the first fault.
-    pub planned: bool,
-    pub faults: InjectedFaults,
 }
 
 /// What a resource agent has access to.
@@ -49,33 +41,8 @@ pub(super) enum Access {
     Memory,
 }
 
-impl AgentSlot {
-    pub fn alive(&self) -> Option<&Arc<Agent>> {
-        self.agent.as_ref().filter(|agent| !agent.gone.is_cancelled())
-    }
-
-    /// Whether the agent ended while a fault was active.
-    pub fn is_lost(&self) -> bool {
-        self.agent.is_some() && self.alive().is_none() && !self.faults.sent.is_healthy()
-    }
-
-    /// Whether these faults are not injected yet, or not any more.
-    pub fn is_due(&self, requested: &ProcessFaults) -> bool {
-        self.faults.is_due(requested) || self.is_lost()
-    }
-
-    /// Records a successful proof of the copy `measured`. Ends the agent if it has no faults and the plan does not
-    /// need it.
-    pub fn settle(&mut self, measured: &AgentSlot) {
-        self.faults.settle(&measured.faults);
-        if !self.planned && self.faults.is_idle() {
-            self.agent = None;
-        }
-    }
-}
-
 impl ResourceAgents {
-    pub fn slot(&mut self, access: Access) -> &mut AgentSlot {
+    pub fn slot(&mut self, access: Access) -> &mut ProcessSlot {
         match access {
             Access::Cgroups => &mut self.load,
             Access::Memory => &mut self.disk_and_clock,
@@ -85,9 +52,26 @@ impl ResourceAgents {
     /// Forgets the agents, which have ended with the node's process. After a restart, the container has the same
     /// original limits, and the new agents must prove that the earlier faults are gone.
     pub fn forget(&mut self) {
-        for slot in [&mut self.load, &mut self.disk_and_clock] {
-            slot.agent = None;
-            slot.faults.forget();
+        self.load.forget();
+        self.disk_and_clock.forget();
+    }
+
+    /// Whether the agent with this access does not hold these faults yet, or not any more.
+    pub fn is_due(&mut self, access: Access, requested: &ProcessFaults) -> bool {
+        let slot = self.slot(access);
+        slot.faults.is_due(requested) || slot.is_lost()
+    }
+
+    /// Records a successful proof of the copy `measured`. Ends each agent that has no faults, unless the plan needs it.
+    pub fn settle(&mut self, measured: &ResourceAgents) {
+        for (access, measured) in
+            [(Access::Cgroups, &measured.load), (Access::Memory, &measured.disk_and_clock)]
+        {
+            let (is_planned, slot) = (self.planned.contains(&access), self.slot(access));
+            slot.faults.settle(&measured.faults);
+            if !is_planned && slot.faults.is_idle() {
+                slot.agent = None;
+            }
         }
     }
 

@@ -8,12 +8,12 @@ use super::member::{Context, Member, NodeState};
 use crate::error::NodeError;
 
 use super::resource_agents::{Access, ResourceAgents};
-use firedrill_agent::control::judge::Finding;
+use firedrill_agent::control::judge::Measurement;
 use firedrill_agent::control::{ProcessAgent as Agent, ProcessFaults};
 use firedrill_agent::node_process::Limits;
 use firedrill_agent::node_process::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Disk, Resources};
-use firedrill_target::{TargetError, managed};
+use firedrill_target::TargetError;
 
 impl Member {
     /// Sends an order to a resource agent. `extract` returns `None` for an unexpected answer.
@@ -100,14 +100,13 @@ impl Member {
             AgentSpec { command: vec!["agent-within".into()], host, ..self.agent_spec(context) };
         let agent: Agent =
             agent_container::start(&context.api, &spec).await.map_err(|e| self.error(e))?;
-        let agent = Arc::new(agent);
-        let _ = context.agents.send((self.id.clone(), agent.gone.clone())); // gone after the drill
+        let agent = context.agents.adopt(&self.id, agent);
         let slot = state.resource_agents.slot(access);
         // The first caller that notices the loss reports it.
         if slot.is_lost() {
             let message = "lost contact with the agent in the container: its faults had no effect \
                        until a new agent applied them";
-            managed::note(&mut state.lapses, message.into());
+            state.agents.note(message.into());
             slot.faults.resend_all();
         }
         slot.agent = Some(agent.clone());
@@ -121,9 +120,11 @@ impl Member {
         state: &mut NodeState,
         condition: &Condition,
     ) -> Result<(), TargetError> {
-        state.resource_agents.load.planned = !condition.load.is_healthy();
-        state.resource_agents.disk_and_clock.planned =
-            !condition.disk.is_healthy() || !condition.clock.is_none();
+        let needs_memory = !condition.disk.is_healthy() || !condition.clock.is_none();
+        let planned =
+            [(Access::Cgroups, !condition.load.is_healthy()), (Access::Memory, needs_memory)];
+        state.resource_agents.planned =
+            planned.into_iter().filter_map(|(access, is)| is.then_some(access)).collect();
         self.start_planned_agents(context, state).await;
         if condition.load.has_limits()
             && state.resource_agents.load.alive().is_some()
@@ -137,13 +138,13 @@ impl Member {
     /// Starts the planned resource agents that are not running.
     pub(super) async fn start_planned_agents(&self, context: &Context, state: &mut NodeState) {
         for access in [Access::Cgroups, Access::Memory] {
-            if state.resource_agents.slot(access).planned
+            if state.resource_agents.planned.contains(&access)
                 && let Err(message) = self.resource_agent(context, state, access).await
             {
                 tracing::warn!("{message}");
             }
         }
-        if state.resource_agents.load.planned
+        if state.resource_agents.planned.contains(&Access::Cgroups)
             && let Err(message) = self.original_limits(context, state).await
         {
             tracing::warn!("{message}");
@@ -160,9 +161,9 @@ impl Member {
             state.resource_agents.forget();
             return Ok(());
         }
-        let ProcessFaults { load, disk, clock } = state.requested.clone();
+        let ProcessFaults { load, disk, clock } = state.agents.requested.clone();
         let load = ProcessFaults { load, ..ProcessFaults::default() };
-        if state.resource_agents.load.is_due(&load) {
+        if state.resource_agents.is_due(Access::Cgroups, &load) {
             if load.load.has_limits() && state.resource_agents.original_limits.is_none() {
                 return Err(self.error(NodeError::LimitsNotRecorded));
             }
@@ -170,7 +171,7 @@ impl Member {
             self.inject(context, state, Access::Cgroups, &load, original).await?;
         }
         let mut disk_and_clock = ProcessFaults { disk, clock, ..ProcessFaults::default() };
-        if !state.resource_agents.disk_and_clock.is_due(&disk_and_clock) {
+        if !state.resource_agents.is_due(Access::Memory, &disk_and_clock) {
             return Ok(());
         }
         let agent = self.resource_agent(context, state, Access::Memory).await?;
@@ -197,16 +198,16 @@ impl Member {
     ) -> Result<(), TargetError> {
         let agent = self.resource_agent(context, state, access).await?;
         let faults = &mut state.resource_agents.slot(access).faults;
-        let injected = faults.inject(&agent, requested, original, &mut state.lapses).await;
+        let injected = faults.inject(&agent, requested, original, &mut state.agents.lapses).await;
         injected.map_err(|e| self.error(e))
     }
 
     /// Measures the requested resource faults, and earlier ones that should be gone.
-    pub(super) async fn prove_resource_faults(&self, state: &NodeState) -> Vec<Finding> {
+    pub(super) async fn prove_resource_faults(&self, state: &NodeState) -> Vec<Measurement> {
         if !state.observed.running {
             return vec![];
         }
-        let ResourceAgents { load, disk_and_clock, original_limits: original } =
+        let ResourceAgents { load, disk_and_clock, original_limits: original, .. } =
             &state.resource_agents;
         let original = original.clone().unwrap_or_default();
         let mut found = vec![];

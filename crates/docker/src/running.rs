@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
 use super::bypass::{Bypasses, Exposure};
 use super::host::DESKTOP_NAME;
@@ -24,8 +23,7 @@ use super::member::{Context, Member, NodeState};
 use super::ports::{self, Ports};
 use super::restore::What;
 use crate::error::NodeError;
-use firedrill_agent::control::{CallCollector, NodeAddresses, ProcessFaults, TrafficMeter, Wiring};
-use firedrill_agent::network::probe::Prober;
+use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_core::condition::{Condition, Life, Links, Peer};
 use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
@@ -44,10 +42,7 @@ pub(super) struct RunningTarget {
     pub(super) members: BTreeMap<NodeId, Member>,
     /// The ports of each node, by name.
     pub(super) ports: BTreeMap<NodeId, Ports>,
-    pub(super) addresses: NodeAddresses,
     pub(super) bypasses: Bypasses,
-    pub(super) traffic: TrafficMeter,
-    pub(super) calls: CallCollector,
     pub(super) added: parking_lot::Mutex<crate::added::Added>,
     /// The address book from which clients read the nodes' current addresses.
     pub(super) book: AddressBook,
@@ -55,15 +50,12 @@ pub(super) struct RunningTarget {
     pub(super) agents_started: AtomicBool,
     /// When the drill began, by the engine's clock, in seconds since 1970.
     pub(super) started_at: i32,
-    pub(super) shutdown: CancellationToken,
-    /// Measures the clients' links from this machine, where the clients run.
-    pub(super) prober: Prober,
 }
 
 impl RunningTarget {
     /// Waits until all nodes are ready, and starts a network agent for each.
     pub(super) async fn start_agents(&self) -> Result<(), TargetError> {
-        let nodes = self.addresses.listed();
+        let nodes = self.context.agents.addresses.listed();
         let ready = self.members.values().map(|member| async {
             let mut state = member.state.lock().await;
             if let Err(error) = member.await_ready(&self.context, &mut state, true, true).await {
@@ -109,7 +101,7 @@ impl RunningTarget {
         let Some(client) = self.context.route.client() else { return };
         self.bypasses.add_host(client.hello.addresses.iter().copied());
         let Some(member) = self.members.values().next() else { return };
-        let Some(agent) = member.state.lock().await.node_network.alive().cloned() else { return };
+        let Some(agent) = member.state.lock().await.agents.network.alive().cloned() else { return };
         let lookup =
             timeout(LOOKUP_TIMEOUT, agent.request(Order::Addresses { host: DESKTOP_NAME.into() }));
         if let Ok(Ok(Done::Addresses(addresses))) = lookup.await {
@@ -128,9 +120,9 @@ impl RunningTarget {
 
     /// Adds a lapse for each path on which a node's traffic has bypassed the faults of its links since the last call.
     pub(super) async fn find_bypasses(&self, member: &Member, state: &mut NodeState) {
-        let Some(agent) = state.node_network.alive().cloned() else { return };
+        let Some(agent) = state.agents.network.alive().cloned() else { return };
         let lapses = self.bypasses.check(&member.id, &agent, &mut state.counters).await;
-        state.lapses.extend(lapses);
+        state.agents.lapses.extend(lapses);
     }
 
     /// Starts the agent that measures the clients' links, if this machine cannot.
@@ -138,7 +130,7 @@ impl RunningTarget {
         let mut to = None;
         for member in self.members.values().filter(|_| !self.context.route.is_direct()) {
             let state = member.state.lock().await;
-            let port = state.node_network.alive().map(|agent| agent.hello.connect_port);
+            let port = state.agents.network.alive().map(|agent| agent.hello.connect_port);
             let address = state.observed.addresses.first().filter(|_| state.observed.running);
             to = to.or(address.zip(port).map(|(address, port)| SocketAddr::new(*address, port)));
         }
@@ -190,13 +182,11 @@ impl RunningTarget {
         ports::replace_names(&mut condition.links, id, &self.ports);
         let condition = &condition;
         let mut state = member.state.lock().await;
-        state.node_network.set_requested(condition);
-        state.requested = ProcessFaults::from(condition);
-        if state.node_network.agent_exited() {
+        state.agents.request(condition);
+        if state.agents.network.agent_exited() {
             // The agent may have ended together with the node. A stopped node cannot have an agent.
             member.refresh(&self.context, &mut state).await?;
         }
-        state.has_user_command = !condition.commands.is_empty();
         state.is_stalled = !condition.drive.stall.is_healthy();
         let before = state.life;
         let silenced = match condition.drive.is_off {
@@ -228,7 +218,7 @@ impl RunningTarget {
             let mut state = member.state.lock().await;
             let ready = member.await_ready(&self.context, &mut state, can_start, false).await;
             let is_stopped =
-                before == Life::Running && state.has_user_command && !state.observed.running;
+                before == Life::Running && state.agents.has_command && !state.observed.running;
             if !is_stopped {
                 ready?;
             }
@@ -238,7 +228,7 @@ impl RunningTarget {
 
     /// Cuts all links of a node that loses power, so that no peer learns of its end. The rules end with its container.
     async fn silence(&self, member: &Member, state: &mut NodeState) -> Result<(), TargetError> {
-        let Some(agent) = state.node_network.alive().filter(|_| state.observed.running).cloned()
+        let Some(agent) = state.agents.network.alive().filter(|_| state.observed.running).cloned()
         else {
             return Ok(());
         };
@@ -247,7 +237,7 @@ impl RunningTarget {
             links: Links::cut(others.chain([Peer::Clients])),
             ..self.wiring(member, state)
         };
-        state.node_network.wire(&agent, &wiring).await.map_err(|e| member.error(e))
+        state.agents.network.wire(&agent, &wiring).await.map_err(|e| member.error(e))
     }
 
     /// Returns the limits to restore if the runner dies after it has changed them. Returns `None` if the current
@@ -292,8 +282,13 @@ impl RunningTarget {
         if !addresses.is_empty() && self.book.write(&member.id, member.endpoints(state)) {
             tracing::info!("the address of {} changed", member.id);
         }
-        let has_new_hardware = self.addresses.record_hardware(&member.id, &state.observed.hardware);
-        self.addresses.record(&member.id, addresses).or(has_new_hardware.then(Vec::new))
+        let has_new_hardware =
+            self.context.agents.addresses.record_hardware(&member.id, &state.observed.hardware);
+        self.context
+            .agents
+            .addresses
+            .record(&member.id, addresses)
+            .or(has_new_hardware.then(Vec::new))
     }
 
     /// Sends a node's new addresses to the agents of all other nodes.
@@ -301,7 +296,7 @@ impl RunningTarget {
         let mut result = Ok(());
         for member in self.members.values().filter(|member| member.id != *moved) {
             let mut state = member.state.lock().await;
-            if state.node_network.has_link_faults(&self.wiring(member, &state)) {
+            if state.agents.network.has_link_faults(&self.wiring(member, &state)) {
                 result = result.and(self.apply_network_faults(member, &mut state).await);
             }
         }
@@ -309,17 +304,8 @@ impl RunningTarget {
     }
 
     fn wiring<'a>(&'a self, member: &'a Member, state: &NodeState) -> Wiring<'a> {
-        let (node, collector) = (&member.id, &self.calls);
-        let (links, place) = (state.node_network.links.clone(), state.place());
-        Wiring {
-            node,
-            collector,
-            links,
-            place,
-            addresses: &self.addresses,
-            ports: &PORT_NAMES,
-            cluster: None,
-        }
+        let links = state.agents.network.links.clone();
+        self.context.agents.wiring(&member.id, links, state.place(), &PORT_NAMES)
     }
 
     /// Applies all requested network faults of a node. Starts a network agent if there is none. Does nothing for a
@@ -329,13 +315,13 @@ impl RunningTarget {
         member: &Member,
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
-        state.node_network.forget_outside();
+        state.agents.network.forget_outside();
         self.record_exposure(member, state);
         if !state.observed.running {
             return Ok(());
         }
         let agent = member.agent(&self.context, state).await?;
-        let network_applied = state.node_network.wire(&agent, &self.wiring(member, state)).await;
+        let network_applied = state.agents.network.wire(&agent, &self.wiring(member, state)).await;
         network_applied.map_err(|e| member.error(e))
     }
 }

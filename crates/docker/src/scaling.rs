@@ -178,7 +178,7 @@ impl RunningTarget {
         let Some(port) = like.ready_port(&self.context).filter(|_| !is_known) else { return true };
         let agents = self.members.values().filter(|member| member.service == like.service);
         let agent = agents
-            .filter_map(|member| member.state.try_lock().ok()?.node_network.alive().cloned())
+            .filter_map(|member| member.state.try_lock().ok()?.agents.network.alive().cloned())
             .next();
         let Some(agent) = agent else { return false };
         matches!(accepted(&agent, state, port).await, PortState::Open(_))

@@ -249,7 +249,7 @@ impl RunningTarget {
     async fn search_links_of(&self, member: &Member, marks: &Marks) -> Scan {
         // A node that is being changed is asked next time.
         let agent =
-            member.state.try_lock().ok().and_then(|state| state.node_network.alive().cloned());
+            member.state.try_lock().ok().and_then(|state| state.agents.network.alive().cloned());
         let mut senders = self.book.locations();
         senders.remove(&member.id);
         let peers: BTreeSet<_> =

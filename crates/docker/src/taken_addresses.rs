@@ -14,7 +14,6 @@ use super::member::Member;
 use super::running::RunningTarget;
 use firedrill_core::runtime;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::managed;
 
 /// How long a connection that a client was already opening may still reach the other container.
 const PENDING_CONNECTIONS: Duration = Duration::from_secs(10);
@@ -66,8 +65,11 @@ pub(super) async fn watch(target: &Arc<RunningTarget>, id: &str) {
                     sleep(POLL_INTERVAL).await;
                 }
             };
-            let accepts =
-                target.shutdown.run_until_cancelled(timeout(PENDING_CONNECTIONS, accepts));
+            let accepts = target
+                .context
+                .agents
+                .shutdown
+                .run_until_cancelled(timeout(PENDING_CONNECTIONS, accepts));
             let (Some(Ok(())), Some(member)) = (accepts.await, target.members.get(&node)) else {
                 return;
             };
@@ -80,7 +82,7 @@ pub(super) async fn watch(target: &Arc<RunningTarget>, id: &str) {
                     "container {container}, which is not a node, took its address {address} and \
                      may have answered clients; give the nodes a network of their own"
                 );
-                managed::note(&mut member.state.lock().await.lapses, lapse);
+                member.state.lock().await.agents.note(lapse);
             }
         });
     }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, join_all};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use crate::bypass::Bypasses;
 use crate::discover::DiscoveredNode;
@@ -25,16 +24,17 @@ use crate::{
     Error, Options, Selector, agent_image, discover, engine, events, logs, ports, ready, restore,
     revert,
 };
-use firedrill_agent::control::{Agent, NodeAddresses, ProcessFaults, is_shaped};
-use firedrill_agent::network::probe::Prober;
+use firedrill_agent::control::{Agent, ProcessFaults, is_shaped};
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::wait;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::RunningVersion;
+use firedrill_target::{Containers, Network, Versions};
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 
 /// The Docker target.
@@ -89,16 +89,14 @@ impl Docker {
         }
         let found = discover::find(&api, &options.selector, &options.zones).await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
-        let addresses = NodeAddresses::default();
+        let (agents, losses) = Agents::new().map_err(Error::ProbeSocket)?;
         for found in &found {
-            addresses.record(&found.node, &found.state.addresses);
-            addresses.record_hardware(&found.node, &found.state.hardware);
+            agents.addresses.record(&found.node, &found.state.addresses);
+            agents.addresses.record_hardware(&found.node, &found.state.hardware);
         }
         let host = Host::discover(&api, options.engine.as_deref()).await;
         let bypasses = Bypasses::default();
         bypasses.add_host(host.map_err(Error::from)?.addresses);
-        let prober = Prober::bind().map_err(Error::ProbeSocket)?;
-        let (agents, new_agents) = mpsc::unbounded_channel();
         let ports = ports::resolve(&options.ports, &found);
         let member = |found: DiscoveredNode| {
             let node_ports = ports.get(&found.node).cloned().unwrap_or_default();
@@ -116,23 +114,18 @@ impl Docker {
             },
             members: found.into_iter().map(member).collect(),
             ports,
-            addresses,
             bypasses,
-            traffic: Default::default(),
-            calls: Default::default(),
             added: Default::default(),
             book: self.handle.book(),
             agents_started: AtomicBool::new(false),
             started_at,
-            prober,
-            shutdown: CancellationToken::new(),
         });
         self.handle.begin(target.clone());
         let started = target.start_agents().await;
         match started {
             Ok(()) => {
                 target.agents_started.store(true, Ordering::Release);
-                events::watch(target.clone(), new_agents);
+                events::watch(target.clone(), losses);
                 ready::find_fallback_port(&target);
                 Ok(target.inventory().await)
             }
@@ -146,8 +139,7 @@ impl Docker {
 
     async fn tear_down(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return self.compose_down().await };
-        target.shutdown.cancel();
-        target.calls.clear();
+        target.context.agents.close();
         let keeps_containers = match &self.options.compose {
             Some((_, keep)) => *keep,
             None => true,
@@ -155,8 +147,8 @@ impl Docker {
         let mut remaining = vec![];
         for member in target.members.values() {
             let mut state = member.state.lock().await;
-            state.node_network.remove_agent();
-            state.requested = ProcessFaults::default();
+            state.agents.network.remove_agent();
+            state.agents.requested = ProcessFaults::default();
             if keeps_containers
                 && let Err(error) = member.apply_resource_faults(&target.context, &mut state).await
             {
@@ -247,7 +239,7 @@ impl Docker {
         let netem = |agent: &Arc<Agent>| agent.hello.shaping == Shaping::Netem;
         // Assume netem for an agent that has not started yet.
         let may_remain =
-            is_shaped(condition) && state.node_network.agent.as_ref().is_none_or(netem);
+            is_shaped(condition) && state.agents.network.agent.as_ref().is_none_or(netem);
         may_remain.then(|| What::Devices {
             container: state.observed.container.clone(),
             name: state.observed.name.clone(),
@@ -280,44 +272,6 @@ async fn blocking<T: Send + 'static>(
 impl Target for Docker {
     fn inventory(&self) -> Inventory {
         managed::inventory(&self.options.nodes)
-    }
-
-    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
-        async {
-            let target = self.handle.up().ok()?;
-            let reading = target.traffic.read(&*target).await;
-            for (route, _) in reading.flows.iter().filter(|(_, volume)| volume.received > 0) {
-                let server = route.server.node().and_then(|node| target.members.get(node));
-                server.into_iter().for_each(|node| _ = node.served_ports.lock().insert(route.port));
-            }
-            Some(reading)
-        }
-        .boxed()
-    }
-
-    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
-        Box::pin(async move {
-            let Ok(target) = self.handle.up() else { return vec![] };
-            target.calls.take(&*target, is_last).await
-        })
-    }
-
-    fn owner_of_port(&self, port: u16) -> BoxFuture<'_, Option<String>> {
-        async move {
-            let all = crate::engine::containers(&self.handle.up().ok()?.context.api, None).await;
-            let mut owner = all.ok()?.into_iter().filter(|container| {
-                container.ports.iter().flatten().any(|bound| bound.public_port == Some(port))
-            });
-            Some(format!("container {}", owner.next()?.names?.first()?.trim_start_matches('/')))
-        }
-        .boxed()
-    }
-
-    fn group_sizes<'a>(
-        &'a self,
-        groups: &'a [String],
-    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
-        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
     }
 
     fn restores_start(&self) -> Vec<Restore> {
@@ -358,36 +312,10 @@ impl Target for Docker {
         .boxed()
     }
 
-    fn execute<'a>(
-        &'a self,
-        node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
-        let execution = async move {
-            let target = self.handle.up()?;
-            let member = target.member(node)?;
-            let (api, container) = (&target.context.api, member.container());
-            let options =
-                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
-            crate::execute::execute(api, &container, options, limit)
-                .await
-                .map_err(|e| member.error(e))
-        };
-        Some(execution.boxed())
-    }
-
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         Box::pin(async {
             let target = self.handle.up().ok()?;
             target.failure(target.member(node).ok()?).await
-        })
-    }
-
-    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
-        Box::pin(async {
-            let target = self.handle.up().ok()?;
-            target.version(target.member(node).ok()?).await
         })
     }
 
@@ -454,5 +382,87 @@ impl Target for Docker {
 
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
         self.tear_down().boxed()
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+}
+
+impl Network for Docker {
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let target = self.handle.up().ok()?;
+            let reading = target.context.agents.traffic(&*target).await;
+            for (route, _) in reading.flows.iter().filter(|(_, volume)| volume.received > 0) {
+                let server = route.server.node().and_then(|node| target.members.get(node));
+                server.into_iter().for_each(|node| _ = node.served_ports.lock().insert(route.port));
+            }
+            Some(reading)
+        }
+        .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            target.context.agents.calls(&*target, is_last).await
+        })
+    }
+
+    fn owner_of_port(&self, port: u16) -> BoxFuture<'_, Option<String>> {
+        async move {
+            let all = crate::engine::containers(&self.handle.up().ok()?.context.api, None).await;
+            let mut owner = all.ok()?.into_iter().filter(|container| {
+                container.ports.iter().flatten().any(|bound| bound.public_port == Some(port))
+            });
+            Some(format!("container {}", owner.next()?.names?.first()?.trim_start_matches('/')))
+        }
+        .boxed()
+    }
+}
+
+impl Versions for Docker {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.version(target.member(node).ok()?).await
+        })
+    }
+}
+
+impl Containers for Docker {
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
+    }
+
+    fn execute<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        let execution = async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let (api, container) = (&target.context.api, member.container());
+            let options =
+                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
+            crate::execute::execute(api, &container, options, limit)
+                .await
+                .map_err(|e| member.error(e))
+        };
+        execution.boxed()
     }
 }

@@ -23,7 +23,7 @@ use crate::replacement::Replacement;
 use crate::running::RunningTarget;
 use crate::{discover, engine, events, logs, network_agent};
 use firedrill_agent::control::Agent;
-use firedrill_core::condition::finding::{Finding, confirmed, refuted};
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Life, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
@@ -233,7 +233,7 @@ impl RunningTarget {
     }
 
     /// Compares the image of a replaced node with the requested one, and its addresses with those before a `restart`.
-    pub(super) async fn prove_version(&self, state: &NodeState) -> Vec<Finding> {
+    pub(super) async fn prove_version(&self, state: &NodeState) -> Vec<Measurement> {
         let NodeState { replacement, observed, .. } = state;
         let Some(original) = replacement
             .original

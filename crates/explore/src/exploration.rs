@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::error::MergeError;
 use crate::schedule::Matrix;
-use crate::{Doubt, Finding, Outcome, Shard, Space, Stage, Trial, checks};
+use crate::{Doubt, Outcome, Shard, Space, Stage, Trial, Weakness, checks};
 use firedrill_record::quantity::Span;
 use firedrill_report::Status;
 use firedrill_scenario::Scenario;
@@ -40,7 +40,7 @@ pub struct Exploration {
     /// The trials, in the order of their ends.
     pub trials: Vec<Trial>,
     /// The findings.
-    pub findings: Vec<Finding>,
+    pub findings: Vec<Weakness>,
     /// How long it has searched.
     pub seconds: f64,
     /// Why it ended before its budget did. `None`: it is complete.
@@ -131,7 +131,7 @@ impl Exploration {
             return Err(MergeError::Duplicate(shard.index));
         }
         self.findings =
-            Finding::distinct([std::mem::take(&mut self.findings), other.findings].concat());
+            Weakness::distinct([std::mem::take(&mut self.findings), other.findings].concat());
         self.shards.extend(other.shards);
         self.trials.extend(other.trials);
         self.left_behind.extend(other.left_behind);

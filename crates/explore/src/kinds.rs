@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::error::SettingError;
 use crate::topology::{Role, Subject};
 use firedrill_scenario::fault::{self, At, Spec};
-use firedrill_scenario::{Diagnostic, Scenario, TargetKind, flow_yaml, name_hint};
+use firedrill_scenario::{Diagnostic, Scenario, flow_yaml, name_hint};
 
 /// Faults that destroy data, take several steps, or have no selection of nodes.
 const NOT_EXPLORABLE: [&str; 7] =
@@ -119,7 +119,7 @@ fn defaults() -> Vec<Kind> {
 pub(crate) fn of(scenario: &Scenario) -> Result<Vec<Kind>, Box<Diagnostic>> {
     let Some(listed) = &scenario.explore.faults else {
         // Nothing restarts a local process, so `crash` is the same as `kill`.
-        let is_local = scenario.target.kind() == TargetKind::Local;
+        let is_local = !scenario.target.abilities().may_restart_crashes();
         return Ok(defaults()
             .into_iter()
             .filter(|kind| !(is_local && kind.name == "crash"))

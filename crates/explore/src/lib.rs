@@ -10,6 +10,10 @@
 //! | `trial` | the outcome of a trial, from its report |
 //! | `order`, `shrink`, `search` | the order of the search, the shrinking of one failure, and the next trial |
 //! | `exploration`, [`report`] | the saved state with its verdict, and its page, text and test cases |
+//!
+//! The seed fixes the positions of trials, and the traffic of earlier ones their priority. A trial is the scenario with
+//! `--set faults=...`, in a child process that stops when its input ends. This crate words its own results, and
+//! `report` renders them.
 
 mod checks;
 mod error;
@@ -32,7 +36,7 @@ pub use exploration::Exploration;
 pub use order::Shard;
 pub use overrides::without_faults;
 pub use schedule::Schedule;
-pub use search::{Finding, Search};
+pub use search::{Search, Weakness};
 pub use space::{Space, Support};
 pub use topology::Topology;
 pub use trial::{Doubt, Outcome, Proposal, Stage, Trial};

@@ -16,7 +16,7 @@ const ATTEMPTS: usize = 2;
 
 /// A kind of failure, with the smallest faults that are known to cause it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Finding {
+pub struct Weakness {
     /// The checks that fail. The numbers of runs refer to the first one.
     pub failures: Vec<Failure>,
     /// The faults.
@@ -37,18 +37,18 @@ pub struct Finding {
     pub drill: String,
 }
 
-impl Finding {
+impl Weakness {
     /// Whether it accounts for a failure after faults in these groups.
     pub(crate) fn explains(&self, failure: &Failure, groups: &BTreeSet<String>) -> bool {
         self.groups.is_subset(groups) && self.failures.iter().any(|own| own.is_like(failure))
     }
 
     /// Joins the findings that have the same faults, and drops those that a smaller one explains.
-    pub(crate) fn distinct(mut all: Vec<Finding>) -> Vec<Finding> {
+    pub(crate) fn distinct(mut all: Vec<Weakness>) -> Vec<Weakness> {
         all.sort_by_key(|f| {
             (f.reproduced < 2, f.schedule.steps.len(), f.groups.len(), !f.is_minimal)
         });
-        let mut distinct: Vec<Finding> = vec![];
+        let mut distinct: Vec<Weakness> = vec![];
         for mut new in all {
             new.failures
                 .retain(|failure| !distinct.iter().any(|old| old.explains(failure, &new.groups)));
@@ -78,8 +78,10 @@ impl<'a> Search<'a> {
     }
 
     /// The distinct findings, in the order of their discovery.
-    pub fn findings(&self, trials: &[Trial]) -> Vec<Finding> {
-        Finding::distinct(self.shrink_all(trials).into_iter().map(|(finding, _)| finding).collect())
+    pub fn findings(&self, trials: &[Trial]) -> Vec<Weakness> {
+        Weakness::distinct(
+            self.shrink_all(trials).into_iter().map(|(finding, _)| finding).collect(),
+        )
     }
 
     /// The trial to start next to the running ones. `None`: there is none, unless one of these changes that.
@@ -138,14 +140,14 @@ impl<'a> Search<'a> {
     }
 
     /// Shrinks each failure that no earlier one explains. A failure that did not recur explains only its own faults.
-    fn shrink_all(&self, trials: &[Trial]) -> Vec<(Finding, Progress)> {
-        let mut all: Vec<(Finding, Progress)> = vec![];
+    fn shrink_all(&self, trials: &[Trial]) -> Vec<(Weakness, Progress)> {
+        let mut all: Vec<(Weakness, Progress)> = vec![];
         for (first, failure) in trials
             .iter()
             .flat_map(|trial| trial.failures().iter().map(move |failure| (trial, failure)))
         {
             let Proposal { schedule, position, .. } = &first.proposal;
-            let is_known = |(known, progress): &(Finding, Progress)| match position {
+            let is_known = |(known, progress): &(Weakness, Progress)| match position {
                 None => known.failures[0].is_like(failure),
                 Some(_) => {
                     known.explains(failure, &first.groups)
@@ -160,7 +162,7 @@ impl<'a> Search<'a> {
             let failed =
                 runs.clone().filter_map(|trial| Some((trial, trial.failure_like(failure)?)));
             let (example, failure) = failed.clone().next().unwrap_or((first, failure));
-            let finding = Finding {
+            let finding = Weakness {
                 failures: vec![failure.clone()],
                 schedule: progress.schedule.clone(),
                 groups: example.groups.clone(),

@@ -1,5 +1,7 @@
 //! The figures by which runs are compared: recovery time, loss, availability and latency. A run has them whether or
 //! not its scenario sets a limit for them, except for the loss, which only a check can count.
+//!
+//! The history, comparisons and baselines use only these figures of each result.
 
 use super::availability::Availability;
 use super::delivery::MessageCheck;

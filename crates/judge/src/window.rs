@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::heals::Heals;
 use super::load::Load;
+use firedrill_record::abilities::Abilities;
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
 
 /// The faults that restore a backup.
@@ -15,7 +16,7 @@ pub fn ends_by_itself(fault: &str, target: &str) -> bool {
     match fault {
         "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" => true,
         // The cluster replaces a pod at once, and the heal only waits for that.
-        "kill" | "stop" | "crash" => target == "kubernetes",
+        "kill" | "stop" | "crash" => Abilities::of(target).has_orchestrator,
         _ => RESTORES.contains(&fault),
     }
 }

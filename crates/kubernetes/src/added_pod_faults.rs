@@ -6,29 +6,31 @@
 
 use std::sync::Arc;
 
+use super::context::Context;
 use super::member::Member;
+use super::network::PodNetwork;
 use super::objects::Pod;
 use super::pod::{PodState, has_ended};
-use super::pod_watch::Retries;
-use super::running_target::RunningTarget;
-use firedrill_agent::control::judge::Finding;
-use firedrill_core::condition::{Condition, Links, Peer};
+use super::retries::Retries;
+use firedrill_agent::control::judge::Measurement;
+use firedrill_core::condition::{Condition, Links};
 use firedrill_core::runtime;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{TargetError, managed};
+use firedrill_target::TargetError;
 
-impl RunningTarget {
-    /// The nodes of a zone.
-    fn zone_members(&self, zone: &str) -> impl Iterator<Item = &Member> {
-        self.members.values().filter(move |member| member.zone() == zone)
-    }
+#[derive(Debug, Clone)]
+pub(super) struct AddedPodFaults {
+    pub context: Arc<Context>,
+    pub network: Arc<PodNetwork>,
+}
 
+impl AddedPodFaults {
     /// Records the current state of a pod that is not a node's.
-    pub(super) fn record_added_pod(self: &Arc<RunningTarget>, pod: &Pod, current: PodState) {
+    pub fn record_added_pod(&self, pod: &Pod, current: PodState) {
         if has_ended(pod) {
             return self.remove_added_pod(&current.uid); // no agent could start in it
         }
-        if !self.needs_network_agents()
+        if !self.network.needs_network_agents()
             || current.machine.is_empty()
             || current.addresses.is_empty()
         {
@@ -42,8 +44,9 @@ impl RunningTarget {
         }
         let is_on_same_machine =
             |member: &&Member| member.current.borrow().machine == current.machine;
-        let neighbour_zone = || self.members.values().find(is_on_same_machine).map(Member::zone);
-        let Some(zone) = self.zone_of(pod, &current.machine).or_else(neighbour_zone) else {
+        let neighbour_zone =
+            || self.context.members.values().find(is_on_same_machine).map(Member::zone);
+        let Some(zone) = self.context.zone_of(pod, &current.machine).or_else(neighbour_zone) else {
             let label = &self.context.options.pods.zone_label;
             tracing::warn!(
                 "pod {} appears, and its zone is unknown: faults of a zone do not affect it \
@@ -62,14 +65,14 @@ impl RunningTarget {
         self.spawn_zone_faults(added_pod);
     }
 
-    pub(super) fn spawn_zone_faults(self: &Arc<RunningTarget>, added_pod: Arc<Member>) {
+    pub fn spawn_zone_faults(&self, added_pod: Arc<Member>) {
         let target = self.clone();
         runtime::spawn(async move {
             let mut retries = Retries::default();
             while let Err(e) = target.apply_zone_faults(&added_pod).await {
                 tracing::warn!("{e}");
-                managed::note(&mut added_pod.state.lock().await.lapses, e.to_string());
-                if !retries.wait_for_next(&target).await {
+                added_pod.state.lock().await.agents.note(e.to_string());
+                if !retries.wait_for_next(&target.context).await {
                     return;
                 }
             }
@@ -77,49 +80,49 @@ impl RunningTarget {
     }
 
     /// Removes a pod that is gone.
-    pub(super) fn remove_added_pod(self: &Arc<RunningTarget>, uid: &str) {
+    pub fn remove_added_pod(&self, uid: &str) {
         let Some(added_pod) = self.context.added_pods.remove(uid) else { return };
         added_pod.current.send_replace(PodState::default());
         let target = self.clone();
         runtime::spawn(async move {
-            added_pod.state.lock().await.node_network.remove_agent();
-            target.addresses.remove(&added_pod.id);
+            added_pod.state.lock().await.agents.network.remove_agent();
+            target.context.agents.addresses.remove(&added_pod.id);
             // Another pod may get its address.
-            if let Err(e) = target.update_peers(&added_pod.id).await {
+            if let Err(e) = target.network.update_peers(&added_pod.id).await {
                 tracing::warn!("{e}");
             }
         });
     }
 
     /// Applies the zone's link faults to an added pod, and updates the links of its peers.
-    pub(super) async fn apply_zone_faults(&self, added_pod: &Member) -> Result<(), TargetError> {
+    pub async fn apply_zone_faults(&self, added_pod: &Member) -> Result<(), TargetError> {
         let all: Vec<Links> =
-            self.zone_members(&added_pod.zone()).map(Member::requested_links).collect();
+            self.context.zone_members(&added_pod.zone()).map(Member::requested_links).collect();
         let condition = Condition { links: Links::in_common(&all), ..Condition::default() };
         let applied = {
             let mut state = added_pod.state.lock().await;
-            if self.shutdown.is_cancelled() {
+            if self.context.agents.shutdown.is_cancelled() {
                 return Ok(()); // the drill ends, which stopped the agent
             }
             added_pod.refresh(&mut state);
             if state.current.uid.is_empty() {
                 return Ok(()); // it was deleted in the meantime, or has become a node
             }
-            if state.node_network.agent_exited() {
-                state.node_network.remove_agent();
+            if state.agents.network.agent_exited() {
+                state.agents.network.remove_agent();
             }
-            if state.current.terminating && state.node_network.alive().is_none() {
+            if state.current.terminating && state.agents.network.alive().is_none() {
                 return Ok(()); // it has ended, and so has its agent
             }
-            state.node_network.set_requested(&condition);
-            self.addresses.record(&added_pod.id, &state.current.addresses);
+            state.agents.network.set_requested(&condition);
+            self.context.agents.addresses.record(&added_pod.id, &state.current.addresses);
             // Start the agent now, because it takes a second and the zone may be partitioned later.
             match added_pod.network_agent(&self.context, &mut state).await {
-                Ok(_) => self.apply_network_faults(added_pod, &mut state).await,
+                Ok(_) => self.network.apply_network_faults(added_pod, &mut state).await,
                 Err(e) => Err(e),
             }
         };
-        let peers_updated = self.update_peers(&added_pod.id).await;
+        let peers_updated = self.network.update_peers(&added_pod.id).await;
         match added_pod.current.borrow().uid.is_empty() {
             true => peers_updated, // it was deleted in the meantime
             false => applied.and(peers_updated),
@@ -127,7 +130,7 @@ impl RunningTarget {
     }
 
     /// Updates all added pods of a zone after a change of a node there.
-    pub(super) async fn update_added_pods(&self, zone: &str) -> Result<(), TargetError> {
+    pub async fn update_added_pods(&self, zone: &str) -> Result<(), TargetError> {
         let mut result = Ok(());
         for added_pod in self.context.added_pods.in_zone(zone) {
             result = result.and(self.apply_zone_faults(&added_pod).await);
@@ -135,32 +138,21 @@ impl RunningTarget {
         result
     }
 
-    /// The links to added pods that match the links to their zones' nodes.
-    pub(super) fn links_to_added_pods(&self, links: &Links) -> Links {
-        let added_pods = self.context.added_pods.all().into_iter().map(|added_pod| {
-            let zone_nodes: Vec<&NodeId> =
-                self.zone_members(&added_pod.zone()).map(|member| &member.id).collect();
-            links.common_toward(&zone_nodes, &Peer::Node(added_pod.id.clone()))
-        });
-        added_pods.fold(Links::default(), Links::join)
-    }
-
     /// Measures the added pods of a node's zone, and returns their lapses. Only the zone's first node reports them.
-    pub(super) async fn prove_added_pods(&self, member: &Member) -> (Vec<Finding>, Vec<String>) {
+    pub async fn prove_added_pods(&self, member: &Member) -> (Vec<Measurement>, Vec<String>) {
         let (mut findings, mut lapses) = (vec![], vec![]);
-        if self.zone_members(&member.zone()).next().map(|first| &first.id) != Some(&member.id) {
+        if self.context.zone_members(&member.zone()).next().map(|first| &first.id)
+            != Some(&member.id)
+        {
             return (findings, lapses);
         }
         for added_pod in self.context.added_pods.in_zone(&member.zone()) {
             let state = added_pod.state.lock().await.clone();
             let (network, proven) =
-                state.node_network.prove(self, &added_pod.id, &state.location()).await;
-            let mut latest = added_pod.state.lock().await;
-            if network.iter().all(|finding| finding.is_confirmed) {
-                latest.node_network.settle(proven);
-            }
+                state.agents.network.prove(&*self.context, &added_pod.id, &state.location()).await;
+            let proof = added_pod.state.lock().await.agents.conclude(network.clone(), proven);
             findings.extend(network);
-            lapses.append(&mut latest.lapses);
+            lapses.extend(proof.lapses);
         }
         (findings, lapses)
     }

@@ -41,7 +41,7 @@ impl AddedPods {
         let mut state = added_pod.state.lock().await;
         self.lock().remove(uid)?;
         added_pod.current.send_replace(PodState::default());
-        Some(std::mem::take(&mut state.node_network))
+        Some(std::mem::take(&mut state.agents.network))
     }
 
     /// Updates an added pod's pod. Returns false if the pod is not an added pod. A pod that has replaced a node counts

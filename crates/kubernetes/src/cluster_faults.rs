@@ -12,18 +12,20 @@ use std::sync::Arc;
 use futures::future::join_all;
 use tokio::time::{Duration, Instant, sleep};
 
+use super::cluster::{self, Which};
+use super::context::Context;
 use super::controller;
 use super::error::{ChangeError, NodeError, describe_error};
+use super::machines::MachineFaults;
 use super::machines::MachineRequest;
-use super::member::{Member, NodeState, SETTLE_TIMEOUT};
+use super::member::{Member, NodeState};
 use super::ownership;
-use super::pod::DEFAULT_GRACE_PERIOD;
 use super::restore::{Restore, What};
-use super::running_target::RunningTarget;
+use super::runner_pod::RunnerPod;
 use super::shared_change::Turn;
-use firedrill_agent::control::judge::{Finding, confirmed, refuted};
+use super::versions::{Controllers, Rollouts};
+use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
-use firedrill_record::inventory::NodeId;
 use firedrill_target::{self as target, TargetError};
 
 /// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.
@@ -33,13 +35,38 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between checks whether the Kubernetes nodes and the controller still have their faults.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
 
-impl RunningTarget {
+/// The requested changes of Kubernetes nodes and of controllers.
+#[derive(Debug)]
+pub(super) struct ClusterFaults {
+    context: Arc<Context>,
+    /// The settings with which another process finds the same cluster.
+    pinned: Which,
+    /// The pod that firedrill runs in.
+    runner: RunnerPod,
+    machine_faults: MachineFaults,
+    controller_changes: Controllers,
+}
+
+impl ClusterFaults {
+    pub fn new(context: Arc<Context>, runner: RunnerPod) -> ClusterFaults {
+        let (options, members) = (&context.options, context.members.values());
+        let controllers = members.filter_map(|member| member.origin.controller.clone());
+        ClusterFaults {
+            pinned: cluster::pinned(&options.cluster),
+            runner,
+            machine_faults: MachineFaults::new(options.guard.clone(), options.ready_timeout),
+            controller_changes: controllers.map(|key| (key, Default::default())).collect(),
+            context,
+        }
+    }
+
+    pub fn rollouts(&self) -> Rollouts<'_> {
+        let (context, lapses) = (&*self.context, &self.machine_faults.lapses);
+        Rollouts { context, controller_changes: &self.controller_changes, lapses }
+    }
+
     /// The changes of Kubernetes nodes and controllers that a crashed runner would leave, for the journal.
-    pub(super) async fn restores(
-        &self,
-        member: &Member,
-        requested: &Condition,
-    ) -> Vec<target::Restore> {
+    pub async fn restores(&self, member: &Member, requested: &Condition) -> Vec<target::Restore> {
         let restore = |what| {
             let (cluster, run) = (self.pinned.clone(), self.context.options.run.clone());
             let runner = std::process::id();
@@ -54,23 +81,12 @@ impl RunningTarget {
             all.push(restore(What::Machine(machine)));
         }
         if let (Some(_), Some((kind, name))) =
-            (requested.controller.replicas, self.controller_of(&member.id).cloned())
+            (requested.controller.replicas, member.origin.controller.as_ref().cloned())
         {
             all.push(restore(What::Replicas { kind, name }));
         }
-        all.extend(self.version_change(member, &requested.version).await.map(restore));
+        all.extend(self.rollouts().version_change(member, &requested.version).await.map(restore));
         all
-    }
-
-    /// The controller by which the scenario selects a node.
-    pub(super) fn controller_of(&self, node: &NodeId) -> Option<&(controller::Kind, String)> {
-        self.origins.get(node)?.controller.as_ref()
-    }
-
-    /// The nodes that have the same controller as this one.
-    pub(super) fn siblings(&self, member: &Member) -> impl Iterator<Item = &Member> {
-        let controller = self.controller_of(&member.id);
-        self.members.values().filter(move |other| self.controller_of(&other.id) == controller)
     }
 
     /// The requests of a node, by Kubernetes node.
@@ -94,7 +110,8 @@ impl RunningTarget {
         {
             return Err(member.failed(error));
         }
-        let zone_machines = self.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
+        let zone_machines =
+            self.context.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
         let others = zone_machines
             .map(|(machine, _)| machine.clone())
             .filter(|name| *name != faulted_machine);
@@ -110,7 +127,7 @@ impl RunningTarget {
 
     /// Applies the combined requests of all nodes to the Kubernetes nodes and the controller. The next change retries a
     /// failed step.
-    pub(super) async fn apply_cluster_faults(
+    pub async fn apply_cluster_faults(
         &self,
         member: &Member,
         requested: &Condition,
@@ -118,7 +135,7 @@ impl RunningTarget {
         let requests = self.machine_requests(member, &requested.machine).await?;
         let before = self.machine_faults.requests_of(&member.id).into_iter().map(|(name, _)| name);
         let released: Vec<String> = before.filter(|name| !requests.contains_key(name)).collect();
-        let (api, run) = (self.cluster.machines(), &self.context.options.run);
+        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
         let machines_changed = self.machine_faults.request(&api, run, &member.id, requests).await;
         let previous = {
             let mut state = member.state.lock().await;
@@ -132,10 +149,10 @@ impl RunningTarget {
             }
             std::mem::replace(&mut state.controller, requested.controller.clone())
         };
-        let version_changed = self.request_version(member, &requested.version).await;
+        let version_changed = self.rollouts().request_version(member, &requested.version).await;
         let controller_changed =
             self.change_controller(member, &previous, &requested.controller).await;
-        member.state.lock().await.lapses.extend(self.machine_faults.lapses.take());
+        member.state.lock().await.agents.lapses.extend(self.machine_faults.lapses.take());
         member.join_errors(
             [machines_changed, version_changed, controller_changed]
                 .map(|result| result.map_err(|error| member.failed(error))),
@@ -143,16 +160,18 @@ impl RunningTarget {
     }
 
     /// Looks for faults of Kubernetes nodes and of the controller that end early. Never returns.
-    pub(super) async fn check_settings(self: Arc<Self>) {
+    pub async fn check_settings(self: Arc<Self>) {
         loop {
             sleep(CHECK_PERIOD).await;
-            self.machine_faults.check(&self.cluster.machines()).await;
+            self.machine_faults.check(&self.context.cluster.machines()).await;
             for ((kind, name), shared) in &self.controller_changes {
                 if !shared.changes().await.is_scaled() {
                     continue;
                 }
                 let read_at = Instant::now();
-                if let Ok(current) = controller::read_status(&self.cluster, *kind, name).await {
+                if let Ok(current) =
+                    controller::read_status(&self.context.cluster, *kind, name).await
+                {
                     shared.changes().await.observe(read_at, name, &current);
                 }
             }
@@ -166,7 +185,7 @@ impl RunningTarget {
         previous: &Controller,
         requested: &Controller,
     ) -> Result<(), ChangeError> {
-        let found = self.controller_of(&member.id);
+        let found = member.origin.controller.as_ref();
         let found = found.and_then(|key| self.controller_changes.get_key_value(key));
         let Some((&(kind, ref name), shared)) = found else { return Ok(()) };
         if requested.is_healthy() && shared.request_of(&member.id).is_none() {
@@ -177,7 +196,7 @@ impl RunningTarget {
             Turn::Acquired(mut guard) => {
                 let (requests, changes) = guard.requests();
                 let all = requests.into_iter().fold(Controller::default(), Controller::join);
-                let (cluster, run) = (&self.cluster, &self.context.options.run);
+                let (cluster, run) = (&self.context.cluster, &self.context.options.run);
                 let outcome = changes
                     .apply(cluster, kind, name, run, &all, &self.machine_faults.lapses)
                     .await;
@@ -188,18 +207,13 @@ impl RunningTarget {
             self.wait_for_scale_down(member, name, to).await?;
         }
         if previous.rollout && !requested.rollout {
-            let nodes = u32::try_from(self.siblings(member).count()).unwrap_or(u32::MAX);
-            let time_limit = (self.context.options.ready_timeout + self.pod_termination_timeout())
-                .saturating_mul(nodes);
-            controller::wait_for_rollout(&self.cluster, kind, name, time_limit).await?;
+            let nodes = u32::try_from(self.context.siblings(member).count()).unwrap_or(u32::MAX);
+            let time_limit = (self.context.options.ready_timeout
+                + self.context.pod_termination_timeout())
+            .saturating_mul(nodes);
+            controller::wait_for_rollout(&self.context.cluster, kind, name, time_limit).await?;
         }
         Ok(())
-    }
-
-    /// How long a controller may take to end one pod: the longest grace period, and a margin.
-    pub(super) fn pod_termination_timeout(&self) -> Duration {
-        let graces = self.members.values().map(|member| member.current.borrow().grace);
-        graces.fold(DEFAULT_GRACE_PERIOD, Duration::max) + SETTLE_TIMEOUT
     }
 
     /// Waits until at most `replicas` nodes of this member's controller have a pod.
@@ -210,10 +224,11 @@ impl RunningTarget {
         replicas: u32,
     ) -> Result<(), ChangeError> {
         let pod_count =
-            || self.siblings(member).filter(|m| !m.current.borrow().uid.is_empty()).count();
+            || self.context.siblings(member).filter(|m| !m.current.borrow().uid.is_empty()).count();
         let replicas = usize::try_from(replicas).unwrap_or(usize::MAX);
         let excess = u32::try_from(pod_count().saturating_sub(replicas)).unwrap_or(u32::MAX);
-        let deadline = Instant::now() + self.pod_termination_timeout().saturating_mul(excess);
+        let deadline =
+            Instant::now() + self.context.pod_termination_timeout().saturating_mul(excess);
         while pod_count() > replicas {
             if Instant::now() >= deadline {
                 return Err(ChangeError::ScaleDownTimeout {
@@ -229,10 +244,10 @@ impl RunningTarget {
 
     /// Reverts all changes of Kubernetes nodes and the controller. Returns only messages about Kubernetes nodes that
     /// are not ready. For other failures there are journal entries, which are retried and reported later.
-    pub(super) async fn revert_cluster_faults(&self) -> Vec<String> {
+    pub async fn revert_cluster_faults(&self) -> Vec<String> {
         let healthy = Condition::default();
         let reverts =
-            self.members.values().map(|member| self.apply_cluster_faults(member, &healthy));
+            self.context.members.values().map(|member| self.apply_cluster_faults(member, &healthy));
         for e in join_all(reverts).await.into_iter().filter_map(Result::err) {
             tracing::warn!("{e}");
         }
@@ -240,14 +255,14 @@ impl RunningTarget {
     }
 
     /// Measures the requested changes of a node's Kubernetes nodes and controller.
-    pub(super) async fn prove_cluster_faults(
+    pub async fn prove_cluster_faults(
         &self,
         member: &Member,
         state: &NodeState,
-    ) -> Vec<Finding> {
+    ) -> Vec<Measurement> {
         let mut requests = self.machine_faults.requests_of(&member.id);
         requests.retain(|(_, request)| *request != MachineRequest::default()); // not reverted yet
-        let (api, run) = (self.cluster.machines(), &self.context.options.run);
+        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
         let faulted_machines: Vec<String> = requests.iter().map(|(name, _)| name.clone()).collect();
         let mut findings = vec![];
         for (name, request) in requests {
@@ -299,7 +314,7 @@ impl RunningTarget {
         if state.machine.closed != Closed::Open && state.life >= Life::Evicted && is_replaced {
             let (pod, machine) = (&state.current.pod, &state.current.machine);
             let is_any_zone_allowed = state.machine.closed == Closed::Machine;
-            findings.push(match self.machine_zones.get(machine) {
+            findings.push(match self.context.machine_zones.get(machine) {
                 _ if faulted_machines.contains(machine) => {
                     refuted(format!("pod {pod} runs on {machine} all the same"))
                 }
@@ -315,18 +330,22 @@ impl RunningTarget {
         if state.machine.evicts() {
             findings.push(prove_taint_eviction(member, state).await);
         }
-        findings.extend(self.prove_version(member).await);
+        findings.extend(self.rollouts().prove_version(member).await);
         // Report the controller only once, for its first node.
-        if self.siblings(member).next().is_some_and(|first| first.id == member.id) {
+        if self.context.siblings(member).next().is_some_and(|first| first.id == member.id) {
             findings.extend(self.prove_controller(member, &state.controller).await);
         }
         findings
     }
 
-    async fn prove_controller(&self, member: &Member, requested: &Controller) -> Option<Finding> {
+    async fn prove_controller(
+        &self,
+        member: &Member,
+        requested: &Controller,
+    ) -> Option<Measurement> {
         let (kind, name) =
-            self.controller_of(&member.id).filter(|_| !requested.is_healthy())?.clone();
-        let current = match controller::read_status(&self.cluster, kind, &name).await {
+            member.origin.controller.as_ref().filter(|_| !requested.is_healthy())?.clone();
+        let current = match controller::read_status(&self.context.cluster, kind, &name).await {
             Ok(current) => current,
             Err(e) => return Some(refuted(format!("{name}: {}", describe_error(&e)))),
         };
@@ -348,7 +367,7 @@ impl RunningTarget {
 }
 
 /// Checks whether the node's pod was evicted by a taint.
-async fn prove_taint_eviction(member: &Member, state: &NodeState) -> Finding {
+async fn prove_taint_eviction(member: &Member, state: &NodeState) -> Measurement {
     let (pod, uid) = (&state.current.pod, &state.current.uid);
     let mut current = member.current.subscribe();
     let evicted = current.wait_for(|current| current.uid != *uid || current.terminating);

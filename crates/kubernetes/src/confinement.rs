@@ -12,7 +12,7 @@ use firedrill_core::condition::{Link, Links, Peer};
 
 /// The addresses from which a pod's kubelet may connect. Which one it uses depends on the network plugin.
 pub(super) fn machine_addresses(state: &NodeState) -> BTreeSet<IpAddr> {
-    let gateways = state.node_network.alive().and_then(|agent| agent.hello.gateways.as_ref());
+    let gateways = state.agents.network.alive().and_then(|agent| agent.hello.gateways.as_ref());
     state.current.machine_addresses.iter().chain(gateways.into_iter().flatten()).copied().collect()
 }
 
@@ -38,7 +38,7 @@ pub(super) fn allowed<'a>(
     state: &NodeState,
     neighbours: impl Iterator<Item = &'a Member>,
 ) -> Option<BTreeSet<IpAddr>> {
-    let links = &state.node_network.links;
+    let links = &state.agents.network.links;
     if !links.confined {
         return None;
     }

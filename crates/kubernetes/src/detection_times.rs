@@ -85,10 +85,10 @@ pub(super) async fn watch_endpoints(target: Arc<RunningTarget>, slices: Api<Endp
         if !complete {
             continue;
         }
-        target.routing.update(listed.values(), &target.context.options.ports.routed());
-        for member in target.members.values() {
+        target.backends.routing.update(listed.values(), &target.context.options.ports.routed());
+        for member in target.context.members.values() {
             let uid = member.current.borrow().uid.clone();
-            target.publish(member);
+            target.backends.publish(member);
             let ready_slices = listed.values().filter(|slice| slice.has_ready(&uid));
             let current: BTreeSet<String> =
                 ready_slices.map(|slice| slice.service.clone()).collect();
@@ -103,11 +103,11 @@ pub(super) async fn watch_endpoints(target: Arc<RunningTarget>, slices: Api<Endp
                 record(&target, member, Noticed::Listed(added.clone()));
             }
         }
-        target.publish_backends();
+        target.backends.publish_backends();
     }
-    target.routing.forget();
-    target.members.values().for_each(|member| target.publish(member));
-    target.publish_backends();
+    target.backends.routing.forget();
+    target.context.members.values().for_each(|member| target.backends.publish(member));
+    target.backends.publish_backends();
 }
 
 /// Records when the cluster reports the nodes' Kubernetes nodes as not ready, and as ready again.
@@ -130,7 +130,7 @@ pub(super) async fn watch_machines(target: Arc<RunningTarget>, machines: Api<Nod
             continue;
         }
         for member in
-            target.members.values().filter(|member| member.current.borrow().machine == name)
+            target.context.members.values().filter(|member| member.current.borrow().machine == name)
         {
             record(
                 &target,

@@ -18,7 +18,7 @@ pub(super) fn announce(target: &RunningTarget, event: &Event) {
     };
     let event_queue = target.event_queue.lock().clone();
     let Some(event_queue) = event_queue else { return };
-    let pods = fault.nodes.iter().filter_map(|id| target.members.get(id)).map(|member| {
+    let pods = fault.nodes.iter().filter_map(|id| target.context.members.get(id)).map(|member| {
         let pod_at_injection = member.pod_at_injection.lock().clone();
         let current = member.current.borrow().clone();
         let pod = if fault.healed.is_some() || pod_at_injection.uid.is_empty() {
@@ -37,7 +37,7 @@ fn affected_objects(
 ) -> BTreeSet<Object> {
     let mut objects = BTreeSet::new();
     for (id, condition) in conditions {
-        let Some(member) = target.members.get(id) else { continue };
+        let Some(member) = target.context.members.get(id) else { continue };
         if !condition.machine.is_healthy() {
             // The pod may have moved since the fault started.
             let pod_at_injection = member.pod_at_injection.lock().clone();
@@ -47,11 +47,11 @@ fn affected_objects(
         }
         if condition.machine.closed == Closed::Zone {
             let zone_machines =
-                target.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
+                target.context.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
             objects.extend(zone_machines.map(|(name, _)| Object::Machine(name.clone())));
         }
         if super::changes_controller(condition) {
-            let controller = target.controller_of(id).cloned();
+            let controller = member.origin.controller.clone();
             objects.extend(controller.map(|(kind, name)| Object::Controller(kind, name)));
         }
     }

@@ -154,12 +154,7 @@ fn event(reference: &Value, queued: &QueuedEvent, run: &str, now: SystemTime) ->
         false => ("FaultInjected", "Warning"),
         true => ("FaultHealed", "Normal"),
     };
-    let mut message = queued.message.clone();
-    if let Some(end) =
-        (0..=MESSAGE_MAX.min(message.len())).rev().find(|at| message.is_char_boundary(*at))
-    {
-        message.truncate(end);
-    }
+    let message = &queued.message[..queued.message.floor_char_boundary(MESSAGE_MAX)];
     let timestamp = humantime::format_rfc3339_seconds(now).to_string();
     let name = reference["name"].as_str().unwrap_or_default();
     let event = json!({

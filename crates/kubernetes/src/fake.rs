@@ -15,15 +15,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::Options;
 use super::cluster::{Cluster, Which};
-use super::discover::FoundNode;
-use super::lifecycle::Context;
-use super::machines::{Commands, MachineFaults};
+use super::context::Context;
+use super::machines::Commands;
 use super::member::Member;
 use super::objects::Node;
 use super::pod::PodState;
 use super::running_target::RunningTarget;
 use super::selection::{PodSelection, PodSelector};
-use firedrill_agent::network::probe::Prober;
 
 /// The server's only Kubernetes node, and whether the server rejects changes.
 #[derive(Debug, Default)]
@@ -102,19 +100,26 @@ pub(super) fn running_target(
     server: &Arc<Server>,
     nodes: &[(&str, PodState)],
 ) -> Arc<RunningTarget> {
+    target_of(server, nodes, |_| {})
+}
+
+/// The same with a new server, and with a change of its settings.
+pub(super) fn changed_target(
+    nodes: &[(&str, PodState)],
+    change: impl FnOnce(&mut Context),
+) -> Arc<RunningTarget> {
+    target_of(&Server::new(), nodes, change)
+}
+
+fn target_of(
+    server: &Arc<Server>,
+    nodes: &[(&str, PodState)],
+    change: impl FnOnce(&mut Context),
+) -> Arc<RunningTarget> {
     let cluster = server.cluster();
-    let found = nodes.iter().map(|(name, state)| {
-        let (node, zone) = ((*name).into(), "dc1".to_string());
-        FoundNode {
-            node,
-            zone,
-            has_generated_name: false,
-            pending_reason: None,
-            state: state.clone(),
-            origin: Default::default(),
-        }
-    });
-    let member = |f: FoundNode| (f.node.clone(), Member::new(f.node, f.zone, f.state));
+    let member = |(name, state): &(&str, PodState)| {
+        ((*name).into(), Member::new((*name).into(), "dc1".into(), state.clone()))
+    };
     let options = Options {
         run: "drill-1".into(),
         folder: "/nowhere".into(),
@@ -139,41 +144,22 @@ pub(super) fn running_target(
         other_clients: vec![],
         client_timeout: Duration::ZERO,
     };
-    let shutdown = CancellationToken::new();
-    shutdown.cancel();
-    Arc::new(RunningTarget {
-        traffic: Default::default(),
-        calls: Default::default(),
-        started_at: tokio::time::Instant::now(),
-        event_queue: Mutex::default(),
-        members: found.map(member).collect(),
-        origins: Default::default(),
-        addresses: Default::default(),
-        forwards: Default::default(),
-        routing: Default::default(),
-        pod_counts: Default::default(),
-        book: Default::default(),
-        pinned: Which::default(),
+    let mut context = Context {
+        pods: cluster.pods(),
+        evictions: cluster.evictions(),
+        events: cluster.events(),
+        cluster,
+        options,
+        members: nodes.iter().map(member).collect(),
+        added_pods: Default::default(),
+        agents: firedrill_target::agents::Agents::new().unwrap().0,
+        notices: mpsc::unbounded_channel().0,
         machine_zones: Default::default(),
-        machine_faults: MachineFaults::new(None, options.ready_timeout),
-        controller_changes: Default::default(),
         label_selector: String::new(),
-        network_agents_needed: AtomicBool::new(false),
-        shutdown,
         watch_token: CancellationToken::new(),
         watch_interrupted: Default::default(),
-        runner: Default::default(),
-        stop_requested: AtomicBool::new(false),
-        prober: Prober::bind().unwrap(),
-        context: Context {
-            pods: cluster.pods(),
-            evictions: cluster.evictions(),
-            events: cluster.events(),
-            options,
-            notices: mpsc::unbounded_channel().0,
-            agents: mpsc::unbounded_channel().0,
-            added_pods: Default::default(),
-        },
-        cluster,
-    })
+    };
+    context.agents.close();
+    change(&mut context);
+    Arc::new(RunningTarget::new(context, Default::default(), Default::default()))
 }

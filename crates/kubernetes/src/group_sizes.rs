@@ -4,106 +4,105 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::autoscalers::{self, Autoscalers};
+use super::context::Context;
 use super::error::ApiError;
 use super::objects::Workload;
-use super::pod_counts::CountedPod;
-use super::running_target::RunningTarget;
+use super::pod_counts::{CountedPod, PodCounts};
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
 use firedrill_target::{Notice, TargetError};
 
-impl RunningTarget {
-    /// Sends the notices of a node. It was scaled away if its pod was deleted, and the controller wants no more pods
-    /// than it had left then.
-    pub(super) fn notify(
-        self: &Arc<Self>,
-        mut notices: Vec<Notice>,
-        removal: Option<(Workload, usize)>,
-    ) {
-        let target = self.clone();
-        // The receiver may be gone at the end of the drill.
-        let send = move |notices: Vec<Notice>| {
-            notices.into_iter().for_each(|notice| _ = target.context.notices.send(notice))
-        };
-        let death = notices.iter().position(|notice| matches!(notice.kind, NodeEventKind::Died(_)));
-        let Some((death, (workload, remaining))) = death.zip(removal) else { return send(notices) };
-        let cluster = self.cluster.clone();
-        runtime::spawn(async move {
-            let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
-            if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
-                (notices[death].kind, notices[death].exit) =
-                    (NodeEventKind::Ended("scaled down".into()), None);
-            }
-            send(notices);
-        });
-    }
+/// Sends the notices of a node. It was scaled away if its pod was deleted, and the controller wants no more pods
+/// than it had left then.
+pub(super) fn notify(
+    context: &Arc<Context>,
+    mut notices: Vec<Notice>,
+    removal: Option<(Workload, usize)>,
+) {
+    let shared = context.clone();
+    // The receiver may be gone at the end of the drill.
+    let send = move |notices: Vec<Notice>| {
+        notices.into_iter().for_each(|notice| _ = shared.notices.send(notice))
+    };
+    let death = notices.iter().position(|notice| matches!(notice.kind, NodeEventKind::Died(_)));
+    let Some((death, (workload, remaining))) = death.zip(removal) else { return send(notices) };
+    let cluster = context.cluster.clone();
+    runtime::spawn(async move {
+        let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
+        if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
+            (notices[death].kind, notices[death].exit) =
+                (NodeEventKind::Ended("scaled down".into()), None);
+        }
+        send(notices);
+    });
+}
 
-    pub(super) async fn group_sizes(
-        &self,
-        groups: &[String],
-    ) -> Result<Vec<GroupSize>, TargetError> {
-        self.pod_counts.is_listed.cancelled().await;
-        let mut sizes = vec![];
-        for group in groups {
-            sizes.push(
-                self.group_size(group)
-                    .await
-                    .map_err(|e| TargetError::platform(ApiError::from(e)))?,
-            );
-        }
-        match *self.watch_interrupted.borrow() {
-            true => Err(TargetError::platform(super::error::PodsNotWatched)),
-            false => Ok(sizes),
-        }
+pub(super) async fn group_sizes(
+    context: &Context,
+    pod_counts: &PodCounts,
+    groups: &[String],
+) -> Result<Vec<GroupSize>, TargetError> {
+    pod_counts.is_listed.cancelled().await;
+    let mut sizes = vec![];
+    for group in groups {
+        sizes.push(
+            group_size(context, pod_counts, group)
+                .await
+                .map_err(|e| TargetError::platform(ApiError::from(e)))?,
+        );
     }
+    match *context.watch_interrupted.borrow() {
+        true => Err(TargetError::platform(super::error::PodsNotWatched)),
+        false => Ok(sizes),
+    }
+}
 
-    async fn group_size(&self, name: &String) -> Result<GroupSize, kube::Error> {
-        let options = &self.context.options;
-        let is_group =
-            options.pods.sources.iter().any(|source| source.group.as_ref() == Some(name));
-        let is_selected = |pod: &&CountedPod| match is_group {
-            true => pod.groups.contains(name),
-            false => {
-                name == ALL_NODES
-                    || pod.workload.as_ref().is_some_and(|workload| workload.1 == *name)
-            }
-        };
-        let pods: Vec<CountedPod> =
-            self.pod_counts.pods.lock().values().filter(is_selected).cloned().collect();
-        let active = || pods.iter().filter(|pod| pod.remaining.is_none());
-        let count = |is_counted: &dyn Fn(&CountedPod) -> bool| {
-            active().filter(|pod| is_counted(pod)).count() as u32
-        };
-        let mut size = GroupSize::default();
-        (size.created, size.scheduled, size.ready) =
-            (count(&|_| true), count(&|pod| pod.is_scheduled), count(&|pod| pod.is_ready));
-        size.terminating = pods.len() as u32 - size.created;
-        if !options.scaled_groups.contains(name) {
-            return Ok(size);
+async fn group_size(
+    context: &Context,
+    pod_counts: &PodCounts,
+    name: &String,
+) -> Result<GroupSize, kube::Error> {
+    let options = &context.options;
+    let is_group = options.pods.sources.iter().any(|source| source.group.as_ref() == Some(name));
+    let is_selected = |pod: &&CountedPod| match is_group {
+        true => pod.groups.contains(name),
+        false => {
+            name == ALL_NODES || pod.workload.as_ref().is_some_and(|workload| workload.1 == *name)
         }
-        size.obstacles.extend(active().find_map(|pod| {
-            let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
-            Some((obstacle, pod.pending_reason.clone()?))
-        }));
-        let workloads: BTreeMap<_, _> =
-            pods.iter().map(|pod| (&pod.workload, &pod.owner)).collect();
-        let (autoscalers, mut desired) = (Autoscalers::list(&self.cluster).await?, vec![]);
-        for (workload, owner) in workloads {
-            let created = count(&|pod| pod.workload == *workload);
-            let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
-                desired.push(Some(created));
-                continue;
-            };
-            let replicas = autoscalers::replicas(&self.cluster, workload).await?;
-            size.obstacles
-                .extend(autoscalers.iter().flat_map(|all| all.obstacles(workload, replicas)));
-            if replicas > Some(created) {
-                size.obstacles.extend(autoscalers::creation_failure(&self.cluster, owner).await?);
-            }
-            desired.push(replicas);
-        }
-        size.desired = desired.into_iter().sum();
-        Ok(size)
+    };
+    let pods: Vec<CountedPod> =
+        pod_counts.pods.lock().values().filter(is_selected).cloned().collect();
+    let active = || pods.iter().filter(|pod| pod.remaining.is_none());
+    let count = |is_counted: &dyn Fn(&CountedPod) -> bool| {
+        active().filter(|pod| is_counted(pod)).count() as u32
+    };
+    let mut size = GroupSize::default();
+    (size.created, size.scheduled, size.ready) =
+        (count(&|_| true), count(&|pod| pod.is_scheduled), count(&|pod| pod.is_ready));
+    size.terminating = pods.len() as u32 - size.created;
+    if !options.scaled_groups.contains(name) {
+        return Ok(size);
     }
+    size.obstacles.extend(active().find_map(|pod| {
+        let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
+        Some((obstacle, pod.pending_reason.clone()?))
+    }));
+    let workloads: BTreeMap<_, _> = pods.iter().map(|pod| (&pod.workload, &pod.owner)).collect();
+    let (autoscalers, mut desired) = (Autoscalers::list(&context.cluster).await?, vec![]);
+    for (workload, owner) in workloads {
+        let created = count(&|pod| pod.workload == *workload);
+        let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
+            desired.push(Some(created));
+            continue;
+        };
+        let replicas = autoscalers::replicas(&context.cluster, workload).await?;
+        size.obstacles.extend(autoscalers.iter().flat_map(|all| all.obstacles(workload, replicas)));
+        if replicas > Some(created) {
+            size.obstacles.extend(autoscalers::creation_failure(&context.cluster, owner).await?);
+        }
+        desired.push(replicas);
+    }
+    size.desired = desired.into_iter().sum();
+    Ok(size)
 }

@@ -6,23 +6,24 @@
 //!
 //! Not done here: scheduling faults, knowing the nodes' software, and deploying the system.
 //!
-//! The agents and proofs are those of the Docker target. This crate adds how an agent gets into a pod, and how pods
+//! The agents and proofs are those of the Docker target (`firedrill_target::agents`). This crate adds
+//! how an agent gets into a pod, and how pods
 //! are replaced. A "node" is a member of the drilled system. In names, a Kubernetes node is a `machine`, as in the
 //! keys of conditions and journals.
 //!
 //! | concern | modules |
 //! |---|---|
-//! | from a scenario to a target | [`provider`], `components`, `target`, `running_target` |
+//! | from a scenario to a target | [`provider`], `components`, `target`, `running_target`, `context` |
 //! | the API server | `cluster`, `connection`, `request_timeout`, `kubeconfig`, `login`, `objects` |
 //! | planning | `selection`, `pod_identity`, `labels`, `discover`, `zones`, `survey` |
 //! | what the cluster allows | `permissions`, `access_review`, `admission`, `shaping_probe` |
 //! | a node's pod | `member`, `member_zone`, `pod`, `container_status`, `pod_watch`, `surge_pods`, `exit_cause` |
-//! | agents | `agent`, `pod_agents` |
+//! | agents | `agent`, `pod_agents`, `blockers`, `retries`, `network` |
 //! | faults of pods | `lifecycle`, `termination`, `resource_faults`, `confinement`, `added_pods`, `added_pod_faults` |
 //! | faults of traffic through Services | `service_traffic`, `node_services`, `masquerade` |
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
 //! | changes that others share | `shared_change`, `setting`, `ownership` |
-//! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `service_backends`, `forward` |
+//! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `forward` |
 //! | clients at the address of a Service | `relays`, `relay_pod`, `relay_state`, `client_notices` |
 //! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
 //! | commands in pods | `execute` |
@@ -38,6 +39,7 @@ mod admission;
 mod agent;
 mod autoscalers;
 mod backends;
+mod blockers;
 mod client_notices;
 mod cluster;
 mod cluster_faults;
@@ -45,6 +47,7 @@ mod components;
 mod confinement;
 mod connection;
 mod container_status;
+mod context;
 mod controller;
 mod detection_times;
 mod discover;
@@ -72,6 +75,7 @@ mod masquerade;
 mod member;
 mod member_zone;
 mod mesh;
+mod network;
 mod node_services;
 mod objects;
 mod ownership;
@@ -92,13 +96,13 @@ mod relays;
 mod request_timeout;
 mod resource_faults;
 mod restore;
+mod retries;
 mod revisions;
 mod routing;
 mod runner_pod;
 mod running_drills;
 mod running_target;
 mod selection;
-mod service_backends;
 mod service_endpoints;
 mod service_traffic;
 mod setting;

@@ -2,44 +2,27 @@
 
 use std::time::Duration;
 
-use kube::Api;
 use tokio::net::TcpStream;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::added_pods::AddedPods;
+use super::context::Context;
 use super::error::NodeError;
+use super::forward;
 use super::member::{Member, NodeState, SETTLE_TIMEOUT};
-use super::objects::{Event, Pod};
 use super::pod::PodState;
-use super::{Options, forward};
 use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
 use firedrill_core::wait;
 use firedrill_record::history::NodeEventKind;
 use firedrill_target::Exit;
-use firedrill_target::managed::{NewAgent, ready_within};
+use firedrill_target::managed::ready_within;
 use firedrill_target::{Notice, TargetError};
 
 /// Pause between attempts to connect to a port.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Timeout of one attempt.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// The parts of the target that a member uses.
-#[derive(Debug)]
-pub(super) struct Context {
-    pub pods: Api<Pod>,
-    pub evictions: Api<Pod>,
-    pub events: Api<Event>,
-    pub options: Options,
-    pub notices: mpsc::UnboundedSender<Notice>,
-    /// Receives each new agent, to start another one when it is gone.
-    pub agents: mpsc::UnboundedSender<NewAgent>,
-    /// Pods that were added next to the nodes during the drill.
-    pub added_pods: AddedPods,
-}
 
 impl Member {
     pub fn notice(&self, context: &Context, kind: NodeEventKind) {
@@ -102,9 +85,7 @@ impl Member {
             self.causes().record_resume(Instant::now() + state.current.grace + SETTLE_TIMEOUT);
             state.ready = false; // even if the cluster still reports it as ready
         }
-        let connected =
-            state.process_agent.as_ref().filter(|process_agent| !process_agent.gone.is_cancelled());
-        let Some(process_agent) = connected else {
+        let Some(process_agent) = state.process.alive() else {
             return Ok(()); // without the agent, the processes already run
         };
         process_agent

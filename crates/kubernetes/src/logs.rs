@@ -17,7 +17,7 @@ pub(super) async fn save(target: &RunningTarget) {
     let Some(folder) = node_log::folder(&target.context.options.folder) else { return };
     let deadline = Instant::now() + READ_TIMEOUT;
     let since = i64::try_from(target.started_at.elapsed().as_secs()).unwrap_or(i64::MAX - 1) + 1;
-    let saved = target.members.values().map(|member| async {
+    let saved = target.context.members.values().map(|member| async {
         let current = member.current.borrow().clone();
         if current.uid.is_empty() {
             return;

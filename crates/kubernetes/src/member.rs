@@ -1,8 +1,7 @@
 //! One node: its current pod, and the agents in it.
 //!
 //! Invariant: `life` is the state that firedrill last applied. If someone else deletes the pod, its network faults
-//! apply to the replacement pod. If an agent is gone, a new one injects the same faults. The next proof reports the
-//! gap as a lapse.
+//! apply to the replacement pod.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -18,10 +17,12 @@ use tokio::time::{Instant, timeout};
 use super::error::NodeError;
 use super::exit_cause::ExitCauses;
 use super::pod::PodState;
-use firedrill_agent::control::{self, InjectedFaults, NodeNetwork, ProcessAgent, ProcessFaults};
+use super::selection::Origin;
+use firedrill_agent::control::{self, ProcessAgent};
 use firedrill_core::condition::{Controller, Life, Links, Machine, Power};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
+use firedrill_target::agents::{NodeAgents, ProcessSlot};
 
 /// How long the cluster may take to complete an accepted request, in addition to the pod's grace period.
 pub(super) const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -35,6 +36,8 @@ pub(super) type KillResult = Result<(), Arc<NodeError>>;
 #[derive(Debug)]
 pub(super) struct Member {
     pub id: NodeId,
+    /// How the scenario selects it.
+    pub origin: Origin,
     /// The node's zone before the current faults, and the zone of its current pod.
     pub zones: Mutex<(String, String)>,
     /// Locked during a change of the node.
@@ -61,17 +64,14 @@ pub(super) struct NodeState {
     /// The addresses of clients other than this process.
     pub other_clients: Vec<IpAddr>,
     pub life: Life,
-    /// The node's network, and its network agent.
-    pub node_network: NodeNetwork,
+    /// Its requested faults, and its network agent.
+    pub agents: NodeAgents,
     /// The agent among the node's processes.
-    pub process_agent: Option<Arc<ProcessAgent>>,
+    pub process: ProcessSlot,
     /// The agents that can kill the pod's other containers, by container id.
     pub sidecar_agents: BTreeMap<String, Arc<ProcessAgent>>,
-    /// The capabilities that `process_agent` needs in this drill.
+    /// The capabilities that the agent among its processes needs in this drill.
     pub capabilities: &'static [&'static str],
-    /// The requested faults of its resources and clocks, and those that this agent injects.
-    pub requested_faults: ProcessFaults,
-    pub injected_faults: InjectedFaults,
     /// The pod that was deleted, or whose container was killed or paused.
     pub affected_pod: PodState,
     /// The requested state of its Kubernetes node.
@@ -94,11 +94,7 @@ pub(super) struct NodeState {
     pub kill_readiness: Option<KillResult>,
     /// When the cluster was asked to end the pod.
     pub termination_requested_at: Option<Instant>,
-    /// Periods in which a requested fault was not in effect.
-    pub lapses: Vec<String>,
     pub ready: bool,
-    /// Whether a command of the user is in effect, which may stop the node or close its port.
-    pub has_active_command: bool,
 }
 
 impl NodeState {
@@ -127,8 +123,8 @@ impl NodeState {
 
     /// Describes the faults that ended because the agent is gone, if the node's processes still run.
     pub fn lost_process_faults(&self) -> Option<&'static str> {
-        self.process_agent.as_ref().filter(|process_agent| process_agent.gone.is_cancelled())?;
-        match (self.life == Life::Paused, self.injected_faults.sent.is_healthy()) {
+        self.process.has_exited().then_some(())?;
+        match (self.life == Life::Paused, self.process.faults.sent.is_healthy()) {
             (true, _) => Some("its processes went on"),
             (false, false) => Some("nothing was taken from it"),
             (false, true) => None,
@@ -174,6 +170,7 @@ impl Member {
         let state = tokio::sync::Mutex::new(initial);
         Member {
             id,
+            origin: Origin::default(),
             zones: Mutex::new((zone.clone(), zone)),
             state,
             pod_at_injection: Mutex::default(),
@@ -236,13 +233,12 @@ impl Member {
         }
         let is_new_pod = current.uid != state.current.uid;
         if is_new_pod {
-            state.lapses.extend(state.node_network.lease_lapses());
-            state.node_network.remove_agent();
+            state.agents.lapses.extend(state.agents.network.lease_lapses());
+            state.agents.network.remove_agent();
         }
         let is_new_process = is_new_pod || current.container.id != state.current.container.id;
         if is_new_process {
-            state.process_agent = None; // the agent exited with the processes that it joined
-            state.injected_faults.forget();
+            state.process.forget(); // the agent exited with the processes that it joined
         }
         state
             .sidecar_agents

@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::container_status::StatusReason;
-use super::error::NodeError;
 use super::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
 use super::pod_version::PodVersion;
 use firedrill_target::Exit;
@@ -133,21 +132,6 @@ pub(super) fn find_agent<'a>(state: &'a PodState, name: &str) -> Option<&'a Agen
 pub(super) fn other_drill<'a>(state: &'a PodState, run: &str) -> Option<&'a str> {
     let running = state.agents.iter().filter(|(_, agent)| agent.running);
     running.map(|(_, agent)| agent.run.as_str()).find(|other| !other.is_empty() && *other != run)
-}
-
-/// Returns an error if no controller would replace the pod after a deletion.
-pub(super) fn deletion_blocker(state: &PodState) -> Option<NodeError> {
-    (!state.controlled).then(|| NodeError::NoController { pod: state.pod.clone() })
-}
-
-/// Returns the reason if agents cannot join the pod's processes.
-pub(super) fn process_agent_blocker(state: &PodState) -> Option<NodeError> {
-    state.shares_processes.then_some(NodeError::SharedProcesses)
-}
-
-/// Returns the reason if agents cannot change the pod's network.
-pub(super) fn network_agent_blocker(state: &PodState) -> Option<NodeError> {
-    state.host_network.then_some(NodeError::HostNetwork)
 }
 
 /// The annotation that names a pod's default container, for kubectl commands without `--container`.

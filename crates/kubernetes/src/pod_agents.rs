@@ -1,7 +1,6 @@
 //! The agents in a node's pod: one for its network, and one among its processes.
 //!
-//! Invariant: the runner is connected to at most one agent of each kind. Each new agent is sent to `Context::agents`,
-//! which replaces it when it is gone.
+//! Invariant: the runner is connected to at most one agent of each kind.
 //!
 //! A pod keeps one network agent for the whole drill, because ephemeral containers cannot be removed. That agent names
 //! no target container, or it would die with the node's process. It creates `/dev/net/tun`, which a pod does not have,
@@ -21,12 +20,12 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::agent::{self, AgentSpec, NETWORK_CAPABILITIES};
+use super::blockers::{network_agent_blocker, process_agent_blocker};
+use super::context::Context;
 use super::error::{AgentError, NodeError};
-use super::lifecycle::Context;
 use super::member::{Member, NodeState};
-use super::pod::{PodState, network_agent_blocker, process_agent_blocker};
+use super::pod::PodState;
 use super::resource_faults::PROCESS_CAPABILITIES;
-use super::running_target::RunningTarget;
 use firedrill_agent::control::{Agent, ProcessAgent};
 use firedrill_agent::node_process::protocol::Order;
 use firedrill_core::condition::Life;
@@ -51,8 +50,7 @@ impl Member {
         if let Some(error) = process_agent_blocker(&state.current) {
             return Err(error);
         }
-        if let Some(process_agent) = state.process_agent.as_ref().filter(|i| !i.gone.is_cancelled())
-        {
+        if let Some(process_agent) = state.process.alive() {
             return Ok(process_agent.clone());
         }
         self.check_accepts_agents(state)?;
@@ -61,13 +59,14 @@ impl Member {
             self.agent_spec(context, state, "agent-within", state.capabilities, target_container);
         let process_agent =
             agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
-        let process_agent = Arc::new(process_agent?);
-        // The receiver is gone after the drill.
-        let _ = context.agents.send((self.id.clone(), process_agent.gone.clone()));
+        let process_agent = context.agents.adopt(&self.id, process_agent?);
         self.refresh(state); // the processes that the old agent joined may be gone, too
         // Pauses the processes again if the old agent had paused them. The first caller to notice the gap records it.
         if let Some(effect) = state.lost_process_faults() {
-            state.lapses.push(format!("its agent was gone: {effect} until a new agent came"));
+            state
+                .agents
+                .lapses
+                .push(format!("its agent was gone: {effect} until a new agent came"));
             if state.life == Life::Paused {
                 process_agent
                     .request(Order::Halt(true))
@@ -75,8 +74,8 @@ impl Member {
                     .map_err(|e| AgentError::Request(e.into()))?;
             }
         }
-        state.injected_faults.forget(); // the new agent has not injected anything else yet
-        state.process_agent = Some(process_agent.clone());
+        state.process.faults.forget(); // the new agent has not injected anything else yet
+        state.process.agent = Some(process_agent.clone());
         Ok(process_agent)
     }
 
@@ -152,14 +151,13 @@ impl Member {
         context: &Context,
         state: &mut NodeState,
     ) -> Result<Arc<Agent>, TargetError> {
-        if let Some(agent) = state.node_network.alive() {
+        if let Some(agent) = state.agents.network.alive() {
             return Ok(agent.clone());
         }
         if let Some(node_network) = context.added_pods.promote(&state.current.uid, &self.id).await {
-            state.node_network.take_over(node_network);
-            if let Some(agent) = state.node_network.alive() {
-                let _ = context.agents.send((self.id.clone(), agent.gone.clone()));
-                return Ok(agent.clone());
+            state.agents.network.take_over(node_network);
+            if let Some(agent) = state.agents.network.alive() {
+                return Ok(context.agents.adopt(&self.id, agent.clone()));
             }
         }
         if let Some(error) = network_agent_blocker(&state.current) {
@@ -169,10 +167,8 @@ impl Member {
         let spec = self.agent_spec(context, state, "agent", NETWORK_CAPABILITIES, None);
         let agent =
             agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
-        let agent = Arc::new(agent.map_err(|error| self.failed(error))?);
-        // The receiver is gone after the drill.
-        let _ = context.agents.send((self.id.clone(), agent.gone.clone()));
-        state.node_network.set_agent(agent.clone());
+        let agent = context.agents.adopt(&self.id, agent.map_err(|error| self.failed(error))?);
+        state.agents.network.set_agent(agent.clone());
         Ok(agent)
     }
 
@@ -180,12 +176,12 @@ impl Member {
     /// While the watch of the pods is interrupted, the time does not count, up to [`API_OUTAGE_TIMEOUT`].
     pub async fn wait_for_agents_to_exit(
         &self,
-        target: &RunningTarget,
+        context: &Context,
         time_limit: Duration,
     ) -> Option<String> {
         let (mut current, mut watch_interrupted) =
-            (self.current.subscribe(), target.watch_interrupted.subscribe());
-        let run = &target.context.options.run;
+            (self.current.subscribe(), context.watch_interrupted.subscribe());
+        let run = &context.options.run;
         let has_agent = |current: &PodState| {
             current.agents.iter().any(|(_, agent)| agent.running && agent.run == *run)
         };
@@ -227,18 +223,18 @@ mod tests {
             AgentContainer { running: true, run: "drill-1".into(), ..AgentContainer::default() };
         let busy = PodState { agents: vec![("agent".into(), agent)], ..PodState::default() };
         let target = fake::running_target(&fake::Server::new(), &[("web-1", busy)]);
-        target.watch_interrupted.send_replace(outage > 0);
+        target.context.watch_interrupted.send_replace(outage > 0);
         let started_at = tokio::time::Instant::now();
         let member = target.member(&"web-1".into()).unwrap();
         let events = async {
             tokio::time::sleep(Duration::from_secs(outage)).await;
-            target.watch_interrupted.send_if_modified(std::mem::take);
+            target.context.watch_interrupted.send_if_modified(std::mem::take);
             tokio::time::sleep(Duration::from_secs(exit_after.saturating_sub(outage))).await;
             member.current.send_replace(PodState::default());
             std::future::pending::<()>().await;
         };
         let leftover = tokio::select! {
-            leftover = member.wait_for_agents_to_exit(&target, Duration::from_secs(17)) => leftover,
+            leftover = member.wait_for_agents_to_exit(&target.context, Duration::from_secs(17)) => leftover,
             () = events => None,
         };
         (started_at.elapsed().as_secs(), leftover.is_some())

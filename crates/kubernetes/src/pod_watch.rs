@@ -10,17 +10,18 @@ use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
 use kube::runtime::{WatchStreamExt, watcher};
-use tokio::sync::mpsc;
-use tokio::time::{Duration, Instant, sleep};
+use tokio::time::{Instant, sleep};
 
 use super::Options;
 use super::cluster::WatchBackoff;
+use super::context::Context;
 use super::detection_times;
 use super::error::describe_watch_error;
 use super::member::Member;
 use super::objects::Pod;
 use super::pod::{PodState, read_state};
 use super::pod_identity::deployment;
+use super::retries::Retries;
 use super::running_drills::has_stop_request;
 use super::running_target::RunningTarget;
 use super::selection::workload;
@@ -28,43 +29,29 @@ use super::surge_pods::{StartupTimes, SurgePod};
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_target::managed::{self, NewAgent};
+use firedrill_target::agents::Losses;
 use firedrill_target::{Exit, Notice, TargetError};
 
 /// Watches until the end of the drill. `agents` receives each new agent, to replace it when it is gone.
-pub(super) fn watch(target: Arc<RunningTarget>, agents: mpsc::UnboundedReceiver<NewAgent>) {
+pub(super) fn watch(target: Arc<RunningTarget>, agents: Losses) {
     runtime::spawn(async move {
         let on_agent_lost = |id: &NodeId| {
-            if let Some(member) = target.members.get(id) {
+            if let Some(member) = target.context.members.get(id) {
                 spawn_reinjection(&target, member, "its agent was gone");
             } else if let Some(added_pod) = target.context.added_pods.named(id) {
-                target.spawn_zone_faults(added_pod);
+                target.added.spawn_zone_faults(added_pod);
             }
         };
         tokio::select! {
-            () = target.watch_token.cancelled() => {}
+            () = target.context.watch_token.cancelled() => {}
             () = watch_pods(target.clone()) => {}
-            () = managed::watch_agents(agents, on_agent_lost) => {}
-        }
-    });
-}
-
-/// Runs another task until the watches end.
-pub(super) fn spawn_watch(
-    target: &RunningTarget,
-    watch: impl Future<Output = ()> + Send + 'static,
-) {
-    let watch_token = target.watch_token.clone();
-    runtime::spawn(async move {
-        tokio::select! {
-            () = watch_token.cancelled() => {}
-            () = watch => {}
+            () = agents.watch(on_agent_lost) => {}
         }
     });
 }
 
 async fn watch_pods(target: Arc<RunningTarget>) {
-    let config = watcher::Config::default().labels(&target.label_selector);
+    let config = watcher::Config::default().labels(&target.context.label_selector);
     let events =
         watcher::watcher(target.context.pods.clone(), config).backoff(WatchBackoff::default());
     let (mut events, mut warned) = (std::pin::pin!(events), false);
@@ -74,7 +61,7 @@ async fn watch_pods(target: Arc<RunningTarget>) {
         let is_interrupted = match &event {
             // After an interruption, the watch lists all pods.
             Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => {
-                *pod_watch.target.watch_interrupted.borrow()
+                *pod_watch.target.context.watch_interrupted.borrow()
             }
             Ok(_) => false,
             Err(_) => true,
@@ -96,6 +83,7 @@ async fn watch_pods(target: Arc<RunningTarget>) {
             Err(_) => {}
         }
         target
+            .context
             .watch_interrupted
             .send_if_modified(|old| std::mem::replace(old, is_interrupted) != is_interrupted);
     }
@@ -126,7 +114,7 @@ impl PodWatch {
                 // Forget pods that were deleted while the watch was interrupted.
                 self.surge_pods.retain(|uid, _| self.listed.contains(uid));
                 let target = self.target.clone();
-                target.remove_backends(|uid| !self.listed.contains(uid));
+                target.backends.remove_backends(|uid| !self.listed.contains(uid));
                 target.pod_counts.remove(|uid| !self.listed.contains(uid));
                 target.pod_counts.is_listed.cancel();
                 let is_gone = |added_pod: &Arc<Member>| {
@@ -134,9 +122,9 @@ impl PodWatch {
                 };
                 for added_pod in target.context.added_pods.all().into_iter().filter(is_gone) {
                     let uid = added_pod.current.borrow().uid.clone();
-                    target.remove_added_pod(&uid);
+                    target.added.remove_added_pod(&uid);
                 }
-                for member in target.members.values() {
+                for member in target.context.members.values() {
                     let uid = member.current.borrow().uid.clone();
                     if !uid.is_empty() && !self.listed.contains(&uid) {
                         self.update_member(member, PodState::default());
@@ -147,12 +135,12 @@ impl PodWatch {
             watcher::Event::Delete(pod) => {
                 let uid = pod.metadata.uid.unwrap_or_default();
                 self.surge_pods.remove(&uid);
-                self.target.remove_added_pod(&uid);
-                self.target.remove_backends(|other| other == uid);
+                self.target.added.remove_added_pod(&uid);
+                self.target.backends.remove_backends(|other| other == uid);
                 self.target.pod_counts.remove(|other| other == uid);
                 let (target, has_uid) =
                     (self.target.clone(), |member: &&Member| member.current.borrow().uid == uid);
-                if let Some(member) = target.members.values().find(has_uid) {
+                if let Some(member) = target.context.members.values().find(has_uid) {
                     self.update_member(member, PodState::default());
                 }
             }
@@ -178,8 +166,7 @@ impl PodWatch {
         let is_next = |surge: &&SurgePod| {
             surge.startup.ready_at.is_some() && deployment(&surge.pod) == deployment(old)
         };
-        let is_expected = member.may_move()
-            && !self.target.origins.get(&member.id).is_some_and(|origin| origin.is_by_name);
+        let is_expected = member.may_move() && !member.origin.is_by_name;
         let Some(next) = self.surge_pods.values().find(is_next).filter(|_| is_expected) else {
             return false;
         };
@@ -199,15 +186,16 @@ impl PodWatch {
         current.removal = target.pod_counts.update(pods, &pod, &current);
         let has_uid = |member: &&Member| member.current.borrow().uid == current.uid;
         let member = target
+            .context
             .members
             .values()
             .find(has_uid)
             .or_else(|| replaced_member(&target, &pod, &current));
         if member.is_none() {
-            target.record_added_pod(&pod, current.clone());
+            target.added.record_added_pod(&pod, current.clone());
         }
         // A node stays in its groups, even if its pod loses the labels by which they select it.
-        let origin = member.and_then(|member| target.origins.get(&member.id));
+        let origin = member.map(|member| &member.origin);
         if let Some(origin) = origin.filter(|origin| origin.groups != pods.groups_of(&pod)) {
             current = read_state(&pod, Some(&origin.container));
         }
@@ -222,7 +210,7 @@ impl PodWatch {
                 target.context.added_pods.update(&current);
                 // A zone from the scenario's `zones` map does not depend on where the pod runs.
                 if !target.context.options.pods.zones.contains_key(member.id.as_str())
-                    && let Some(zone) = target.zone_of(&pod, &current.machine)
+                    && let Some(zone) = target.context.zone_of(&pod, &current.machine)
                 {
                     member.set_pod_zone(zone);
                 }
@@ -241,7 +229,7 @@ impl PodWatch {
             }
         }
         if let Some((state, ports)) = backend {
-            target.update_backend(state, ports);
+            target.backends.update_backend(state, ports);
         }
     }
 }
@@ -257,11 +245,9 @@ fn replaced_member<'a>(
     }
     // With several selections, the watch also reports pods of other workloads, whose names may be those of nodes.
     let pods = &target.context.options.pods;
-    let is_of_workload = |member: &&Member| {
-        !pods.is_union()
-            || target.origins.get(&member.id).is_some_and(|o| o.workload == workload(pod))
-    };
-    if let Some(member) = target.members.get(current.pod.as_str()).filter(is_of_workload) {
+    let is_of_workload =
+        |member: &&Member| !pods.is_union() || member.origin.workload == workload(pod);
+    if let Some(member) = target.context.members.get(current.pod.as_str()).filter(is_of_workload) {
         return Some(member);
     }
     if pods.is_union() && !pods.is_member(pod) {
@@ -278,9 +264,9 @@ fn replaced_member<'a>(
             number.is_some_and(|number| number.bytes().all(|b| b.is_ascii_digit()));
         is_of_deployment && (current.uid.is_empty() || current.terminating)
     };
-    let zone = target.zone_of(pod, &current.machine);
+    let zone = target.context.zone_of(pod, &current.machine);
     let mut vacant: Vec<_> =
-        target.members.values().filter(vacant).filter(is_of_workload).collect();
+        target.context.members.values().filter(vacant).filter(is_of_workload).collect();
     let (groups, ports) = (pods.groups_of(pod), &target.context.options.ports);
     vacant.sort_by_key(|m| (ports.groups_of(&m.id) != groups, Some(m.zone()) != zone));
     vacant.first().copied()
@@ -294,7 +280,7 @@ fn update_member(
     startup: StartupTimes,
 ) {
     let before = member.current.send_replace(current.clone());
-    target.publish(member);
+    target.backends.publish(member);
     let noticed = detection_times::changes_between(&before, &current).into_iter();
     let mut events: Vec<NodeEventKind> = noticed.map(NodeEventKind::Noticed).collect();
     let (before_container, container, same_pod) =
@@ -333,7 +319,8 @@ fn update_member(
         let exit = exit.filter(|_| matches!(kind, NodeEventKind::Died(_)));
         Notice { at, node: member.id.clone(), kind, exit }
     });
-    target.notify(
+    super::group_sizes::notify(
+        &target.context,
         notices.collect(),
         if same_pod { current.removal.clone() } else { before.removal.clone() },
     );
@@ -344,42 +331,21 @@ fn update_member(
     }
 }
 
-/// Retries with increasing pauses after an agent could not start. If the attach stream broke before the agent got a
-/// message, that agent blocks the next one until its lease ends. Each try leaves a container that has exited in the
-/// pod.
-#[derive(Debug, Default)]
-pub(super) struct Retries(u32);
-
-impl Retries {
-    const MAX: u32 = 5;
-
-    /// Waits until the next try. Returns false after the last one, or if the drill ends.
-    pub async fn wait_for_next(&mut self, target: &RunningTarget) -> bool {
-        if self.0 == Self::MAX {
-            return false;
-        }
-        let pause = Duration::from_secs(1 << self.0);
-        self.0 += 1;
-        tokio::select! {
-            () = target.shutdown.cancelled() => false,
-            () = sleep(pause) => true,
-        }
-    }
-}
-
 fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'static str) {
     let (target, id): (Arc<RunningTarget>, NodeId) = (target.clone(), member.id.clone());
     runtime::spawn(async move {
-        let Some(member) = target.members.get(&id) else { return };
+        let Some(member) = target.context.members.get(&id) else { return };
         let mut retries = Retries::default();
         loop {
             let failed = match reinject(&target, member, cause).await {
                 Ok(None) => return,
-                Ok(Some(observed)) => match target.wait_for_replacement(member, &observed).await {
-                    Ok(()) if target.shutdown.is_cancelled() => return,
-                    Ok(()) => return member.prepare_next_kill(&target.context).await,
-                    Err(e) => Some((e, false)),
-                },
+                Ok(Some(observed)) => {
+                    match wait_for_replacement(&target.context, member, &observed).await {
+                        Ok(()) if target.context.agents.shutdown.is_cancelled() => return,
+                        Ok(()) => return member.prepare_next_kill(&target.context).await,
+                        Err(e) => Some((e, false)),
+                    }
+                }
                 Err(e) => Some((e, true)),
             };
             let Some((e, is_without_agent)) = failed else { return };
@@ -389,9 +355,9 @@ fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'stat
                 if member.refresh(&mut state) || state.current.terminating {
                     return; // the replacement has its own task
                 }
-                managed::note(&mut state.lapses, message);
+                state.agents.note(message);
             }
-            if !is_without_agent || !retries.wait_for_next(&target).await {
+            if !is_without_agent || !retries.wait_for_next(&target.context).await {
                 return;
             }
         }
@@ -407,26 +373,27 @@ async fn reinject(
 ) -> Result<Option<PodState>, TargetError> {
     let context = &target.context;
     let mut state = member.state.lock().await;
-    if target.shutdown.is_cancelled() {
+    if target.context.agents.shutdown.is_cancelled() {
         return Ok(None);
     }
-    let (uid, faults) = (state.current.uid.clone(), state.node_network.describe_faults());
+    let (uid, faults) = (state.current.uid.clone(), state.agents.network.describe_faults());
     member.refresh(&mut state);
     // A pod that is not scheduled yet is handled once it is.
     if state.current.uid.is_empty() || state.current.terminating || state.current.machine.is_empty()
     {
         return Ok(None);
     }
-    let (same_pod, agent_exited) = (state.current.uid == uid, state.node_network.agent_exited());
+    let (same_pod, agent_exited) = (state.current.uid == uid, state.agents.network.agent_exited());
     if agent_exited {
-        state.node_network.remove_agent();
+        state.agents.network.remove_agent();
     }
     let observed = state.current.clone();
-    let moved = target.addresses.record(&member.id, &state.current.addresses).is_some();
-    if target.needs_network_agents() {
+    let moved =
+        target.context.agents.addresses.record(&member.id, &state.current.addresses).is_some();
+    if target.network.needs_network_agents() {
         member.network_agent(context, &mut state).await?;
     }
-    target.apply_network_faults(member, &mut state).await?;
+    target.network.apply_network_faults(member, &mut state).await?;
     if state.lost_process_faults().is_some() {
         member.wait_for_restart_report(&mut state).await;
     }
@@ -436,43 +403,41 @@ async fn reinject(
     member.inject_process_faults(context, &mut state).await?;
     // A new pod without faults is not a lapse, because its peers' agents still held the links. A lost agent is one.
     if agent_exited && same_pod {
-        state.lapses.extend(managed::gap(cause, faults));
+        state.agents.note_gap(cause, faults);
     }
     drop(state);
     if moved {
-        target.update_peers(&member.id).await?;
+        target.network.update_peers(&member.id).await?;
     }
     Ok(Some(observed))
 }
 
-impl RunningTarget {
-    /// Waits until the node is ready. Stops waiting when it has another pod or process.
-    async fn wait_for_replacement(
-        &self,
-        member: &Member,
-        observed: &PodState,
-    ) -> Result<(), TargetError> {
-        let (context, started_at) = (&self.context, Instant::now());
-        let same = |current: &PodState| {
-            current.uid == observed.uid && current.container.id == observed.container.id
-        };
-        let mut current = member.current.subscribe();
-        // Do not lock the node yet, so that changes can go first.
-        tokio::select! {
-            () = self.shutdown.cancelled() => return Ok(()),
-            _ = current.wait_for(|pod| !same(pod) || pod.ready && !pod.terminating) => {}
-            () = sleep(context.options.ready_timeout) => {}
-        }
-        let mut state = member.state.lock().await;
-        member.refresh(&mut state);
-        if !same(&state.current) {
-            return Ok(()); // the replacement has its own task
-        }
-        let links_healthy = state.node_network.links.is_healthy();
-        tokio::select! {
-            () = self.shutdown.cancelled() => Ok(()),
-            ready = member.await_ready(context, &mut state, links_healthy, started_at) => ready,
-        }
+/// Waits until the node is ready. Stops waiting when it has another pod or process.
+async fn wait_for_replacement(
+    context: &Context,
+    member: &Member,
+    observed: &PodState,
+) -> Result<(), TargetError> {
+    let started_at = Instant::now();
+    let same = |current: &PodState| {
+        current.uid == observed.uid && current.container.id == observed.container.id
+    };
+    let mut current = member.current.subscribe();
+    // Do not lock the node yet, so that changes can go first.
+    tokio::select! {
+        () = context.agents.shutdown.cancelled() => return Ok(()),
+        _ = current.wait_for(|pod| !same(pod) || pod.ready && !pod.terminating) => {}
+        () = sleep(context.options.ready_timeout) => {}
+    }
+    let mut state = member.state.lock().await;
+    member.refresh(&mut state);
+    if !same(&state.current) {
+        return Ok(()); // the replacement has its own task
+    }
+    let links_healthy = state.agents.network.links.is_healthy();
+    tokio::select! {
+        () = context.agents.shutdown.cancelled() => Ok(()),
+        ready = member.await_ready(context, &mut state, links_healthy, started_at) => ready,
     }
 }
 

@@ -13,11 +13,13 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::backends::pod_endpoints;
+use super::context::Context;
 use super::error::{ApiError, RelayError};
 use super::forward::{Forwards, any_accepts};
 use super::pod::{PodState, has_ended, pending_reason, read_state};
 use super::pod_resources::PodResources;
-use super::running_target::{RunningTarget, pod_endpoints};
+use super::routing::Routing;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_agent::network::protocol::Connect;
 use firedrill_agent::relay::{CLIENT_PORT, CONTROL_PORT, Reach};
@@ -49,126 +51,126 @@ pub(super) struct RelayPod {
     _forwards: Option<(Forwards, watch::Sender<PodState>)>,
 }
 
-impl RunningTarget {
-    pub(super) fn relay_lease(&self) -> Duration {
-        self.context.options.lease.max(MIN_LEASE)
-    }
+pub(super) fn relay_lease(context: &Context) -> Duration {
+    context.options.lease.max(MIN_LEASE)
+}
 
-    /// Creates a Job of this name, with a relay on the Kubernetes node of `neighbour`, and connects to it.
-    pub(super) async fn start_relay(
-        &self,
-        job: String,
-        neighbour: &PodState,
-        service: SocketAddr,
-    ) -> Result<RelayPod, RelayError> {
-        let endpoints: Vec<SocketAddr> = {
-            let known = self.routing.service.lock();
-            let routed = known.endpoints.iter().filter(|endpoint| endpoint.is_routed);
-            routed.map(|endpoint| endpoint.address).take(TESTED_ENDPOINTS).collect()
-        };
-        let manifest = self.relay_job(&job, neighbour, service, &endpoints);
-        let manifest = serde_json::from_value(manifest).map_err(RelayError::Manifest)?;
-        self.cluster
-            .jobs()
-            .create(&PostParams::default(), &manifest)
-            .await
-            .map_err(ApiError::from)?;
-        let pod = self.wait_for_relay(&job).await?;
-        let ports = [("client".into(), CLIENT_PORT), ("control".into(), CONTROL_PORT)].into();
-        let (mut addresses, mut forwards) = (pod_endpoints(&pod, &ports), None);
-        if self.context.options.forwarded {
-            let state = watch::Sender::new(pod.clone());
-            let open = Forwards::open(&self.context.pods, &ports, &state);
-            let open = open.map_err(|_| RelayError::Unreachable)?;
-            (addresses, forwards) = (open.endpoints(), Some((open, state)));
-        }
-        let [address, control] =
-            ["client", "control"].map(|port| addresses.get(port).cloned().unwrap_or_default());
-        let (control, reach) = greet(&control).await.ok_or(RelayError::Unreachable)?;
-        // A Service that fails although its pods answer, or whose pods refuse everyone, is a result of the drill.
-        let is_blocked = reach.service != Connect::Accepted
-            && !reach.endpoints.is_empty()
-            && !reach.endpoints.contains(&Connect::Accepted)
-            && (!reach.endpoints.contains(&Connect::Refused) || any_accepts(&endpoints).await);
-        match is_blocked {
-            true => Err(RelayError::Blocked),
-            false => Ok(RelayPod { job, pod, address, control, _forwards: forwards }),
-        }
+/// Creates a Job of this name, with a relay on the Kubernetes node of `neighbour`, and connects to it.
+pub(super) async fn start_relay(
+    context: &Context,
+    routing: &Routing,
+    job: String,
+    neighbour: &PodState,
+    service: SocketAddr,
+) -> Result<RelayPod, RelayError> {
+    let endpoints: Vec<SocketAddr> = {
+        let known = routing.service.lock();
+        let routed = known.endpoints.iter().filter(|endpoint| endpoint.is_routed);
+        routed.map(|endpoint| endpoint.address).take(TESTED_ENDPOINTS).collect()
+    };
+    let manifest = relay_job(context, &job, neighbour, service, &endpoints);
+    let manifest = serde_json::from_value(manifest).map_err(RelayError::Manifest)?;
+    context
+        .cluster
+        .jobs()
+        .create(&PostParams::default(), &manifest)
+        .await
+        .map_err(ApiError::from)?;
+    let pod = wait_for_relay(context, &job).await?;
+    let ports = [("client".into(), CLIENT_PORT), ("control".into(), CONTROL_PORT)].into();
+    let (mut addresses, mut forwards) = (pod_endpoints(&pod, &ports), None);
+    if context.options.forwarded {
+        let state = watch::Sender::new(pod.clone());
+        let open = Forwards::open(&context.pods, &ports, &state);
+        let open = open.map_err(|_| RelayError::Unreachable)?;
+        (addresses, forwards) = (open.endpoints(), Some((open, state)));
     }
-
-    fn relay_job(
-        &self,
-        name: &str,
-        neighbour: &PodState,
-        service: SocketAddr,
-        endpoints: &[SocketAddr],
-    ) -> Value {
-        let options = &self.context.options;
-        let lease = format!("--lease={}ms", self.relay_lease().as_millis());
-        let mut command = vec!["/firedrill".into(), "agent-relay".into(), lease];
-        command.extend([service].iter().chain(endpoints).map(SocketAddr::to_string));
-        let secrets = neighbour.sandbox.pull_secrets.iter().map(|name| json!({"name": name}));
-        let container = json!({
-            "name": "relay",
-            "image": options.agent_image,
-            "imagePullPolicy": options.pull_policy,
-            "command": command,
-            "resources": PodResources::for_drill(&[], &[]).small().json(),
-            "securityContext": {
-                "allowPrivilegeEscalation": false,
-                "capabilities": {"drop": ["ALL"]},
-                "readOnlyRootFilesystem": true,
-                "runAsNonRoot": true,
-                "runAsUser": 65532,
-                "seccompProfile": {"type": "RuntimeDefault"},
-            },
-            "terminationMessagePolicy": "FallbackToLogsOnError",
-        });
-        let metadata = json!({"labels": {RUN_LABEL: name, RELAY_LABEL: name}});
-        json!({
-            "apiVersion": "batch/v1",
-            "kind": "Job",
-            "metadata": {"name": name, "labels": {RUN_LABEL: name}},
-            "spec": {
-                "activeDeadlineSeconds": JOB_LEASE.as_secs(),
-                "ttlSecondsAfterFinished": 0,
-                "backoffLimit": 0,
-                "template": {"metadata": metadata, "spec": {
-                    "nodeName": neighbour.machine,
-                    "tolerations": [{"operator": "Exists"}],
-                    "imagePullSecrets": secrets.collect::<Vec<_>>(),
-                    "restartPolicy": "Never",
-                    "automountServiceAccountToken": false,
-                    "enableServiceLinks": false,
-                    "terminationGracePeriodSeconds": 1,
-                    "containers": [container],
-                }},
-            },
-        })
+    let [address, control] =
+        ["client", "control"].map(|port| addresses.get(port).cloned().unwrap_or_default());
+    let (control, reach) = greet(&control).await.ok_or(RelayError::Unreachable)?;
+    // A Service that fails although its pods answer, or whose pods refuse everyone, is a result of the drill.
+    let is_blocked = reach.service != Connect::Accepted
+        && !reach.endpoints.is_empty()
+        && !reach.endpoints.contains(&Connect::Accepted)
+        && (!reach.endpoints.contains(&Connect::Refused) || any_accepts(&endpoints).await);
+    match is_blocked {
+        true => Err(RelayError::Blocked),
+        false => Ok(RelayPod { job, pod, address, control, _forwards: forwards }),
     }
+}
 
-    /// Waits until the pod of a Job is ready.
-    async fn wait_for_relay(&self, job: &str) -> Result<PodState, RelayError> {
-        let (params, started_at) =
-            (ListParams::default().labels(&format!("{RELAY_LABEL}={job}")), Instant::now());
-        loop {
-            let pods = self.context.pods.list(&params).await.map_err(ApiError::from)?;
-            if let Some(pod) = pods.items.first() {
-                let state = read_state(pod, None);
-                if state.ready && !state.addresses.is_empty() {
-                    return Ok(state);
-                }
-                let is_over = has_ended(pod) || started_at.elapsed() > START_TIMEOUT;
-                let message = || pod.status.as_ref().and_then(|status| status.message.clone());
-                let status = || message().unwrap_or_else(|| state.container.reason.to_string());
-                if let Some(reason) = pending_reason(pod).or_else(|| is_over.then(status)) {
-                    return Err(RelayError::NotStarted(reason));
-                }
-            } else if started_at.elapsed() > CREATE_TIMEOUT {
-                return Err(RelayError::NoPod(CREATE_TIMEOUT));
+fn relay_job(
+    context: &Context,
+    name: &str,
+    neighbour: &PodState,
+    service: SocketAddr,
+    endpoints: &[SocketAddr],
+) -> Value {
+    let options = &context.options;
+    let lease = format!("--lease={}ms", relay_lease(context).as_millis());
+    let mut command = vec!["/firedrill".into(), "agent-relay".into(), lease];
+    command.extend([service].iter().chain(endpoints).map(SocketAddr::to_string));
+    let secrets = neighbour.sandbox.pull_secrets.iter().map(|name| json!({"name": name}));
+    let container = json!({
+        "name": "relay",
+        "image": options.agent_image,
+        "imagePullPolicy": options.pull_policy,
+        "command": command,
+        "resources": PodResources::for_drill(&[], &[]).small().json(),
+        "securityContext": {
+            "allowPrivilegeEscalation": false,
+            "capabilities": {"drop": ["ALL"]},
+            "readOnlyRootFilesystem": true,
+            "runAsNonRoot": true,
+            "runAsUser": 65532,
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+        "terminationMessagePolicy": "FallbackToLogsOnError",
+    });
+    let metadata = json!({"labels": {RUN_LABEL: name, RELAY_LABEL: name}});
+    json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": name, "labels": {RUN_LABEL: name}},
+        "spec": {
+            "activeDeadlineSeconds": JOB_LEASE.as_secs(),
+            "ttlSecondsAfterFinished": 0,
+            "backoffLimit": 0,
+            "template": {"metadata": metadata, "spec": {
+                "nodeName": neighbour.machine,
+                "tolerations": [{"operator": "Exists"}],
+                "imagePullSecrets": secrets.collect::<Vec<_>>(),
+                "restartPolicy": "Never",
+                "automountServiceAccountToken": false,
+                "enableServiceLinks": false,
+                "terminationGracePeriodSeconds": 1,
+                "containers": [container],
+            }},
+        },
+    })
+}
+
+/// Waits until the pod of a Job is ready.
+async fn wait_for_relay(context: &Context, job: &str) -> Result<PodState, RelayError> {
+    let (params, started_at) =
+        (ListParams::default().labels(&format!("{RELAY_LABEL}={job}")), Instant::now());
+    loop {
+        let pods = context.pods.list(&params).await.map_err(ApiError::from)?;
+        if let Some(pod) = pods.items.first() {
+            let state = read_state(pod, None);
+            if state.ready && !state.addresses.is_empty() {
+                return Ok(state);
             }
-            sleep(POLL_INTERVAL).await;
+            let is_over = has_ended(pod) || started_at.elapsed() > START_TIMEOUT;
+            let message = || pod.status.as_ref().and_then(|status| status.message.clone());
+            let status = || message().unwrap_or_else(|| state.container.reason.to_string());
+            if let Some(reason) = pending_reason(pod).or_else(|| is_over.then(status)) {
+                return Err(RelayError::NotStarted(reason));
+            }
+        } else if started_at.elapsed() > CREATE_TIMEOUT {
+            return Err(RelayError::NoPod(CREATE_TIMEOUT));
         }
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
@@ -18,18 +17,19 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::access_review::missing_permissions;
 use super::agent::NAME_PREFIX;
+use super::backends::Backends;
 use super::cluster::is_missing;
+use super::context::Context;
 use super::entry_point::EntryPoint;
 use super::error::{RelayError, describe_error};
 use super::kubeconfig::is_in_file;
 use super::member::Member;
+use super::network::PodNetwork;
 use super::permissions::Permission;
 use super::pod::PodState;
-use super::pod_watch::spawn_watch;
-use super::relay_pod::{JOB_LEASE, RelayPod};
+use super::relay_pod::{JOB_LEASE, RelayPod, relay_lease, start_relay};
 use super::relay_state::Relay;
-use super::running_target::RunningTarget;
-use firedrill_core::condition::Power;
+use super::routing::Routing;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::ClientNotice;
 
@@ -45,16 +45,25 @@ const DELAY_INTERVAL: Duration = Duration::from_millis(250);
 const REPLACE_DELAY: Duration = Duration::from_secs(2);
 
 /// The permissions for relays, in addition to those for the pods.
-pub(super) fn permissions() -> Vec<Permission> {
+pub fn permissions() -> Vec<Permission> {
     let purpose = "for relay pods, through which clients reach the Service's address";
     let permission = |verb| Permission::new(verb, "batch", "jobs", purpose);
     let advised = |permission| Permission { optional: true, advised: true, ..permission };
     ["create", "delete", "patch"].map(permission).map(advised).into()
 }
 
-impl RunningTarget {
+/// Starts the relays, replaces those that are lost, and removes them.
+#[derive(Debug)]
+pub(super) struct RelayKeeper {
+    pub context: Arc<Context>,
+    pub routing: Arc<Routing>,
+    pub backends: Arc<Backends>,
+    pub network: Arc<PodNetwork>,
+}
+
+impl RelayKeeper {
     /// Lets the clients use the address of the scenario's Service, or records why they cannot.
-    pub(super) async fn start_relays(self: &Arc<Self>) {
+    pub async fn start_relays(self: &Arc<Self>) {
         let options = &self.context.options;
         let Some(EntryPoint::Service { address, .. }) = &options.entry_point else { return };
         let result = match *address {
@@ -68,31 +77,27 @@ impl RunningTarget {
         };
         if let Err(error) = result {
             self.delete_relays().await;
-            self.report_imitation(&error);
+            self.backends.report_imitation(&error);
         }
     }
 
-    fn report_imitation(&self, error: &RelayError) {
-        tracing::warn!("firedrill imitates the Service, because {error}");
-        self.routing.notices.send(ClientNotice::ServiceImitated(error.to_string()));
-    }
-
     async fn start_in_each_zone(self: &Arc<Self>, service: SocketAddr) -> Result<(), RelayError> {
-        let missing = missing_permissions(&self.cluster, &permissions()).await.unwrap_or_default();
+        let missing =
+            missing_permissions(&self.context.cluster, &permissions()).await.unwrap_or_default();
         if !missing.is_empty() {
             let actions: Vec<String> = missing.iter().map(Permission::action).collect();
             return Err(RelayError::Forbidden(actions.join(", ")));
         }
         let neighbour = |member: &Member| (member.zone(), member.current.borrow().clone());
-        let neighbours: BTreeMap<_, _> = self.members.values().map(neighbour).collect();
+        let neighbours: BTreeMap<_, _> = self.context.members.values().map(neighbour).collect();
         let started = try_join_all(neighbours.values().map(|pod| self.add_relay(pod, service)));
         let started = started.await?;
         for ((zone, neighbour), relay) in neighbours.into_iter().zip(started) {
             self.register_relay(&zone, &relay);
-            spawn_watch(self, self.clone().keep_relay(zone, neighbour, service, relay));
+            self.context.spawn_watch(self.clone().keep_relay(zone, neighbour, service, relay));
         }
-        spawn_watch(self, self.clone().report_delays());
-        spawn_watch(self, self.clone().extend_deadlines());
+        self.context.spawn_watch(self.clone().report_delays());
+        self.context.spawn_watch(self.clone().extend_deadlines());
         tracing::info!("clients reach the Service at {service} through relay pods");
         Ok(())
     }
@@ -100,7 +105,7 @@ impl RunningTarget {
     async fn add_relay(&self, next_to: &PodState, to: SocketAddr) -> Result<RelayPod, RelayError> {
         let job = format!("{NAME_PREFIX}relay-{:08x}", rand::random::<u32>());
         self.routing.relays.jobs.lock().insert(job.clone(), Instant::now());
-        let started = self.start_relay(job.clone(), next_to, to).await;
+        let started = start_relay(&self.context, &self.routing, job.clone(), next_to, to).await;
         if started.is_err() {
             self.delete_relay(&job).await;
         }
@@ -135,13 +140,13 @@ impl RunningTarget {
                 };
                 self.register_relay(&zone, &relay);
                 // The faults of the clients' links must include the new address.
-                if let Err(e) = self.update_peers(&NodeId::new(relay.job.clone())).await {
+                if let Err(e) = self.network.update_peers(&NodeId::new(relay.job.clone())).await {
                     tracing::warn!("{e}");
                 }
-                self.publish_backends();
+                self.backends.publish_backends();
             }
         };
-        let _: Option<()> = self.shutdown.run_until_cancelled(keep).await;
+        let _: Option<()> = self.context.agents.shutdown.run_until_cancelled(keep).await;
     }
 
     /// Measures the delays of a relay, which also renews its lease. Returns when the relay is lost.
@@ -158,7 +163,7 @@ impl RunningTarget {
                 }
                 match answer {
                     Ok(answer) => break answer.ok()? != 0,
-                    Err(_) if sent_at.elapsed() > self.relay_lease() => return None,
+                    Err(_) if sent_at.elapsed() > relay_lease(&self.context) => return None,
                     Err(_) if sent_at.elapsed() > SILENCE => self.set_responsive(zone, false),
                     Err(_) => {}
                 }
@@ -181,41 +186,8 @@ impl RunningTarget {
         let swap = |relay: &mut Relay| std::mem::replace(&mut relay.is_responsive, is_responsive);
         let before = relays.by_zone.lock().get_mut(zone).map(swap);
         if before != Some(is_responsive) {
-            self.publish_backends();
+            self.backends.publish_backends();
         }
-    }
-
-    /// Takes a relay out of use before a fault takes its Kubernetes node away, and until the heal.
-    pub(super) fn avoid_lost_machine(&self, member: &Member, power: Power) {
-        let machine = member.current.borrow().machine.clone();
-        let mut lost = self.routing.relays.lost_machines.lock();
-        let has_changed = match power {
-            Power::On => lost.remove(&member.id).is_some(),
-            Power::Cut | Power::Off => {
-                lost.entry(member.id.clone()).or_insert(machine);
-                true
-            }
-        };
-        drop(lost);
-        if has_changed {
-            self.publish_backends();
-        }
-    }
-
-    /// The names and addresses at which clients reach the Service's address. Empty: firedrill imitates the Service.
-    pub(super) fn service_entrances(&self) -> Vec<(String, String)> {
-        let relays = &self.routing.relays;
-        if let Some(address) = relays.direct.get() {
-            return vec![(address.to_string(), address.to_string())];
-        }
-        let by_zone = relays.by_zone.lock();
-        let usable = by_zone.values().filter(|relay| relays.is_usable(relay));
-        let usable: Vec<_> = usable.map(|r| (r.pod.pod.clone(), r.address.clone())).collect();
-        if usable.is_empty() && !by_zone.is_empty() && !relays.has_gap.swap(true, Ordering::Relaxed)
-        {
-            self.report_imitation(&RelayError::Lost);
-        }
-        usable
     }
 
     async fn report_delays(self: Arc<Self>) {
@@ -228,7 +200,7 @@ impl RunningTarget {
     }
 
     async fn extend_deadlines(self: Arc<Self>) {
-        let (api, params) = (self.cluster.jobs(), PatchParams::default());
+        let (api, params) = (self.context.cluster.jobs(), PatchParams::default());
         loop {
             sleep(JOB_LEASE / 6).await;
             let jobs = self.routing.relays.jobs.lock().clone();
@@ -243,13 +215,13 @@ impl RunningTarget {
     }
 
     /// Deletes the Jobs of all relays.
-    pub(super) async fn delete_relays(&self) {
+    pub async fn delete_relays(&self) {
         let jobs: Vec<String> = self.routing.relays.jobs.lock().keys().cloned().collect();
         join_all(jobs.iter().map(|job| self.delete_relay(job))).await;
     }
 
     async fn delete_relay(&self, job: &str) {
-        let deleted = self.cluster.jobs().delete(job, &DeleteParams::background()).await;
+        let deleted = self.context.cluster.jobs().delete(job, &DeleteParams::background()).await;
         if let Some(e) = deleted.err().filter(|e| !is_missing(e)) {
             tracing::warn!("job {job} stays for up to {JOB_LEASE:?}: {}", describe_error(&e));
         }

@@ -5,9 +5,9 @@
 //! Stress runs in the agent's own container, because no container can see the control groups of its Kubernetes node. So
 //! it uses the resources of the pod as a whole.
 
-use super::lifecycle::Context;
+use super::context::Context;
 use super::member::{Member, NodeState};
-use firedrill_agent::control::judge::{Finding, refuted};
+use firedrill_agent::control::judge::{Measurement, refuted};
 use firedrill_agent::node_process::Limits;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_target::TargetError;
@@ -35,29 +35,29 @@ impl Member {
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
         let is_running = state.current.container.running && !state.current.terminating;
-        if !is_running || !state.injected_faults.is_due(&state.requested_faults) {
+        if !is_running || !state.process.faults.is_due(&state.agents.requested) {
             return Ok(());
         }
         let agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
         // This target never changes the container's limits.
-        let injected = state.injected_faults.inject(
+        let injected = state.process.faults.inject(
             &agent,
-            &state.requested_faults,
+            &state.agents.requested,
             Limits::new(),
-            &mut state.lapses,
+            &mut state.agents.lapses,
         );
         injected.await.map_err(|error| self.failed(error))
     }
 
     /// Measures the requested faults, and whether earlier ones are healed.
-    pub(super) async fn prove_process_faults(&self, state: &NodeState) -> Vec<Finding> {
-        let NodeState { requested_faults, injected_faults, .. } = state;
+    pub(super) async fn prove_process_faults(&self, state: &NodeState) -> Vec<Measurement> {
+        let (requested_faults, injected_faults) = (&state.agents.requested, &state.process.faults);
         if requested_faults.is_healthy() && injected_faults.is_idle()
             || !state.current.container.running
         {
             return vec![];
         }
-        let mut findings = match state.process_agent.as_ref() {
+        let mut findings = match state.process.agent.as_ref() {
             Some(agent) => injected_faults.prove(agent, None).await,
             // The faults ended with the agent.
             None if requested_faults.is_healthy() => vec![],

@@ -1,101 +1,81 @@
-//! A running drill's target: applies each node's condition, and updates the addresses that the nodes' agents know.
-//!
-//! Invariant: no task holds the lock of one member's state while it waits for the lock of another.
+//! A running drill's target: its parts, and the order in which they apply a node's condition.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures::future::{join_all, try_join_all};
 use parking_lot::Mutex;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 
-use super::cluster::{Cluster, Which};
-use super::confinement::{self, without_covered_cut};
-use super::controller::{ControllerChanges, Kind};
+use super::added_pod_faults::AddedPodFaults;
+use super::backends::Backends;
+use super::cluster_faults::ClusterFaults;
+use super::context::Context;
 use super::error::NodeError;
 use super::events::EventQueue;
-use super::forward::Forwards;
-use super::lifecycle::{CONNECT_TIMEOUT, Context};
-use super::machines::MachineFaults;
-use super::member::{Member, NodeState};
-use super::objects::Pod;
-use super::pod::PodState;
-use super::pod_identity::label;
-use super::ports::PortNumbers;
-use super::routing::{Route, Routing};
+use super::lifecycle::CONNECT_TIMEOUT;
+use super::member::Member;
+use super::network::PodNetwork;
+use super::pod_counts::PodCounts;
+use super::relays::RelayKeeper;
+use super::routing::Routing;
 use super::runner_pod::RunnerPod;
-use super::selection::Origin;
-use super::shared_change::SharedChange;
-use super::zones::MachineZones;
-use firedrill_agent::control::{NodeAddresses, ProcessFaults, Wiring};
-use firedrill_agent::network::probe::Prober;
-use firedrill_core::condition::{Condition, Controller, Life, Power};
+use firedrill_core::condition::{Condition, Life, Power};
 use firedrill_core::wait;
-use firedrill_record::inventory::{AddressBook, Endpoints, Inventory, Location, Node, NodeId};
-use firedrill_target::{self as target, TargetError};
+use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_target::TargetError;
 
 /// The state of a target while its nodes are up.
 #[derive(Debug)]
 pub(super) struct RunningTarget {
-    pub context: Context,
-    /// When the drill began.
-    pub started_at: Instant,
-    pub traffic: firedrill_agent::control::TrafficMeter,
-    pub calls: firedrill_agent::control::CallCollector,
+    pub context: Arc<Context>,
+    pub network: Arc<PodNetwork>,
+    pub added: AddedPodFaults,
+    pub cluster_faults: Arc<ClusterFaults>,
+    pub backends: Arc<Backends>,
+    pub relays: Arc<RelayKeeper>,
+    /// All selected pods, including those that are not nodes.
+    pub pod_counts: PodCounts,
     /// Writes Events on the pods. `None` after the drill.
     pub event_queue: Mutex<Option<Arc<EventQueue>>>,
-    pub members: BTreeMap<NodeId, Member>,
-    /// How the scenario selects each node.
-    pub origins: BTreeMap<NodeId, Origin>,
-    pub addresses: NodeAddresses,
-    /// The local ports at which clients reach the nodes through the API server.
-    pub forwards: Mutex<BTreeMap<NodeId, Forwards>>,
-    /// The nodes that clients use.
-    pub routing: Routing,
-    /// All selected pods, including those that are not nodes.
-    pub pod_counts: super::pod_counts::PodCounts,
-    /// The addresses that clients use.
-    pub book: AddressBook,
-    /// The cluster, and the settings with which another process finds the same one.
-    pub cluster: Cluster,
-    pub pinned: Which,
-    /// The zones of Kubernetes nodes.
-    pub machine_zones: MachineZones,
-    /// The requested changes of Kubernetes nodes.
-    pub machine_faults: MachineFaults,
-    /// The requested changes of each controller that the scenario names.
-    pub controller_changes: BTreeMap<(Kind, String), SharedChange<Controller, ControllerChanges>>,
-    /// A label selector that matches the nodes' pods and their replacements.
-    pub label_selector: String,
-    /// Whether every pod needs a network agent.
-    pub network_agents_needed: AtomicBool,
-    /// Cancelled at the start of the shutdown: no new agents after that.
-    pub shutdown: CancellationToken,
-    /// Cancelled at the end of the shutdown: no more watches of the cluster.
-    pub watch_token: CancellationToken,
-    /// Whether the watch of the pods is interrupted, so that their known state may be outdated.
-    pub watch_interrupted: watch::Sender<bool>,
-    /// The pod that firedrill runs in.
-    pub runner: RunnerPod,
+    /// When the drill began.
+    pub started_at: Instant,
     /// Whether `firedrill heal` has asked this drill to stop.
     pub stop_requested: AtomicBool,
-    /// Measures the links of the clients, from the runner's network.
-    pub prober: Prober,
 }
 
 impl RunningTarget {
-    /// The zone of a pod, if it is known.
-    pub(super) fn zone_of(&self, pod: &Pod, machine: &str) -> Option<String> {
-        let labelled = label(pod, &self.context.options.pods.zone_label);
-        labelled.or_else(|| self.machine_zones.get(machine).cloned())
+    /// Connects the parts. It starts no task.
+    pub fn new(context: Context, runner: RunnerPod, book: AddressBook) -> RunningTarget {
+        let (shared, routes) = (Arc::new(context), Arc::new(Routing::default()));
+        let (context, routing) = (|| shared.clone(), || routes.clone());
+        let (needs_agents, forwards) = Default::default();
+        let network = Arc::new(PodNetwork { context: context(), routing: routing(), needs_agents });
+        let backends =
+            Arc::new(Backends { context: context(), routing: routing(), book, forwards });
+        RunningTarget {
+            context: context(),
+            added: AddedPodFaults { context: context(), network: network.clone() },
+            cluster_faults: Arc::new(ClusterFaults::new(context(), runner)),
+            relays: Arc::new(RelayKeeper {
+                context: context(),
+                routing: routing(),
+                backends: backends.clone(),
+                network: network.clone(),
+            }),
+            network,
+            backends,
+            pod_counts: PodCounts::default(),
+            event_queue: Mutex::default(),
+            started_at: Instant::now(),
+            stop_requested: AtomicBool::new(false),
+        }
     }
 
     /// Waits until all nodes are ready.
     pub(super) async fn wait_until_ready(&self) -> Result<(), TargetError> {
-        let ready = self.members.values().map(|member| async {
+        let ready = self.context.members.values().map(|member| async {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
             member.await_ready(&self.context, &mut state, true, Instant::now()).await
@@ -110,7 +90,7 @@ impl RunningTarget {
         let ports = &self.context.options.ports;
         let timeout = self.context.options.ready_timeout;
         let deadline = Instant::now() + timeout;
-        let with_port = self.members.values().filter(|m| ports.ready.contains_key(&m.id));
+        let with_port = self.context.members.values().filter(|m| ports.ready.contains_key(&m.id));
         let (mut closed, mut serving) = (Vec::from_iter(with_port), BTreeSet::new());
         let container = |member: &Member| member.current.borrow().container.name.clone();
         loop {
@@ -143,33 +123,12 @@ impl RunningTarget {
         Ok(())
     }
 
-    pub(super) async fn inventory(&self) -> Result<Inventory, TargetError> {
-        let mut nodes = vec![];
-        for member in self.members.values().filter(|_| self.context.options.forwarded) {
-            let ports = self.context.options.ports.of_node(&member.id);
-            let open = Forwards::open(&self.context.pods, &ports, &member.current);
-            let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
-            let mut forwards = self.forwards.lock();
-            forwards.insert(member.id.clone(), open);
-        }
-        for member in self.members.values() {
-            let state = member.state.lock().await;
-            let endpoints = self.endpoints(&member.id, &state.current);
-            self.book.write(&member.id, endpoints.clone());
-            self.locate(&member.id, &state.current);
-            let (id, zone) = (member.id.clone(), member.zone());
-            nodes.push(Node { id, zone, endpoints });
-        }
-        self.publish_backends();
-        Ok(Inventory::new(nodes))
-    }
-
     pub(super) fn member(&self, id: &NodeId) -> Result<&Member, TargetError> {
-        target::node(&self.members, id)
+        self.context.member(id)
     }
 
     pub(super) async fn apply(
-        self: &Arc<Self>,
+        &self,
         id: &NodeId,
         condition: &Condition,
     ) -> Result<(), TargetError> {
@@ -185,17 +144,15 @@ impl RunningTarget {
             *member.pod_at_injection.lock() = current;
         }
         member.request_links(&condition.links);
-        self.avoid_lost_machine(member, condition.machine.power);
+        self.backends.avoid_lost_machine(member, condition.machine.power);
         // A failure does not stop the other steps, so that a heal reverts as much as possible.
-        let cluster_result = self.apply_cluster_faults(member, condition).await;
+        let cluster_result = self.cluster_faults.apply_cluster_faults(member, condition).await;
         let mut state = member.state.lock().await;
-        state.node_network.set_requested(condition);
-        state.requested_faults = ProcessFaults::from(condition);
+        state.agents.request(condition);
         member.refresh(&mut state);
         // Only the injection retries an eviction, not the heal of another fault.
         let was_refused = state.eviction_refusal.is_some() && !state.expect_refusal;
         state.expect_refusal = condition.expect_refusal;
-        state.has_active_command = !condition.commands.is_empty();
         let before = state.life;
         let mut life_result = match cluster_result.is_err() && condition.life >= Life::Evicted {
             true => Ok(()), // its next pod could start on a Kubernetes node that the fault excludes
@@ -203,12 +160,12 @@ impl RunningTarget {
         };
         if state.eviction_refusal.is_some() && !condition.expect_refusal && !was_refused {
             drop(state); // other nodes may need its address in the meantime
-            life_result = self.retry_eviction(member).await;
+            life_result = member.retry_eviction(&self.context).await;
             state = member.state.lock().await;
         }
-        let moved = self.addresses.record(id, &state.current.addresses).is_some();
+        let moved = self.context.agents.addresses.record(id, &state.current.addresses).is_some();
         let uid = state.current.uid.clone();
-        let mut agents_result = self.apply_network_faults(member, &mut state).await;
+        let mut agents_result = self.network.apply_network_faults(member, &mut state).await;
         agents_result =
             agents_result.and(member.inject_process_faults(&self.context, &mut state).await);
         if agents_result.is_err() {
@@ -218,10 +175,10 @@ impl RunningTarget {
                 agents_result = Ok(());
             }
         }
-        let links_healthy = state.node_network.links.is_healthy();
+        let links_healthy = state.agents.network.links.is_healthy();
         drop(state);
-        let peers_result = if moved { self.update_peers(id).await } else { Ok(()) };
-        let added_pods_result = self.update_added_pods(&member.zone()).await;
+        let peers_result = if moved { self.network.update_peers(id).await } else { Ok(()) };
+        let added_pods_result = self.added.update_added_pods(&member.zone()).await;
         member.join_errors([
             cluster_result,
             life_result,
@@ -234,7 +191,7 @@ impl RunningTarget {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
             if before == Life::Running
-                && state.has_active_command
+                && state.agents.has_command
                 && !state.current.container.running
             {
                 return Ok(()); // the command stopped it
@@ -244,95 +201,6 @@ impl RunningTarget {
         }
         Ok(())
     }
-
-    /// Updates this node's addresses in all other agents.
-    pub(super) async fn update_peers(&self, moved: &NodeId) -> Result<(), TargetError> {
-        let mut result = Ok(());
-        let added_pods = self.context.added_pods.all();
-        let members = self.members.values().chain(added_pods.iter().map(Arc::as_ref));
-        for member in members.filter(|member| member.id != *moved) {
-            let mut state = member.state.lock().await;
-            if state.node_network.has_link_faults(&self.wiring(member, &state)) {
-                result = result.and(self.apply_network_faults(member, &mut state).await);
-            }
-        }
-        result
-    }
-
-    pub(super) fn needs_network_agents(&self) -> bool {
-        self.network_agents_needed.load(Ordering::Acquire)
-    }
-
-    fn wiring<'a>(&'a self, member: &'a Member, state: &NodeState) -> Wiring<'a> {
-        let (node, collector) = (&member.id, &self.calls);
-        let requested = &state.node_network.links;
-        let links =
-            without_covered_cut(requested.clone().join(self.links_to_added_pods(requested)), state);
-        let (place, ports) = (state.location(), &self.context.options.ports.unambiguous);
-        let cluster = Some(self.cluster_paths(state));
-        Wiring { node, collector, links, place, addresses: &self.addresses, ports, cluster }
-    }
-
-    /// Makes the node's agent inject all requested network faults. Starts an agent if a fault needs one and there is
-    /// none. Does nothing for a node without a pod.
-    pub(super) async fn apply_network_faults(
-        &self,
-        member: &Member,
-        state: &mut NodeState,
-    ) -> Result<(), TargetError> {
-        state.node_network.forget_outside();
-        state.other_clients = self.routing.relays.addresses();
-        state.other_clients.extend(&self.context.options.other_clients);
-        let is_scheduled = !state.current.machine.is_empty() && !state.current.terminating;
-        if !is_scheduled || !state.node_network.needs_agent(&self.wiring(member, state)) {
-            return Ok(());
-        }
-        let agent = member.network_agent(&self.context, state).await?;
-        let (zone, added_pods) = (member.zone(), self.context.added_pods.all());
-        let pods = self.members.values().chain(added_pods.iter().map(Arc::as_ref));
-        let allowed = confinement::allowed(state, pods.filter(|pod| pod.zone() == zone));
-        let confined = state.node_network.confine(&agent, allowed).await;
-        let applied = state.node_network.wire(&agent, &self.wiring(member, state)).await;
-        confined.and(applied).map_err(|error| member.failed(error))
-    }
-
-    /// Updates the node's addresses for clients, or withdraws them.
-    pub(super) fn publish(&self, member: &Member) {
-        let current = member.current.borrow().clone();
-        self.locate(&member.id, &current);
-        match self.routing.route(&member.id, &current) {
-            Route::Current => {
-                self.book.write(&member.id, self.endpoints(&member.id, &current));
-            }
-            Route::Previous => {}
-            Route::Withdrawn => self.book.withdraw(&member.id),
-        }
-    }
-
-    /// Records the addresses by which servers may announce a node to clients, and those for the clients of groups.
-    fn locate(&self, node: &NodeId, current: &PodState) {
-        if !self.context.options.ports.groups.is_empty() {
-            self.book.write_direct(node, self.endpoints(node, current));
-        }
-        let (hosts, ports) = (current.addresses.clone(), self.context.options.ports.of_node(node));
-        self.book.write_location(node, Location::new(hosts, ports, BTreeMap::new()));
-    }
-
-    /// The addresses at which clients reach a node with this pod.
-    pub(super) fn endpoints(&self, node: &NodeId, current: &PodState) -> Endpoints {
-        let forwards = self.forwards.lock();
-        if let Some(forwards) = forwards.get(node) {
-            return forwards.endpoints();
-        }
-        pod_endpoints(current, &self.context.options.ports.of_node(node))
-    }
-}
-
-/// The addresses of a pod's ports.
-pub(super) fn pod_endpoints(current: &PodState, ports: &PortNumbers) -> Endpoints {
-    let endpoint =
-        |(name, port): (&String, &u16)| Some((name.clone(), Member::endpoint(current, *port)?));
-    ports.iter().filter_map(endpoint).collect()
 }
 
 #[cfg(test)]
@@ -354,12 +222,12 @@ mod tests {
         let mut condition = Condition::default();
         condition.machine.closed = Closed::Machine;
         condition.links.from.insert(Peer::Clients, Link::CUT);
-        target.apply_cluster_faults(member, &condition).await.unwrap();
-        member.state.lock().await.node_network.set_requested(&condition);
+        target.cluster_faults.apply_cluster_faults(member, &condition).await.unwrap();
+        member.state.lock().await.agents.network.set_requested(&condition);
         server.rejects_changes.store(true, Ordering::Relaxed);
         let error = target.apply(&member.id, &Condition::default()).await.unwrap_err().to_string();
         assert!(error.contains("Kubernetes node n1: not now"), "{error}");
-        assert!(member.state.lock().await.node_network.is_healthy());
+        assert!(member.state.lock().await.agents.network.is_healthy());
     }
 
     #[tokio::test]
@@ -374,9 +242,8 @@ mod tests {
             pod
         };
         let wait_until_ready = async |nodes: &[(&str, PodState)]| {
-            let mut target = fake::running_target(&fake::Server::new(), nodes);
             let ready = nodes.iter().map(|(node, _)| ((*node).into(), port)).collect();
-            Arc::get_mut(&mut target).unwrap().context.options.ports.ready = ready;
+            let target = fake::changed_target(nodes, |context| context.options.ports.ready = ready);
             target.wait_until_ready().await.map_err(|e| e.to_string())
         };
         let closed = format!("node b: pod p: port {port} accepts no connection");

@@ -1,5 +1,8 @@
 //! Finds the Services through which pods can call the nodes, so that link faults also affect that traffic.
 //!
+//! A pod that calls a Service does not see its peer. So the receiver shapes the packets for the ports behind Services,
+//! and the sender all others ([`ClusterPaths`]).
+//!
 //! Invariant: the Services are read once, because both ends of a link must divide its packets by the same ports.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +13,17 @@ use futures::future::join_all;
 use kube::api::ListParams;
 
 use super::confinement::machine_addresses;
+use super::context::Context;
 use super::error::describe_error;
+use super::masquerade::find_masquerade;
 use super::member::NodeState;
 use super::node_services::{NodeService, ServiceTraffic};
 use super::objects::{EndpointSlice, Service};
 use super::permissions::Permission;
+use super::routing::Routing;
 use super::routing::SERVICE_LABEL;
-use super::running_target::RunningTarget;
 use super::service_endpoints::HEADLESS_LABEL;
-use firedrill_agent::control::judge::{Finding, confirmed, ms, refuted};
+use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::control::{ClusterPaths, Topology};
 use firedrill_agent::network::protocol::{Connect, Done, Order};
 use firedrill_core::condition::{Delivery, Peer};
@@ -26,7 +31,7 @@ use firedrill_record::inventory::NodeId;
 use firedrill_target::ClientNotice;
 
 /// The permission to find out whether Services hide their callers.
-pub(super) fn permission() -> Permission {
+pub fn permission() -> Permission {
     let purpose = "to verify that network faults cover the traffic through Services";
     Permission { optional: true, advised: true, ..Permission::new("list", "", "services", purpose) }
 }
@@ -81,15 +86,22 @@ impl NodeService {
     }
 }
 
-impl RunningTarget {
+/// The Services of a drill's nodes.
+pub(super) struct Services<'a> {
+    pub context: &'a Context,
+    pub routing: &'a Routing,
+}
+
+impl Services<'_> {
     /// Finds the Services of the nodes, unless they are known. The nodes must have network agents.
-    pub(super) async fn find_service_traffic(&self) {
+    pub async fn find_service_traffic(&self) {
         self.routing.traffic.get_or_init(|| self.read_service_traffic()).await;
     }
 
     async fn read_service_traffic(&self) -> ServiceTraffic {
         let note = |text| self.routing.notices.send(ClientNotice::Note(text));
-        let slices = match self.cluster.endpoint_slices().list(&ListParams::default()).await {
+        let slices = match self.context.cluster.endpoint_slices().list(&ListParams::default()).await
+        {
             Ok(slices) => slices.items,
             Err(e) => {
                 note(format!(
@@ -101,9 +113,10 @@ impl RunningTarget {
                 return ServiceTraffic { target_ports, ..ServiceTraffic::default() };
             }
         };
-        let nodes = self.members.values().map(|m| (m.current.borrow().uid.clone(), m.id.clone()));
+        let nodes =
+            self.context.members.values().map(|m| (m.current.borrow().uid.clone(), m.id.clone()));
         let mut by_name = services_of(&slices, &nodes.collect());
-        match self.cluster.services().list(&ListParams::default()).await {
+        match self.context.cluster.services().list(&ListParams::default()).await {
             Ok(objects) => {
                 for object in &objects.items {
                     let name = object.metadata.name.as_deref().unwrap_or_default();
@@ -121,7 +134,7 @@ impl RunningTarget {
             if service.addresses.is_empty() {
                 service.addresses = self.resolve_service(name).await.unwrap_or_default();
             }
-            service.masquerade = self.find_masquerade(service).await;
+            service.masquerade = find_masquerade(self.context, service).await;
         });
         join_all(completed).await;
         let target_ports = by_name.values().flat_map(|s| &s.target_ports).copied().collect();
@@ -130,8 +143,8 @@ impl RunningTarget {
 
     /// Asks the cluster's DNS for the addresses of a Service, which needs no permission.
     async fn resolve_service(&self, name: &str) -> Option<BTreeSet<IpAddr>> {
-        let agent = self.network_node(self.members.keys().next()?).await?.agent?;
-        let host = format!("{name}.{}.svc", self.cluster.namespace());
+        let agent = self.context.network_node(self.context.members.keys().next()?).await?.agent?;
+        let host = format!("{name}.{}.svc", self.context.cluster.namespace());
         match agent.request(Order::Addresses { host }).await {
             Ok(Done::Addresses(addresses)) => Some(addresses),
             _ => None,
@@ -139,7 +152,7 @@ impl RunningTarget {
     }
 
     /// The addresses and ports that matter for the faults of this pod.
-    pub(super) fn cluster_paths(&self, state: &NodeState) -> ClusterPaths {
+    pub fn cluster_paths(&self, state: &NodeState) -> ClusterPaths {
         let spared = &machine_addresses(state) | &state.current.addresses;
         let Some(traffic) = self.routing.traffic.get() else {
             return ClusterPaths { spared, ..ClusterPaths::default() };
@@ -151,15 +164,15 @@ impl RunningTarget {
     }
 
     /// Checks that the link faults of a node also cover the traffic through its Services.
-    pub(super) async fn prove_service_traffic(
+    pub async fn prove_service_traffic(
         &self,
         id: &NodeId,
         state: &NodeState,
-    ) -> Option<Finding> {
-        let links = &state.node_network.links;
+    ) -> Option<Measurement> {
+        let links = &state.agents.network.links;
         let has_pod_faults = !links.from_others.is_healthy()
             || !links.to_others.is_healthy()
-            || self.members.keys().any(|other| links.involves(&Peer::Node(other.clone())));
+            || self.context.members.keys().any(|other| links.involves(&Peer::Node(other.clone())));
         let services = self.routing.traffic.get().filter(|_| has_pod_faults)?.by_name.iter();
         let services: Vec<_> = services.filter(|(_, s)| s.nodes.contains(id)).collect();
         if let Some((name, seen)) = services.iter().find_map(|(n, s)| Some((n, s.masquerade?))) {
@@ -174,16 +187,16 @@ impl RunningTarget {
 
     /// Measures one delayed link at a port behind a Service. The receiver delays these packets, whereas the sender
     /// delays the datagrams of the other measurements.
-    async fn prove_delay(&self, id: &NodeId, state: &NodeState, port: u16) -> Option<Finding> {
-        let (from, wait) = state.node_network.links.from.iter().find_map(|(peer, link)| {
+    async fn prove_delay(&self, id: &NodeId, state: &NodeState, port: u16) -> Option<Measurement> {
+        let (from, wait) = state.agents.network.links.from.iter().find_map(|(peer, link)| {
             let Peer::Node(from) = peer else { return None };
             let wait = link.latency.0.saturating_sub(link.jitter.0);
             let is_plain = link.delivery == Delivery::Pass && !link.has_random_faults();
             (is_plain && !wait.is_zero()).then_some((from, wait))
         })?;
-        state.node_network.alive()?;
+        state.agents.network.alive()?;
         let to = SocketAddr::new(*state.current.addresses.first()?, port);
-        let agent = self.network_node(from).await?.agent?;
+        let agent = self.context.network_node(from).await?.agent?;
         let Ok(Done::Connected { how, took }) = agent.request(Order::Connect { to, wait }).await
         else {
             return None; // the measurement of the link reports the lost agent

@@ -10,6 +10,7 @@ use kube::api::ListParams;
 
 use super::access_review::missing_permissions;
 use super::admission::{self, AgentImage};
+use super::blockers::{deletion_blocker, network_agent_blocker, process_agent_blocker};
 use super::cluster::{self, Cluster, Which};
 use super::controller::Kind;
 use super::discover::{self, Discovered, FoundNode};
@@ -19,7 +20,6 @@ use super::forward::{self, ClientAccess};
 use super::mesh::mesh_sidecar;
 use super::objects::Node;
 use super::permissions::{self, Permission, roles};
-use super::pod::{deletion_blocker, network_agent_blocker, process_agent_blocker};
 use super::resource_faults::{self, PROCESS_CAPABILITIES};
 use super::selection::{PodSelection, renames_pods};
 use super::termination::SIGTERM_FIRST;
@@ -29,6 +29,7 @@ use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Peer, Release, Version};
 use firedrill_record::inventory::{Groups, NodeId};
+use firedrill_record::shorten;
 use firedrill_target::{Refused, TargetError};
 
 /// The maximum number of concurrent requests.
@@ -430,12 +431,9 @@ fn container_note(found: &[FoundNode]) -> Option<String> {
 /// A plan's message about matching pods that are not nodes.
 fn terminating_pods_note(terminating_pods: &[String]) -> Option<String> {
     const MAX_NAMES: usize = 5;
-    let more = terminating_pods.len().saturating_sub(MAX_NAMES);
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let named =
-        terminating_pods.iter().take(MAX_NAMES).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let named = shorten::list(terminating_pods, MAX_NAMES);
     (!terminating_pods.is_empty()).then(|| {
-        format!("not drilled, because these pods have ended or are being deleted: {named}{more}")
+        format!("not drilled, because these pods have ended or are being deleted: {named}")
     })
 }
 

@@ -2,34 +2,34 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+use super::context::Context;
 use super::error::SetupError;
 use super::execute::execute;
-use super::lifecycle::Context;
 use super::member::Member;
 use super::running_target::RunningTarget;
 use super::{
     Options, cluster, cordons_zone, detection_times, discover, event_objects, events, forward,
-    logs, machines, needs_network_agent, needs_process_agent, pod, pod_watch, prefers_agent,
-    resource_faults, runner_pod, terminates_pod,
+    logs, needs_network_agent, needs_process_agent, pod_watch, prefers_agent, resource_faults,
+    runner_pod, terminates_pod,
 };
-use firedrill_agent::control::{NodeAddresses, cannot_shape};
-use firedrill_agent::network::probe::Prober;
+use firedrill_agent::control::cannot_shape;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::{RolloutError, RunningVersion};
 use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
+use firedrill_target::{Containers, Network, Orchestrator, Versions};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
 /// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
@@ -56,80 +56,53 @@ impl Kubernetes {
         let discover::Discovered { nodes: found, machines, label_selector, .. } = found.await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
         let runner = runner_pod::RunnerPod::find(&cluster).await?;
-        let prober = Prober::bind().map_err(SetupError::ProbeSocket)?;
-        let addresses = NodeAddresses::default();
+        let (agents, losses) = Agents::new().map_err(SetupError::ProbeSocket)?;
         for found in &found {
-            addresses.record(&found.node, &found.state.addresses);
+            agents.addresses.record(&found.node, &found.state.addresses);
         }
         match options.forwarded {
             true => tracing::warn!("{}", forward::FORWARDED_NOTE),
             false => tracing::info!("{}", forward::DIRECT_NOTE),
         }
-        let (agents, new_agents) = mpsc::unbounded_channel();
-        let origins = found.iter().map(|f| (f.node.clone(), f.origin.clone())).collect();
-        let controllers = found.iter().filter_map(|found| found.origin.controller.clone());
-        let controller_changes = controllers.map(|key| (key, Default::default())).collect();
-        let member = |f: discover::FoundNode| {
-            (f.node.clone(), Member::new(f.node, f.zone, f.state).with_clients(options))
+        let member = |found: discover::FoundNode| {
+            let mut member = Member::new(found.node, found.zone, found.state).with_clients(options);
+            member.origin = found.origin;
+            (member.id.clone(), member)
         };
-        let target = Arc::new(RunningTarget {
-            context: Context {
-                pods: cluster.pods(),
-                evictions: cluster.evictions(),
-                events: cluster.events(),
-                options: options.clone(),
-                notices: self.handle.notices.clone(),
-                agents,
-                added_pods: Default::default(),
-            },
-            started_at: tokio::time::Instant::now(),
-            traffic: Default::default(),
-            calls: Default::default(),
-            event_queue: Mutex::new(Some(Arc::new(events::EventQueue::start(
-                cluster.clone(),
-                options.run.clone(),
-            )))),
+        let event_queue = events::EventQueue::start(cluster.clone(), options.run.clone());
+        let context = Context {
+            pods: cluster.pods(),
+            evictions: cluster.evictions(),
+            events: cluster.events(),
             cluster,
-            pinned: cluster::pinned(&options.cluster),
-            machine_faults: machines::MachineFaults::new(
-                options.guard.clone(),
-                options.ready_timeout,
-            ),
-            controller_changes,
-            origins,
+            options: options.clone(),
             members: found.into_iter().map(member).collect(),
-            addresses,
-            forwards: Default::default(),
-            routing: Default::default(),
-            pod_counts: Default::default(),
-            book: self.handle.book(),
+            added_pods: Default::default(),
+            agents,
+            notices: self.handle.notices.clone(),
             machine_zones: machines.unwrap_or_default(),
             label_selector,
-            network_agents_needed: AtomicBool::new(false),
-            prober,
-            shutdown: CancellationToken::new(),
             watch_token: CancellationToken::new(),
             watch_interrupted: Default::default(),
-            runner,
-            stop_requested: AtomicBool::new(false),
-        });
+        };
+        let target = Arc::new(RunningTarget::new(context, runner, self.handle.book()));
+        *target.event_queue.lock() = Some(Arc::new(event_queue));
         self.handle.begin(target.clone());
-        pod_watch::watch(target.clone(), new_agents);
-        pod_watch::spawn_watch(
-            &target,
-            detection_times::watch_endpoints(target.clone(), target.cluster.endpoint_slices()),
-        );
-        pod_watch::spawn_watch(&target, target.clone().check_settings());
-        if !target.machine_zones.is_empty() {
-            pod_watch::spawn_watch(
-                &target,
-                detection_times::watch_machines(target.clone(), target.cluster.machines()),
-            );
+        pod_watch::watch(target.clone(), losses);
+        let (context, cluster) = (&target.context, &target.context.cluster);
+        context.spawn_watch(detection_times::watch_endpoints(
+            target.clone(),
+            cluster.endpoint_slices(),
+        ));
+        context.spawn_watch(target.cluster_faults.clone().check_settings());
+        if !context.machine_zones.is_empty() {
+            context
+                .spawn_watch(detection_times::watch_machines(target.clone(), cluster.machines()));
         }
-        target.follow_service().await?;
+        target.backends.follow_service().await?;
         target.wait_until_ready().await?;
-        target.start_relays().await;
-        target.inventory().await
+        target.relays.start_relays().await;
+        target.backends.inventory().await
     }
 
     /// Starts an agent in every pod if any condition affects any node's network: a link is measured from both ends.
@@ -142,12 +115,12 @@ impl Kubernetes {
             let member = target.member(node)?;
             let state = member.state.lock().await;
             if terminates_pod(condition)
-                && let Some(error) = pod::deletion_blocker(&state.current)
+                && let Some(error) = super::blockers::deletion_blocker(&state.current)
             {
                 return Err(member.failed(error));
             }
         }
-        target.check_versions(&upcoming).await?;
+        target.cluster_faults.rollouts().check_versions(&upcoming).await?;
         let is_network_affected = upcoming.values().any(needs_network_agent);
         let process_conditions = self
             .options
@@ -164,8 +137,8 @@ impl Kubernetes {
             .upcoming
             .iter()
             .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
-        target.network_agents_needed.fetch_or(is_network_affected, Ordering::Release);
-        let agents = target.members.values().map(|member| async {
+        target.network.needs_agents.fetch_or(is_network_affected, Ordering::Release);
+        let agents = target.context.members.values().map(|member| async {
             let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
@@ -193,36 +166,43 @@ impl Kubernetes {
         });
         try_join_all(agents).await?;
         if upcoming.values().any(crate::needs_services) {
-            target.find_service_traffic().await;
+            target.network.services().find_service_traffic().await;
         }
         Ok(())
     }
 
     async fn stop_target(&self) -> Vec<String> {
         let Some(target) = self.handle.end() else { return vec![] };
-        target.shutdown.cancel();
-        target.calls.clear();
-        let (unready_machines, ()) =
-            tokio::join!(target.revert_cluster_faults(), target.delete_relays());
-        let leftovers = target.members.values().map(|member| async {
+        target.context.agents.close();
+        let (unready_machines, ()) = tokio::join!(
+            target.cluster_faults.revert_cluster_faults(),
+            target.relays.delete_relays()
+        );
+        let leftovers = target.context.members.values().map(|member| async {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
             let resumed = member.set_life(&target.context, &mut state, Life::Running).await;
-            state.node_network.remove_agent();
-            state.process_agent = None;
+            state.agents.network.remove_agent();
+            state.process.agent = None;
             state.sidecar_agents.clear();
             if let Err(e) = resumed {
                 tracing::warn!("{e}"); // the agent has exited, and its faults ended with it
             }
             member
-                .wait_for_agents_to_exit(&target, target.context.options.lease + AGENT_EXIT_TIMEOUT)
+                .wait_for_agents_to_exit(
+                    &target.context,
+                    target.context.options.lease + AGENT_EXIT_TIMEOUT,
+                )
                 .await
         });
         let added_pods = target.context.added_pods.all();
         let added_leftovers = added_pods.iter().map(|added_pod| async {
-            added_pod.state.lock().await.node_network.remove_agent();
+            added_pod.state.lock().await.agents.network.remove_agent();
             added_pod
-                .wait_for_agents_to_exit(&target, target.context.options.lease + AGENT_EXIT_TIMEOUT)
+                .wait_for_agents_to_exit(
+                    &target.context,
+                    target.context.options.lease + AGENT_EXIT_TIMEOUT,
+                )
                 .await
         });
         let (leftovers, added_leftovers) =
@@ -232,14 +212,14 @@ impl Kubernetes {
             .chain(added_leftovers)
             .flatten()
             .chain(unready_machines)
-            .chain(target.remaining_versions())
+            .chain(target.cluster_faults.rollouts().remaining_versions())
             .collect();
         logs::save(&target).await;
         let event_queue = target.event_queue.lock().take();
         if let Some(event_queue) = event_queue {
             events::EventQueue::flush(event_queue).await;
         }
-        target.watch_token.cancel();
+        target.context.watch_token.cancel();
         leftovers
     }
 }
@@ -275,10 +255,6 @@ impl Target for Kubernetes {
         self.handle.notices()
     }
 
-    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>> {
-        self.handle.up().ok()?.routing.notices.take_receiver()
-    }
-
     fn restores<'a>(
         &'a self,
         node: &'a NodeId,
@@ -288,7 +264,7 @@ impl Target for Kubernetes {
             // `apply` reports this error.
             let Ok(target) = self.handle.up() else { return vec![] };
             match target.member(node) {
-                Ok(member) => target.restores(member, condition).await,
+                Ok(member) => target.cluster_faults.restores(member, condition).await,
                 Err(_) => vec![],
             }
         }
@@ -306,24 +282,9 @@ impl Target for Kubernetes {
     fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
         let proof = async {
             let target = self.handle.up()?;
-            Ok::<_, TargetError>(target.prove(target.member(node)?).await)
+            Ok::<_, TargetError>(super::prove::prove(&target, target.member(node)?).await)
         };
         proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
-    }
-
-    fn execute<'a>(
-        &'a self,
-        node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
-        let execution = async move {
-            let target = self.handle.up()?;
-            let member = target.member(node)?;
-            let pod = member.current.borrow().clone();
-            execute(&target.context.pods, &pod, argv, limit).await.map_err(|e| member.failed(e))
-        };
-        Some(execution.boxed())
     }
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
@@ -332,47 +293,42 @@ impl Target for Kubernetes {
             let pod = Some(target.member(node).ok()?.current.borrow().clone()).filter(|pod| {
                 (!pod.ready || pod.restarted.is_some()) && !pod.terminating && !pod.uid.is_empty()
             })?;
-            Some(target.describe_failure(&pod, &pod.container.reason.to_string()).await)
+            Some(
+                target
+                    .cluster_faults
+                    .rollouts()
+                    .describe_failure(&pod, &pod.container.reason.to_string())
+                    .await,
+            )
         })
     }
 
-    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
-        Box::pin(async {
-            let target = self.handle.up().ok()?;
-            target.version(target.member(node).ok()?).await
-        })
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        self.stop_target().boxed()
     }
 
-    fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
-        Box::pin(async {
-            let target = self.handle.up().map_err(RolloutError::Other)?;
-            target.await_rollout(target.member(node).map_err(RolloutError::Other)?).await
-        })
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
     }
 
-    fn zones(&self) -> BTreeMap<NodeId, String> {
-        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
-        target.members.values().map(|member| (member.id.clone(), member.sync_zone())).collect()
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
     }
 
-    fn absent_nodes(&self) -> Vec<NodeId> {
-        let Ok(target) = self.handle.up() else { return vec![] };
-        let absent =
-            target.members.values().filter(|member| member.current.borrow().uid.is_empty());
-        absent.map(|member| member.id.clone()).collect()
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
     }
 
-    fn group_sizes<'a>(
-        &'a self,
-        groups: &'a [String],
-    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
-        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
+    fn orchestrator(&self) -> Option<&dyn Orchestrator> {
+        Some(self)
     }
+}
 
+impl Network for Kubernetes {
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async {
             let target = self.handle.up().ok()?;
-            Some(target.traffic.read(&*target).await)
+            Some(target.context.agents.traffic(&*target.context).await)
         }
         .boxed()
     }
@@ -380,8 +336,78 @@ impl Target for Kubernetes {
     fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
         Box::pin(async move {
             let Ok(target) = self.handle.up() else { return vec![] };
-            target.calls.take(&*target, is_last).await
+            target.context.agents.calls(&*target.context, is_last).await
         })
+    }
+}
+
+impl Versions for Kubernetes {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.cluster_faults.rollouts().version(target.member(node).ok()?).await
+        })
+    }
+}
+
+impl Containers for Kubernetes {
+    fn execute<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        let execution = async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let pod = member.current.borrow().clone();
+            execute(&target.context.pods, &pod, argv, limit).await.map_err(|e| member.failed(e))
+        };
+        execution.boxed()
+    }
+
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            super::group_sizes::group_sizes(&target.context, &target.pod_counts, groups).await
+        })
+    }
+}
+
+impl Orchestrator for Kubernetes {
+    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>> {
+        self.handle.up().ok()?.backends.routing.notices.take_receiver()
+    }
+
+    fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
+        Box::pin(async {
+            let target = self.handle.up().map_err(RolloutError::Other)?;
+            target
+                .cluster_faults
+                .rollouts()
+                .await_rollout(target.member(node).map_err(RolloutError::Other)?)
+                .await
+        })
+    }
+
+    fn zones(&self) -> BTreeMap<NodeId, String> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        target
+            .context
+            .members
+            .values()
+            .map(|member| (member.id.clone(), member.sync_zone()))
+            .collect()
+    }
+
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        let Ok(target) = self.handle.up() else { return vec![] };
+        let absent =
+            target.context.members.values().filter(|member| member.current.borrow().uid.is_empty());
+        absent.map(|member| member.id.clone()).collect()
     }
 
     fn stop_request(&self) -> Option<String> {
@@ -394,9 +420,5 @@ impl Target for Kubernetes {
         if let Ok(target) = self.handle.up() {
             event_objects::announce(&target, event);
         }
-    }
-
-    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
-        self.stop_target().boxed()
     }
 }

@@ -15,12 +15,12 @@ use tokio::net::TcpStream;
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::cluster::{is_missing_or_conflict, is_throttled};
+use super::context::Context;
 use super::error::{AgentError, NodeError, describe_error};
-use super::lifecycle::{CONNECT_TIMEOUT, Context, POLL_INTERVAL};
+use super::lifecycle::{CONNECT_TIMEOUT, POLL_INTERVAL};
 use super::member::{KillResult, Member, NodeState, SETTLE_TIMEOUT};
 use super::pod::PodState;
 use super::resource_faults::PROCESS_CAPABILITIES;
-use super::running_target::RunningTarget;
 use firedrill_agent::control::ProcessAgent;
 use firedrill_agent::mysql;
 use firedrill_agent::node_process::protocol::Order;
@@ -42,18 +42,18 @@ async fn kill_init_process(agent: &ProcessAgent) -> Result<(), NodeError> {
         .map_err(|_| AgentError::Request(error.into()).into())
 }
 
-impl RunningTarget {
+impl Member {
     /// Retries a refused eviction until the ready timeout, because the disruption budget may be waiting for another
     /// pod.
-    pub(super) async fn retry_eviction(&self, member: &Member) -> Result<(), TargetError> {
-        let deadline = Instant::now() + self.context.options.ready_timeout;
+    pub(super) async fn retry_eviction(&self, context: &Context) -> Result<(), TargetError> {
+        let deadline = Instant::now() + context.options.ready_timeout;
         while Instant::now() + EVICTION_RETRY_INTERVAL <= deadline {
             tokio::select! {
-                () = self.shutdown.cancelled() => return Ok(()),
+                () = context.agents.shutdown.cancelled() => return Ok(()),
                 () = sleep(EVICTION_RETRY_INTERVAL) => {}
             }
-            let mut state = member.state.lock().await;
-            member.evict(&self.context, &mut state).await?;
+            let mut state = self.state.lock().await;
+            self.evict(context, &mut state).await?;
             if state.eviction_refusal.is_none() {
                 break;
             }
@@ -171,8 +171,8 @@ impl Member {
         }
         let joined = self.join_sidecars(context, state).await;
         agents.extend(std::mem::take(&mut state.sidecar_agents).into_values());
-        state.process_agent = None;
-        state.injected_faults.forget();
+        state.process.agent = None;
+        state.process.faults.forget();
         state.killed_containers = state.current.running_containers();
         let killed = join_all(agents.iter().map(|agent| kill_init_process(agent))).await;
         Some(killed.into_iter().chain([joined]).try_for_each(|result| result.map_err(Arc::new)))
@@ -240,8 +240,8 @@ impl Member {
         let process_agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
         self.causes().expect_termination(&state.current.container.id);
         state.affected_pod = state.current.clone();
-        state.process_agent = None;
-        state.injected_faults.forget();
+        state.process.agent = None;
+        state.process.faults.forget();
         kill_init_process(&process_agent).await.map_err(|error| self.failed(error))?;
         // The cluster reports this up to 2 s later. `await_crash` waits for it.
         state.current.container.running = false;

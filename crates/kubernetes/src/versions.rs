@@ -10,16 +10,19 @@ use std::time::Duration;
 use kube::api::{ListParams, LogParams};
 use tokio::time::{Instant, sleep};
 
+use super::context::Context;
+use super::controller::{ControllerChanges, Kind};
 use super::discover::list_pods;
 use super::error::ChangeError;
 use super::member::Member;
 use super::pod::{Container, IMAGE_PULL_FAILURES, PodState};
 use super::restore::What;
 use super::revisions::{Rollback, Template, selector};
-use super::running_target::RunningTarget;
+use super::setting::Lapses;
+use super::shared_change::SharedChange;
 use super::{controller, image_probe};
-use firedrill_core::condition::finding::{Finding, confirmed, refuted};
-use firedrill_core::condition::{Condition, Version};
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
+use firedrill_core::condition::{Condition, Controller, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 use firedrill_target::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
@@ -28,22 +31,37 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of lines from the end of a log that a failure shows.
 const LOG_LINES: i64 = 8;
 
-impl RunningTarget {
-    fn template(&self, member: &Member) -> Option<Template<'_>> {
-        let (kind, name) = self.controller_of(&member.id)?;
-        Some(Template { cluster: &self.cluster, kind: *kind, name, run: &self.context.options.run })
+/// The requested changes of each controller that the scenario names.
+pub(super) type Controllers = BTreeMap<(Kind, String), SharedChange<Controller, ControllerChanges>>;
+
+/// The versions of a drill's controllers.
+pub(super) struct Rollouts<'a> {
+    pub context: &'a Context,
+    pub controller_changes: &'a Controllers,
+    pub lapses: &'a Lapses,
+}
+
+impl Rollouts<'_> {
+    fn template<'a>(&'a self, member: &'a Member) -> Option<Template<'a>> {
+        let (kind, name) = member.origin.controller.as_ref()?;
+        Some(Template {
+            cluster: &self.context.cluster,
+            kind: *kind,
+            name,
+            run: &self.context.options.run,
+        })
     }
 
     /// The version that was last requested from a node's controller.
     async fn requested_version(&self, member: &Member) -> Version {
         let shared =
-            self.controller_of(&member.id).and_then(|key| self.controller_changes.get(key));
+            member.origin.controller.as_ref().and_then(|key| self.controller_changes.get(key));
         let Some(shared) = shared else { return Version::default() };
         shared.changes().await.version.clone()
     }
 
     /// Fails if a controller could not complete a coming rollout and its rollback, or if an image does not exist.
-    pub(super) async fn check_versions(
+    pub async fn check_versions(
         &self,
         upcoming: &BTreeMap<NodeId, Condition>,
     ) -> Result<(), TargetError> {
@@ -51,21 +69,23 @@ impl RunningTarget {
         for (id, Condition { version, .. }) in
             upcoming.iter().filter(|(_, c)| !c.version.is_original())
         {
-            let member = self.member(id)?;
+            let member = self.context.member(id)?;
             let Some(template) =
                 self.template(member).filter(|t| !seen.contains(&(t.kind, t.name)))
             else {
                 continue;
             };
             seen.push((template.kind, template.name));
-            let status = controller::read_status(&self.cluster, template.kind, template.name).await;
+            let status =
+                controller::read_status(&self.context.cluster, template.kind, template.name).await;
             let status = status.map_err(|e| member.failed(template.failed(e)))?;
             if !status.is_observed || status.updated < status.replicas {
                 return Err(member.failed(ChangeError::RolloutInProgress(template.name.into())));
             }
             let pod = member.current.borrow().clone();
             for image in version.releases().filter_map(|release| release.image.as_deref()) {
-                if let Some(reason) = image_probe::missing(&self.cluster, &pod, image).await {
+                if let Some(reason) = image_probe::missing(&self.context.cluster, &pod, image).await
+                {
                     return Err(member.failed(ChangeError::NoImage { image: image.into(), reason }));
                 }
             }
@@ -74,7 +94,7 @@ impl RunningTarget {
     }
 
     /// The journal's entry for a version.
-    pub(super) async fn version_change(&self, member: &Member, version: &Version) -> Option<What> {
+    pub async fn version_change(&self, member: &Member, version: &Version) -> Option<What> {
         let template = self.template(member).filter(|_| !version.is_original())?;
         // The mark has the revision, too, so an entry without it still works.
         let revision = async { template.earlier_revision(&template.read().await?).await };
@@ -86,49 +106,50 @@ impl RunningTarget {
     }
 
     /// Starts a rollout or a rollback, unless the controller has this version.
-    pub(super) async fn request_version(
+    pub async fn request_version(
         &self,
         member: &Member,
         version: &Version,
     ) -> Result<(), ChangeError> {
         let shared =
-            self.controller_of(&member.id).and_then(|key| self.controller_changes.get(key));
+            member.origin.controller.as_ref().and_then(|key| self.controller_changes.get(key));
         let Some((template, shared)) = self.template(member).zip(shared) else { return Ok(()) };
         let mut changes = shared.changes().await;
         if changes.version == *version && !changes.is_version_unknown {
             return Ok(());
         }
-        self.siblings(member).for_each(|node| node.is_replaced.store(true, Ordering::Release));
+        self.context
+            .siblings(member)
+            .for_each(|node| node.is_replaced.store(true, Ordering::Release));
         changes.is_version_unknown = true; // a failed request may have had an effect
         if !version.is_original() {
-            let container = self.origins.get(&member.id).map(|origin| origin.container.as_str());
-            let containers =
-                template.deploy(container.unwrap_or_default(), &version.combined()).await?;
+            let containers = template.deploy(&member.origin.container, &version.combined()).await?;
             changes.containers = containers.or(changes.containers.take());
         } else if let Rollback::Overtaken(revision) =
             template.roll_back(changes.containers.as_ref()).await?
         {
             let lapse = ChangeError::Overtaken { name: template.name.into(), revision }.to_string();
             tracing::warn!("{lapse}");
-            self.machine_faults.lapses.add(lapse);
+            self.lapses.add(lapse);
         }
         (changes.version, changes.is_version_unknown) = (version.clone(), false);
         Ok(())
     }
 
     /// Names the controllers whose pods still run a version of this drill at its end.
-    pub(super) fn remaining_versions(&self) -> Vec<String> {
+    pub fn remaining_versions(&self) -> Vec<String> {
         let has_version = |member: &&Member| {
             let pod = member.current.borrow();
             self.is_deployed(&pod) && !pod.terminating
         };
         let all = self
+            .context
             .members
             .values()
             .filter(has_version)
-            .filter_map(|member| self.controller_of(&member.id));
+            .filter_map(|member| member.origin.controller.as_ref());
         let describe = |(kind, name): &(controller::Kind, String)| {
-            let (resource, namespace) = (kind.plural(), &self.pinned.namespace);
+            let (resource, namespace) = (kind.plural(), &self.context.options.cluster.namespace);
             format!(
                 "pods of {name} still run the drill's version; see kubectl --namespace \
                  {namespace} rollout history {resource}/{name}"
@@ -142,7 +163,7 @@ impl RunningTarget {
     }
 
     /// Waits until all pods of a node's controller have the requested version and are ready.
-    pub(super) async fn await_rollout(&self, member: &Member) -> Result<(), RolloutError> {
+    pub async fn await_rollout(&self, member: &Member) -> Result<(), RolloutError> {
         let Some(template) = self.template(member) else { return Ok(()) };
         let other = |error| RolloutError::Other(member.failed(error));
         let is_new = !self.requested_version(member).await.is_original();
@@ -151,9 +172,11 @@ impl RunningTarget {
         let (mut progress, mut changed_at, mut waiting) = (vec![], Instant::now(), BTreeMap::new());
         loop {
             sleep(POLL_INTERVAL).await;
-            let status = controller::read_status(&self.cluster, template.kind, template.name).await;
-            let pods = list_pods(&self.cluster, &labels, |pod| !super::pod::has_ended(pod)).await;
-            let limit = timeout + self.pod_termination_timeout();
+            let status =
+                controller::read_status(&self.context.cluster, template.kind, template.name).await;
+            let pods =
+                list_pods(&self.context.cluster, &labels, |pod| !super::pod::has_ended(pod)).await;
+            let limit = timeout + self.context.pod_termination_timeout();
             let (status, pods) = match status.and_then(|status| Ok((status, pods?))) {
                 Err(e) if changed_at.elapsed() >= limit => return Err(other(template.failed(e))),
                 Err(_) => continue,
@@ -166,10 +189,10 @@ impl RunningTarget {
                 |pod: &PodState| pod.uid.is_empty() || self.is_deployed(pod) == is_new;
             if status.is_complete
                 && pods.iter().all(has_version)
-                && self.siblings(member).all(|node| has_version(&node.current.borrow()))
+                && self.context.siblings(member).all(|node| has_version(&node.current.borrow()))
             {
                 // The controller has all its pods, so a node without one was scaled down.
-                for node in self.siblings(member) {
+                for node in self.context.siblings(member) {
                     let pod = node.current.borrow();
                     node.is_replaced
                         .store(pod.uid.is_empty() || pod.terminating, Ordering::Release);
@@ -228,7 +251,7 @@ impl RunningTarget {
                 member.failed(ChangeError::NoImage { image: pod.version.image.clone(), reason }),
             ));
         }
-        let node = self.siblings(member).find(|node| node.current.borrow().uid == pod.uid);
+        let node = self.context.siblings(member).find(|node| node.current.borrow().uid == pod.uid);
         let node = node.map_or_else(|| NodeId::new(pod.pod.clone()), |node| node.id.clone());
         Err(RolloutError::NotReady(node, self.describe_failure(pod, &reason).await))
     }
@@ -240,7 +263,7 @@ impl RunningTarget {
     }
 
     /// The state of a pod's container, and the end of its log.
-    pub(super) async fn describe_failure(&self, pod: &PodState, reason: &str) -> String {
+    pub async fn describe_failure(&self, pod: &PodState, reason: &str) -> String {
         let container = pod
             .restarted
             .as_ref()
@@ -254,7 +277,7 @@ impl RunningTarget {
             ..LogParams::default()
         };
         let log = self.context.pods.logs(&pod.pod, &params).await.unwrap_or_default();
-        let same = list_pods(&self.cluster, &self.label_selector, |other| {
+        let same = list_pods(&self.context.cluster, &self.context.label_selector, |other| {
             other.metadata.uid.as_ref() == Some(&pod.uid)
         })
         .await;
@@ -275,7 +298,7 @@ impl RunningTarget {
         format!("its container {name} {}{announcement}{log}", reason.replace('\n', " "))
     }
 
-    pub(super) async fn version(&self, member: &Member) -> Option<RunningVersion> {
+    pub async fn version(&self, member: &Member) -> Option<RunningVersion> {
         let pod =
             Some(member.current.borrow().clone()).filter(|pod| pod.ready && !pod.terminating)?;
         let is_deployed = self.is_deployed(&pod);
@@ -290,7 +313,7 @@ impl RunningTarget {
     }
 
     /// Reads the image of a node, in a drill with deploys.
-    pub(super) async fn prove_version(&self, member: &Member) -> Option<Finding> {
+    pub async fn prove_version(&self, member: &Member) -> Option<Measurement> {
         let (version, pod) =
             (self.requested_version(member).await, member.current.borrow().clone());
         let has_deploys = self.context.options.upcoming.iter().any(|c| !c.version.is_original());

@@ -44,6 +44,7 @@ use firedrill_scenario::Template;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::RunningVersion;
 use firedrill_target::{self as target, Notice, Proof, Target, TargetError};
+use firedrill_target::{Network, Versions};
 use node::LocalNode;
 use placeholders::Values;
 pub use provider::LocalProvider;
@@ -105,7 +106,7 @@ impl Options {
 ///
 /// When several nodes heal at once, apply their conditions concurrently, because some nodes become ready only when
 /// enough of the others are up. A node that advertises its own address (`{listen.NAME}`) instead of its proxy address
-/// (`{address.NAME}`) bypasses the proxies, which then cannot cut it off; [`Target::traffic`] shows that.
+/// (`{address.NAME}`) bypasses the proxies, which then cannot cut it off; [`Network::traffic`] shows that.
 #[derive(Debug)]
 pub struct Local {
     options: Options,
@@ -359,32 +360,6 @@ impl Target for Local {
         self.handle.keep_addresses(book);
     }
 
-    fn peer_address(&self, node: &NodeId, port: &str) -> Option<String> {
-        Some(self.handle.up().ok()?.addresses.get(node)?.get(port)?.peer.to_string())
-    }
-
-    fn execute<'a>(
-        &'a self,
-        _: &'a NodeId,
-        _: &'a [String],
-        _: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
-        None
-    }
-
-    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
-        async {
-            let survey = self.handle.up().ok()?.survey.clone();
-            tokio::task::spawn_blocking(move || survey.lock().read()).await.ok()
-        }
-        .boxed()
-    }
-
-    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
-        let reports = self.handle.up().map(|target| target.switchboard.callers.take(is_last));
-        async { reports.unwrap_or_default() }.boxed()
-    }
-
     fn storage(&self) -> Option<&dyn target::Storage> {
         Some(self)
     }
@@ -403,10 +378,6 @@ impl Target for Local {
 
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         async { self.handle.up().ok()?.node(node).ok()?.failure().await }.boxed()
-    }
-
-    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
-        self.running_version(node).boxed()
     }
 
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
@@ -447,6 +418,39 @@ impl Target for Local {
 
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
         self.stop_nodes(Life::Stopped).boxed()
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+}
+
+impl Network for Local {
+    fn peer_address(&self, node: &NodeId, port: &str) -> Option<String> {
+        Some(self.handle.up().ok()?.addresses.get(node)?.get(port)?.peer.to_string())
+    }
+
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let survey = self.handle.up().ok()?.survey.clone();
+            tokio::task::spawn_blocking(move || survey.lock().read()).await.ok()
+        }
+        .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        let reports = self.handle.up().map(|target| target.switchboard.callers.take(is_last));
+        async { reports.unwrap_or_default() }.boxed()
+    }
+}
+
+impl Versions for Local {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        self.running_version(node).boxed()
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::{Instant, timeout};
 
 use firedrill_agent::proxy::Fronts;
-use firedrill_core::condition::finding::Finding;
+use firedrill_core::condition::measurement::Measurement;
 use firedrill_core::condition::{Delivery, Link, Peer};
 use firedrill_record::quantity::Bandwidth;
 
@@ -29,8 +29,8 @@ pub(super) struct LinkRequest {
 }
 
 impl LinkRequest {
-    fn finding(&self, is_confirmed: bool, what: impl std::fmt::Display) -> Finding {
-        Finding { text: format!("{} -> {}: {what}", self.from, self.to), is_confirmed }
+    fn finding(&self, is_confirmed: bool, what: impl std::fmt::Display) -> Measurement {
+        Measurement { text: format!("{} -> {}: {what}", self.from, self.to), is_confirmed }
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) async fn measure(
     fronts: &Fronts,
     forward: &LinkRequest,
     reverse: &LinkRequest,
-) -> Vec<Finding> {
+) -> Vec<Measurement> {
     let started_at = Instant::now();
     let [near, far] = match fronts.probe(&forward.from, &forward.to) {
         Ok(ends) => ends,
@@ -63,7 +63,7 @@ async fn await_reset(
     forward: &LinkRequest,
     reverse: &LinkRequest,
     started_at: Instant,
-) -> Finding {
+) -> Measurement {
     match timeout(TOLERANCE, near.read_u8()).await {
         Ok(Err(e)) => reset_finding(forward, reverse, &e, started_at),
         Ok(Ok(_)) => forward.finding(false, "a byte arrived, expected a reset"),
@@ -76,7 +76,7 @@ fn reset_finding(
     reverse: &LinkRequest,
     e: &std::io::Error,
     started_at: Instant,
-) -> Finding {
+) -> Measurement {
     let request = if forward.link.delivery == Delivery::Reset { forward } else { reverse };
     match e.kind() {
         std::io::ErrorKind::ConnectionReset => {
@@ -91,7 +91,7 @@ async fn one_way(
     request: &LinkRequest,
     mut out: OwnedWriteHalf,
     mut into: OwnedReadHalf,
-) -> Finding {
+) -> Measurement {
     let link = request.link;
     let started_at = Instant::now();
     if let Err(e) = out.write_all(b"?").await {
@@ -124,7 +124,7 @@ fn first_byte(link: Link) -> Duration {
     Duration::from_secs_f64(8.0 / bits as f64)
 }
 
-fn delayed(request: &LinkRequest, took: Duration) -> Finding {
+fn delayed(request: &LinkRequest, took: Duration) -> Measurement {
     let (latency, jitter) = (request.link.latency.0, request.link.jitter.0);
     if latency.is_zero() && jitter.is_zero() {
         return request.finding(true, format!("data arrived after {}", ms(took)));
@@ -140,7 +140,7 @@ async fn burst(
     bandwidth: Bandwidth,
     mut out: OwnedWriteHalf,
     mut into: OwnedReadHalf,
-) -> Finding {
+) -> Measurement {
     // Measure from the start of sending, not from the first read. On a busy machine, data accumulates before the
     // first read. No data can arrive before the minimum latency has passed.
     let min_latency = request.link.latency.0.saturating_sub(request.link.jitter.0);

@@ -17,7 +17,7 @@ use super::RunningTarget;
 use super::node::{LocalNode, State};
 use super::probe::{self, LinkRequest, ms};
 use firedrill_agent::process::{Member, stopped_threads};
-use firedrill_core::condition::finding::{Finding, confirmed, refuted};
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Life, Link, Links, Peer, Replaced};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::{Proof, TargetError};
@@ -54,7 +54,7 @@ impl RunningTarget {
     }
 
     /// `control`: also measure one healthy link.
-    async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Finding> {
+    async fn prove_links(&self, id: &NodeId, control: bool) -> Vec<Measurement> {
         let this = Peer::Node(id.clone());
         let request = |from: &Peer, to: &Peer| LinkRequest {
             from: from.clone(),
@@ -72,7 +72,7 @@ impl RunningTarget {
         due.extend(idle.pop().filter(|_| control));
         let measured =
             due.iter().map(|(forward, reverse)| probe::measure(&self.fronts, forward, reverse));
-        let findings: Vec<Finding> = join_all(measured).await.into_iter().flatten().collect();
+        let findings: Vec<Measurement> = join_all(measured).await.into_iter().flatten().collect();
         if findings.iter().all(|f| f.is_confirmed) {
             self.replaced().entry(id.clone()).or_default().settle(replaced.revision());
         }
@@ -80,7 +80,7 @@ impl RunningTarget {
     }
 }
 
-async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Finding> {
+async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Measurement> {
     // Use a copy, so that a measurement does not delay the next change.
     let state = node.state.lock().await.clone();
     let (port, is_open) = match (state.life, &node.ready) {
@@ -91,7 +91,7 @@ async fn prove_life(node: &LocalNode, can_start: bool) -> Vec<Finding> {
         }
         (_, Some((_, address))) => (Some(port_closed(node, *address).await), false),
     };
-    let read = move |members: Vec<Member>| -> io::Result<Vec<Finding>> {
+    let read = move |members: Vec<Member>| -> io::Result<Vec<Measurement>> {
         Ok(match state.life {
             None => vec![refuted("it was never started".into())],
             Some(Life::Running) => {
@@ -116,7 +116,7 @@ fn pids(members: &[Member]) -> String {
 
 /// `is_open`: the node's port accepts connections. If its own process has ended, a user's command may have started
 /// another one.
-fn alive(state: &State, members: &[Member], is_open: bool) -> io::Result<Finding> {
+fn alive(state: &State, members: &[Member], is_open: bool) -> io::Result<Measurement> {
     let Some(process) = &state.process else { return Ok(refuted("it has no process".into())) };
     let pid = process.pid.as_raw_nonzero();
     let stopped = stopped_threads(process.pid)?.0;
@@ -135,16 +135,16 @@ fn alive(state: &State, members: &[Member], is_open: bool) -> io::Result<Finding
     })
 }
 
-fn paused(members: &[Member]) -> io::Result<Finding> {
+fn paused(members: &[Member]) -> io::Result<Measurement> {
     let threads = members.iter().map(|m| stopped_threads(m.pid)).collect::<io::Result<Vec<_>>>()?;
     let (stopped, all) =
         threads.iter().fold((0, 0), |(s, a), (stopped, all)| (s + stopped, a + all));
     let text =
         format!("{stopped} of {all} threads in {} processes are stopped (state T)", members.len());
-    Ok(Finding { text, is_confirmed: stopped == all && all > 0 })
+    Ok(Measurement { text, is_confirmed: stopped == all && all > 0 })
 }
 
-fn gone(members: &[Member]) -> Finding {
+fn gone(members: &[Member]) -> Measurement {
     match members {
         [] => confirmed("none of its processes is left".into()),
         some => refuted(format!("processes are still running: {}", pids(some))),
@@ -156,7 +156,7 @@ async fn port_open(
     node: &LocalNode,
     (name, address): &(String, SocketAddr),
     can_start: bool,
-) -> (Finding, bool) {
+) -> (Measurement, bool) {
     let started_at = Instant::now();
     let answer = timeout(CONNECT, node.meter.probe(*address)).await;
     let (took, is_open) = (ms(started_at.elapsed()), !matches!(answer, Ok(Err(_))));
@@ -172,7 +172,7 @@ async fn port_open(
     (finding, is_open)
 }
 
-async fn port_closed(node: &LocalNode, address: SocketAddr) -> Finding {
+async fn port_closed(node: &LocalNode, address: SocketAddr) -> Measurement {
     let started_at = Instant::now();
     let answer = timeout(CONNECT, node.meter.probe(address)).await;
     let took = ms(started_at.elapsed());

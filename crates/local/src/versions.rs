@@ -12,7 +12,7 @@ use crate::node::State;
 use crate::placeholders::Values;
 use crate::{Local, RunningTarget};
 use firedrill_agent::process::Launch;
-use firedrill_core::condition::finding::{Finding, confirmed, refuted};
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Condition, Release};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Template;
@@ -121,7 +121,7 @@ fn program(launch: &Launch) -> Option<PathBuf> {
 }
 
 /// Reads the program and the environment of a replaced node from the kernel.
-pub(super) fn prove(state: &State) -> Option<Finding> {
+pub(super) fn prove(state: &State) -> Option<Measurement> {
     let (launch, pid) = (state.deployed.as_ref()?, state.root()?.as_raw_nonzero());
     // Servers that set their title overwrite the environment, so only another value refutes.
     let environment = fs::read(format!("/proc/{pid}/environ")).unwrap_or_default();

@@ -1,8 +1,10 @@
 //! What a drill records, and the types that all other crates share. A record has facts only, and no verdicts.
 
+pub mod abilities;
 pub mod catalogue;
 pub mod history;
 pub mod inventory;
 pub mod parallel;
 pub mod quantity;
 pub mod shell;
+pub mod shorten;

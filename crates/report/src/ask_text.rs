@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::layout::{plural, wrap};
 use super::plain::one_line;
+use firedrill_record::shorten;
 
 /// The effects of one scenario's runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,11 +46,7 @@ pub fn render(all: &[Impact]) -> String {
 fn paragraph(impact: &Impact) -> Vec<String> {
     let runs = if impact.runs > 1 { format!(", {} runs", impact.runs) } else { String::new() };
     let title = format!("{} ({}){runs}", one_line(&impact.scenario), one_line(&impact.file));
-    let named = impact.nodes.iter().take(NAMED_NODES_MAX).map(|node| one_line(node));
-    let mut nodes = named.collect::<Vec<_>>().join(", ");
-    if let more @ 1.. = impact.nodes.len().saturating_sub(NAMED_NODES_MAX) {
-        nodes += &format!(" and {more} more");
-    }
+    let nodes = shorten::list(impact.nodes.iter().map(|node| one_line(node)), NAMED_NODES_MAX);
     let kinds = impact.faults.iter().map(|(kind, count)| format!("{count} {}", one_line(kind)));
     let kinds = kinds.collect::<Vec<_>>().join(", ");
     let faults = match impact.faults.values().sum() {

@@ -6,6 +6,7 @@ use firedrill_core::condition::{Closed, Condition, Delivery, Life, Link, Links, 
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::inventory::NodeId;
+use firedrill_record::shorten;
 
 /// How many peers a description names.
 const PEERS_MAX: usize = 8;
@@ -115,11 +116,7 @@ fn describe(condition: &Condition) -> String {
 }
 
 fn peers(all: &BTreeSet<&Peer>) -> String {
-    let names: Vec<String> = all.iter().take(PEERS_MAX).map(ToString::to_string).collect();
-    match all.len().saturating_sub(PEERS_MAX) {
-        0 => names.join(", "),
-        more => format!("{} and {more} more", names.join(", ")),
-    }
+    shorten::list(all, PEERS_MAX)
 }
 
 /// The fields that are set, as in the plan.

@@ -43,6 +43,7 @@ pub mod plan_text;
 mod redaction;
 mod run;
 pub mod runs;
+mod sentences;
 mod status;
 pub mod text;
 pub mod traffic;

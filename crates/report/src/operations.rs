@@ -3,6 +3,7 @@
 use super::layout::{COLUMNS, count, millis, number, wrap};
 use super::plain::one_line;
 use super::run::Operations;
+use firedrill_record::shorten;
 
 /// Renders at most one line for each error, so that long ones do not hide the others.
 pub(super) fn lines(operations: &Operations) -> Vec<String> {
@@ -38,7 +39,7 @@ pub(super) fn lines(operations: &Operations) -> Vec<String> {
         let label = if n == 0 { "errors" } else { "" };
         let line = format!("{label:<12}{}: {}", count(*times), one_line(reason));
         match line.chars().count() > COLUMNS {
-            true => line.chars().take(COLUMNS - 3).collect::<String>() + "...",
+            true => shorten::text(&line, COLUMNS - 3),
             false => line,
         }
     };

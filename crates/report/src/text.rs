@@ -10,8 +10,9 @@ use super::causes::first_clause;
 use super::commands::next_steps;
 use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
-use super::run::{CaseReport, FaultReport, RunReport, Status, WorkloadReport};
+use super::run::{CaseReport, FaultReport, RunReport, Status};
 use super::runs::repetitions;
+use super::sentences::{describe_verdict, describe_workload};
 use super::{explain, operations, plain, suite_names};
 use firedrill_record::shell::shell_quote;
 
@@ -134,21 +135,6 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
     lines.extend(run.workload.iter().flat_map(|w| wrap("", &describe_workload(w))));
     lines.extend(run.notes.iter().flat_map(|note| wrap("note: ", &one_line(note))));
     lines
-}
-
-pub(super) fn describe_workload(w: &WorkloadReport) -> String {
-    format!(
-        "client {}, model {}: {} operations/s by {} on {}, time-out {}",
-        one_line(&w.client),
-        one_line(&w.model),
-        layout::number(w.rate_per_s)
-            + &w.peak_rate_per_s
-                .map(|peak| format!(" to {}", layout::number(peak)))
-                .unwrap_or_default(),
-        plural(w.workers as usize, "worker"),
-        plural(w.keys as usize, "key"),
-        layout::millis(w.timeout_ms),
-    )
 }
 
 /// The faults and other events in chronological order, one per line, without colour.
@@ -284,38 +270,6 @@ fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
         *first = format!("{}{}", colour.paint(style, &word), &first[word.len()..]);
     }
     lines
-}
-
-/// For example: `2 of 9 failed (recovery, linearizable)`.
-pub(super) fn describe_verdict(run: &RunReport) -> String {
-    let names_with = |status: Status| -> Vec<String> {
-        let cases =
-            run.cases.iter().filter(|c| c.status == status && !run.follows_from_early_end(c));
-        cases.map(|c| one_line(&c.name)).collect()
-    };
-    let (failed, inconclusive, skipped) =
-        (names_with(Status::Fail), names_with(Status::Inconclusive), names_with(Status::Skipped));
-    let all = run.cases.len();
-    let mut parts = vec![];
-    for (names, word) in
-        [(&failed, "failed"), (&inconclusive, "inconclusive"), (&skipped, "skipped")]
-    {
-        if !names.is_empty() {
-            parts.push(format!("{} of {all} {word} ({})", names.len(), names.join(", ")));
-        }
-    }
-    let following = run.cases.iter().filter(|case| run.follows_from_early_end(case)).count();
-    if following > 0 {
-        parts.push(format!("{following} more without a result"));
-    }
-    if parts.is_empty() {
-        let checked = run.cases.iter().any(|c| c.kind == CaseKind::Check);
-        parts.push(match (run.verdict, checked) {
-            (Status::Inconclusive, false) => "nothing was checked".to_string(),
-            _ => format!("all of {} passed", plural(all, "case")),
-        });
-    }
-    parts.join("; ")
 }
 
 #[cfg(test)]

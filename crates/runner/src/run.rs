@@ -24,7 +24,6 @@ use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_record::history::{End, file};
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
-use firedrill_scenario::TargetKind;
 use firedrill_target::provider::{Prepared, RunPaths};
 use firedrill_workload::remote::Generators;
 
@@ -204,19 +203,19 @@ impl Runner {
             notifier.inform_watchdog(watchdog.notes(), &paths.run, metrics);
         }
         let mut options = assemble::options(prepared, paths)?;
-        options.notes.extend(notes);
-        (options.generators, options.tolerated_stall) = (generators, tolerated_stall);
+        options.record.notes.extend(notes);
+        (options.load.generators, options.record.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
         let driver = assemble::driver(prepared, &paths.run);
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
         subscribers.push(Box::new(move |event: &Event| {
             if let Some(target) = observer.upgrade().filter(|_| !event.kind.is_measurement()) {
-                target.observe(event);
+                target.orchestrator().into_iter().for_each(|platform| platform.observe(event));
             }
         }));
         subscribers.push(notifier.subscribe());
-        if prepared.scenario.target.kind() == TargetKind::Local {
+        if !prepared.scenario.target.abilities().has_containers {
             subscribers.extend(log_excerpts::marker(&paths.folder).ok());
         }
         let end = drill::run(options, target, driver, safety, commands, subscribers).await;

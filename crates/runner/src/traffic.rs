@@ -43,17 +43,13 @@ const CONFINED: &str = "the nodes of a datacenter that is cut off reach only eac
      kubelet; readiness probes and the zone's other pods are not affected, so Services may keep \
      sending requests to these nodes";
 
-fn is_kubernetes(prepared: &Prepared) -> bool {
-    matches!(prepared.scenario.target.value, Target::Kubernetes(_))
-}
-
 /// Every n-th operation of the `http` client closes its connection. `None`: clients keep their connections.
 pub(crate) fn renewal(prepared: &Prepared) -> Option<NonZeroU64> {
     let workload = prepared.scenario.workload.as_ref()?;
     renewal_of(
         workload.http()?,
         workload.rate.peak(),
-        is_kubernetes(prepared),
+        prepared.scenario.target.abilities().has_orchestrator,
         prepared.platform.is_forwarded(),
     )
 }
@@ -61,14 +57,14 @@ pub(crate) fn renewal(prepared: &Prepared) -> Option<NonZeroU64> {
 fn renewal_of(
     client: &HttpClient,
     rate: f64,
-    is_kubernetes: bool,
+    has_services: bool,
     is_forwarded: bool,
 ) -> Option<NonZeroU64> {
     let limit = match (client.connections, client.node_access().is_some()) {
         (Some(Connections::New), _) => return Some(NonZeroU64::MIN),
         (Some(Connections::Keep), _) => return None,
         // The health checks, and not new connections, move these clients.
-        (None, true) if !is_kubernetes => return None,
+        (None, true) if !has_services => return None,
         (None, true) if is_forwarded => FORWARDED_CONNECTIONS_PER_SECOND,
         (None, _) => CONNECTIONS_PER_SECOND,
     };
@@ -116,7 +112,7 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
             } else if is_balanced && has_choice {
                 notes.push(format!("{HEALTH_CHECKED}; to test your own, set `url`"));
             }
-            if !is_balanced || is_kubernetes(prepared) {
+            if !is_balanced || prepared.scenario.target.abilities().has_orchestrator {
                 notes.extend(kept_connections(renewal(prepared)));
             }
             notes.extend(client.visible_within.map(|lag| {
@@ -141,7 +137,7 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         }
         _ => {}
     }
-    if is_kubernetes(prepared)
+    if prepared.scenario.target.abilities().has_orchestrator
         && prepared.plan.upcoming().values().any(|condition| condition.links.confined)
     {
         notes.push(CONFINED.into());
@@ -167,7 +163,7 @@ mod tests {
 
     #[test]
     fn default_opens_new_connections_up_to_a_limit() {
-        let every = |client: &str, rate, is_kubernetes, is_forwarded| {
+        let every = |client: &str, rate, has_services, is_forwarded| {
             let text = format!(
                 "name: x\ntarget: {{local: {{zones: {{a: 1}}, command: [cat]}}}}\nduration: 1s\n\
                  checks: [{{availability: {{at_least: 1%}}}}]\n\
@@ -175,7 +171,7 @@ mod tests {
             );
             let scenario = Scenario::configured("s.yaml", &text, None, &[]).unwrap();
             let ClientSpec::Http(client) = &scenario.client().unwrap().value else { panic!() };
-            renewal_of(client, rate, is_kubernetes, is_forwarded).map(NonZeroU64::get)
+            renewal_of(client, rate, has_services, is_forwarded).map(NonZeroU64::get)
         };
         let url = r#"{"url": "http://web/"}"#;
         assert_eq!(every("{}", 250.0, true, false), Some(1));

@@ -189,15 +189,18 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
     // Only this check makes clients send `remove`.
     scenario.checks.retain(|check| check.name() == "erasure");
     // Each request is sent once before any is repeated.
-    let seconds = (options.requests.len() + 1) as f64 / options.header.workload.rate.per_second();
+    let seconds = (options.record.requests.len() + 1) as f64
+        / options.record.header.workload.rate.per_second();
     let for_requests =
-        Duration::try_from_secs_f64(seconds).ok().filter(|_| options.workload.is_some());
-    options.plan.load =
-        for_requests.unwrap_or_default().clamp(LOAD_MIN, LOAD_MAX).max(options.steady.window);
-    (options.plan.faults, options.plan.watched, options.initialize) = Default::default();
-    (options.live_checker, options.settle) = (None, Duration::ZERO);
-    options.cleanup.iter_mut().for_each(Vec::clear);
-    options.messaging.iter_mut().for_each(|messaging| messaging.within = Duration::ZERO);
+        Duration::try_from_secs_f64(seconds).ok().filter(|_| options.load.workload.is_some());
+    options.plan.load = for_requests
+        .unwrap_or_default()
+        .clamp(LOAD_MIN, LOAD_MAX)
+        .max(options.readiness.steady.window);
+    (options.plan.faults, options.plan.watched, options.hooks.initialize) = Default::default();
+    (options.load.live_checker, options.final_reads.settle) = (None, Duration::ZERO);
+    options.final_reads.cleanup.iter_mut().for_each(Vec::clear);
+    options.load.messaging.iter_mut().for_each(|messaging| messaging.within = Duration::ZERO);
     // So the traffic without the load is measured, too.
     options.traffic.required.get_or_insert_default();
     let short = Arc::new(short);

@@ -3,10 +3,11 @@
 use serde::de::{Deserialize, Deserializer, Error};
 
 use crate::error::{MessageError, ValueError};
-use crate::fault::At;
+use crate::place::At;
 use firedrill_core::secret::{self, REDACTED, Secret};
 use firedrill_record::history::deliveries::MAX_SUBSCRIBERS;
 use firedrill_record::quantity::Span;
+use firedrill_record::shorten;
 
 /// An integer from `LOW` to `HIGH`.
 pub fn integer<'de, D, const LOW: u32, const HIGH: u32>(d: D) -> Result<u32, D::Error>
@@ -40,9 +41,7 @@ pub fn name<'de, D: Deserializer<'de>>(d: D) -> Result<String, D::Error> {
     match name.chars().all(is_allowed) && (1..=100).contains(&name.len()) && !name.starts_with('.')
     {
         true => Ok(name),
-        false => {
-            Err(Error::custom(ValueError::InvalidScenarioName(name.chars().take(100).collect())))
-        }
+        false => Err(Error::custom(ValueError::InvalidScenarioName(shorten::text(&name, 100)))),
     }
 }
 

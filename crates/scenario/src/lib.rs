@@ -21,6 +21,7 @@
 //! The doc comments of the sections and faults are the descriptions in the JSON Schema and in `firedrill list`. After a
 //! change, run `make schema`.
 
+mod argv;
 mod bounds;
 mod brokers;
 pub mod calendar;

@@ -4,8 +4,8 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use crate::argv::Argv;
 use crate::error::ValueError;
-use crate::fault::Argv;
 
 /// Commands to control Kubernetes nodes. Each is a program with its arguments, in which `{machine}` is replaced with
 /// the Kubernetes node's name and `{zone}` with its zone. Each has a command that reverts it, which must also succeed

@@ -119,7 +119,7 @@ impl Scenario {
 
     /// The commands of backups and restores that run on this machine, to change them.
     pub fn local_recovery_commands(&mut self) -> Vec<&mut At<Argv>> {
-        let is_local = matches!(self.target.value, Target::Local(_));
+        let is_local = !self.target.abilities().has_containers;
         let planned = self.faults.iter_mut().flat_map(|step| &mut step.value.faults);
         let faults = planned.chain(self.on_demand.iter_mut().map(|entry| &mut entry.value.inject));
         let backup = self.backup.iter_mut().filter(|backup| is_local || backup.nodes.is_none());

@@ -14,8 +14,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use super::bounds;
 use super::node_commands::NodeCommands;
 use super::placeholders::{Part, Template, Variable};
-use crate::fault::{At, Place};
+use crate::place::{At, Place};
 use firedrill_core::secret::{Reference, Secret};
+use firedrill_record::abilities::Abilities;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_record::quantity::Span;
 use firedrill_store::Bug;
@@ -64,6 +65,11 @@ impl Target {
             Target::Docker(_) => TargetKind::Docker,
             Target::Kubernetes(_) => TargetKind::Kubernetes,
         }
+    }
+
+    /// What a target of this kind does by itself.
+    pub fn abilities(&self) -> Abilities {
+        Abilities::of(&self.kind().to_string())
     }
 
     /// The names of the groups that it declares, with their positions.

@@ -15,6 +15,7 @@ use serde_yaml::granit_parser::{
 use super::lines;
 use crate::error::YamlError;
 use crate::fault::Place;
+use firedrill_record::shorten;
 
 /// Maximum size of a source text, in bytes.
 pub const SOURCE_BYTES_MAX: usize = 1 << 20;
@@ -85,10 +86,7 @@ impl Node {
     pub fn describe(&self) -> String {
         match &self.value {
             _ if self.is_null() => "nothing".into(),
-            Value::Scalar { text, .. } if text.chars().count() > 60 => {
-                format!("`{}...`", text.chars().take(60).collect::<String>())
-            }
-            Value::Scalar { text, .. } => format!("`{text}`"),
+            Value::Scalar { text, .. } => format!("`{}`", shorten::text(text, 60)),
             Value::List(_) => "a list".into(),
             Value::Map(_) => "a mapping".into(),
         }

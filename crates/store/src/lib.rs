@@ -30,6 +30,7 @@ mod node;
 mod objects;
 mod options;
 mod peer;
+mod peer_server;
 mod propose;
 pub mod protocol;
 mod raft;
@@ -37,10 +38,6 @@ mod read_index;
 mod replica;
 mod service;
 mod speculative;
-
-/// The `tracing` filter for a node. It silences the consensus library, which reports each lost connection as an
-/// error.
-pub const LOG_FILTER: &str = "warn,firedrill=info,firedrill_store=info,openraft=off";
 
 pub use bug::Bug;
 pub use error::{Corruption, DiskError, OptionsError, StoreError};

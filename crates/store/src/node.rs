@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::disk::{DiskLog, SyncMode};
 use super::election_timer::ElectionTimer;
 use super::options::{Cluster, Options};
-use super::peer::{self, Links};
+use super::peer::Links;
 use super::propose::Proposer;
 use super::raft::{self, Raft};
 use super::read_index::ReadIndex;
@@ -94,7 +94,7 @@ async fn run_consensus(
 
     let stop = shutdown.child_token();
     let tasks = [
-        tokio::spawn(peer::serve(peers, raft.clone(), timer.clone(), stop.clone())),
+        tokio::spawn(super::peer_server::serve(peers, raft.clone(), timer.clone(), stop.clone())),
         tokio::spawn(listen::serve(clients, service, stop.clone())),
     ];
     let result = tokio::select! {

@@ -1,13 +1,10 @@
 //! What targets have in common if a platform manages their nodes, and may restart, move or replace them: Docker and
-//! Kubernetes. `firedrill_agent::control` has the agents' part of it.
+//! Kubernetes. [`crate::agents`] has the life of their agents.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::stream::FuturesUnordered;
-use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
 use super::TargetError;
 use firedrill_agent::network::protocol::Shaping;
@@ -15,9 +12,6 @@ use firedrill_record::inventory::{Inventory, Node, NodeId};
 
 /// How long to wait for a node to become ready while its links have faults. It may not be able to.
 const READY_WHILE_CUT: Duration = Duration::from_secs(1);
-
-/// A new agent of a node, and the token that is cancelled when the agent is gone.
-pub type NewAgent = (NodeId, CancellationToken);
 
 /// The nodes in the plan, with their zones. Their endpoints are not known yet.
 pub fn inventory(planned: &[(NodeId, String)]) -> Inventory {
@@ -42,35 +36,6 @@ pub fn as_planned<'a>(
 /// How long a node may take to become ready. `linked`: its links have no faults.
 pub fn ready_within(timeout: Duration, linked: bool) -> Duration {
     if linked { timeout } else { timeout.min(READY_WHILE_CUT) }
-}
-
-/// Calls `lost` with the node of each agent that is gone, so that a new one can start.
-pub async fn watch_agents(mut agents: mpsc::UnboundedReceiver<NewAgent>, lost: impl Fn(&NodeId)) {
-    let mut running = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            Some((id, gone)) = agents.recv() => running.push(async move {
-                gone.cancelled().await;
-                id
-            }),
-            Some(id) = running.next() => lost(&id),
-            else => return,
-        }
-    }
-}
-
-/// Describes a gap in the faults that a lost agent held. `why`: how it was lost.
-pub fn gap(why: &str, held: Vec<String>) -> impl Iterator<Item = String> {
-    let describe =
-        move |what| format!("{why}: {what} were unaffected until a new agent applied the faults");
-    held.into_iter().map(describe)
-}
-
-/// Adds a lapse, unless the same one is there already: while a platform is away, attempts fail repeatedly.
-pub fn note(lapses: &mut Vec<String>, why: String) {
-    if !lapses.contains(&why) {
-        lapses.push(why);
-    }
 }
 
 /// How an agent can shape links, or why this could not be determined.

@@ -53,7 +53,7 @@ pub trait Storage: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Like [`crate::Target::execute`], for a node that is down.
+    /// Like [`crate::Containers::execute`], for a node that is down.
     fn execute_stopped<'a>(
         &'a self,
         _node: &'a NodeId,

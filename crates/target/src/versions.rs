@@ -1,5 +1,6 @@
 //! What a target knows about the versions that its nodes run.
 
+use futures::future::BoxFuture;
 use sha2::{Digest, Sha256};
 
 use crate::TargetError;
@@ -8,6 +9,12 @@ use firedrill_record::inventory::NodeId;
 
 /// Shorter values are switches, and would hide parts of other words.
 const SECRET_LENGTH_MIN: usize = 4;
+
+/// The versions of the nodes. A node's version is a part of its condition.
+pub trait Versions: Send + Sync {
+    /// The version that a node runs. `None`: it does not run.
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>>;
+}
 
 /// The version that a node runs now.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -41,7 +41,6 @@ struct Writes {
     reads: BTreeMap<Key, Call>,
     /// The elements that have not been removed.
     elements: Vec<(Key, i64)>,
-    first: Option<Call>,
 }
 
 impl std::fmt::Debug for Ledger {
@@ -95,11 +94,6 @@ impl Ledger {
         self.writes.lock().reads.values().cloned().collect()
     }
 
-    /// The first acknowledged write.
-    pub fn first_write(&self) -> Option<Call> {
-        self.writes.lock().first.clone()
-    }
-
     /// Waits for the next acknowledged write.
     pub async fn next_write(&self) -> Option<Call> {
         let mut latest = self.latest.subscribe();
@@ -123,7 +117,6 @@ impl Sink for Ledger {
             if let Call::Insert { key, element } = call {
                 writes.elements.push((key, element));
             }
-            writes.first.get_or_insert_with(|| call.clone());
             self.latest.send_replace(Some(call));
         }
         drop(writes);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use crate::cli::commands::check::limits::{self, Bounds};
+use crate::cli::limits::{self, Bounds};
 use firedrill_judge::Budget;
 use firedrill_record::parallel;
 use firedrill_record::quantity::{Bytes, Span};

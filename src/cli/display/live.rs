@@ -29,7 +29,6 @@ use super::logs::Logs;
 use super::state::State;
 use super::terminal::Show;
 use super::view;
-use crate::cli::steering::keys::Keys;
 
 /// Minimum time between two redraws.
 const REDRAW: Duration = Duration::from_millis(100);
@@ -62,13 +61,21 @@ fn install_panic_hook() {
     });
 }
 
+/// The keys that steer a drill.
+pub trait Keyboard: Send {
+    /// Handles the keys that were pressed. Never waits.
+    fn poll(&mut self);
+    /// The two lines below the view.
+    fn lines(&self) -> [String; 2];
+}
+
 /// Shows a drill's events until their channel closes. Runs on its own thread, so that a slow terminal does not delay
 /// the drill. Join the thread before printing anything else.
 pub fn spawn(
     events: UnboundedReceiver<Event>,
     show: Show,
     logs: &Logs,
-    keys: Option<Keys>,
+    keys: Option<Box<dyn Keyboard>>,
 ) -> io::Result<JoinHandle<()>> {
     let logs = logs.clone();
     std::thread::Builder::new().name("show".into()).spawn(move || match show {
@@ -89,7 +96,7 @@ fn lines(mut events: UnboundedReceiver<Event>) {
     }
 }
 
-fn live(events: UnboundedReceiver<Event>, logs: &Logs, keys: Option<Keys>) {
+fn live(events: UnboundedReceiver<Event>, logs: &Logs, keys: Option<Box<dyn Keyboard>>) {
     // A drill that cannot start has no events, and gets no view.
     while events.is_empty() {
         if events.is_closed() && events.is_empty() {
@@ -126,7 +133,7 @@ fn live(events: UnboundedReceiver<Event>, logs: &Logs, keys: Option<Keys>) {
 struct Screen<B: Backend> {
     terminal: Terminal<B>,
     colour: bool,
-    keys: Option<Keys>,
+    keys: Option<Box<dyn Keyboard>>,
 }
 
 impl<B: Backend> Screen<B> {
@@ -157,7 +164,7 @@ impl<B: Backend> Screen<B> {
                 let text = firedrill_report::plain(&String::from_utf8_lossy(&line));
                 traces.push((Severity::Alarm, text.trim_end().to_string()));
             }
-            self.keys.iter_mut().for_each(Keys::poll);
+            self.keys.iter_mut().for_each(|keys| keys.poll());
             let on_screen = ON_SCREEN.lock();
             if !*on_screen {
                 return Some(events);
@@ -197,7 +204,10 @@ impl<B: Backend> Screen<B> {
             let area = frame.area();
             let mut lines = view::lines(state, usize::from(area.width), self.colour);
             lines.extend(
-                self.keys.iter().flat_map(Keys::lines).map(|text| Line::from(one_line(&text))),
+                self.keys
+                    .iter()
+                    .flat_map(|keys| keys.lines())
+                    .map(|text| Line::from(one_line(&text))),
             );
             // Setting a position keeps the cursor visible. After the text, an echoed `^C` does not overwrite
             // anything.

@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 
 use super::session::{RequestError, Session};
 use super::state::FaultState;
+use crate::cli::display::live::Keyboard;
 use crate::cli::terminal;
 use firedrill_record::history::action::ActionKind;
 use firedrill_runner::live::heal_warnings;
@@ -48,20 +49,8 @@ pub struct Keys {
     original: Option<Termios>,
 }
 
-impl Keys {
-    /// Must be called within a runtime.
-    pub fn new(session: Arc<Session>) -> Keys {
-        Keys {
-            session,
-            runtime: Handle::current(),
-            prompt: None,
-            remark: Arc::default(),
-            original: None,
-        }
-    }
-
-    /// Handles the keys that were pressed. Never waits.
-    pub fn poll(&mut self) {
+impl Keyboard for Keys {
+    fn poll(&mut self) {
         // The kernel stops a background process that reads from its terminal.
         if terminal::is_in_foreground() != Some(true) {
             return;
@@ -94,14 +83,26 @@ impl Keys {
         }
     }
 
-    /// The two lines below the view.
-    pub fn lines(&self) -> [String; 2] {
+    fn lines(&self) -> [String; 2] {
         let finish =
             if self.session.state.borrow().status.is_open_ended { "  x finish" } else { "" };
         match (&self.prompt, self.remark.lock().as_str()) {
             (Some((_, text, answer)), _) => [text.clone(), format!("Enter or Esc > {answer}")],
             (None, "") => [HELP[0].into(), format!("{}{finish}", HELP[1])],
             (None, remark) => [HELP[0].into(), format!("not done: {remark}")],
+        }
+    }
+}
+
+impl Keys {
+    /// Must be called within a runtime.
+    pub fn new(session: Arc<Session>) -> Keys {
+        Keys {
+            session,
+            runtime: Handle::current(),
+            prompt: None,
+            remark: Arc::default(),
+            original: None,
         }
     }
 

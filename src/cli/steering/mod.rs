@@ -8,6 +8,9 @@
 //! | `keys` | the keys of the terminal view |
 //!
 //! Invariant: the drill only appends events to a queue. Nothing here can delay it.
+//!
+//! The keys, the live page and the API share one `Session`. The page's charts and checks come from the record so far
+//! (`runner::live`), with the report's templates.
 
 mod access;
 pub mod keys;

@@ -69,8 +69,8 @@ fn drill(outage: Duration, change: impl FnOnce(&mut Options)) -> (End, Record) {
 
 fn guarded(figure: fn(f64) -> f64, ignores_no_data: bool) -> (End, Record) {
     drill(Duration::ZERO, |options| {
-        options.probes = probe(figure, Timing::default());
-        options.probe_guards =
+        options.probes.all = probe(figure, Timing::default());
+        options.readiness.probe_guards =
             vec![ProbeGuard { limits: limits(), length: seconds(2), ignores_no_data }];
     })
 }
@@ -109,8 +109,8 @@ fn guard_without_data_aborts_or_is_reported() {
 #[test]
 fn number_without_a_limit_is_no_steady_state() {
     let (ended, record) = drill(Duration::ZERO, |options| {
-        options.probes = probe(|_| 1.0, Timing::default());
-        options.steady_probes = vec![spec::Probe { at_most: None, ..limits() }];
+        options.probes.all = probe(|_| 1.0, Timing::default());
+        options.readiness.steady_probes = vec![spec::Probe { at_most: None, ..limits() }];
     });
     assert!(ended.aborted.unwrap().contains("needs a limit") && injected_at(&record, 0).is_none());
 }
@@ -124,14 +124,15 @@ fn add_fault(options: &mut Options) {
 fn later_fault_waits_while_the_condition_of_a_guard_holds() {
     let (_, record) = drill(seconds(10), |options| {
         add_fault(options);
-        options.guards = vec![Guard { availability: Ratio::new(0.5), window: seconds(60) }];
+        options.readiness.guards =
+            vec![Guard { availability: Ratio::new(0.5), window: seconds(60) }];
     });
     assert!((13.0..14.5).contains(&injected_at(&record, 1).unwrap()), "{:?}", record.faults);
     let (_, record) = drill(Duration::ZERO, |options| {
         add_fault(options);
-        options.probes =
+        options.probes.all =
             probe(|at| if (4.0..12.0).contains(&at) { 1.0 } else { 0.0 }, Timing::default());
-        options.probe_guards =
+        options.readiness.probe_guards =
             vec![ProbeGuard { limits: limits(), length: seconds(60), ignores_no_data: false }];
     });
     assert!((12.0..13.5).contains(&injected_at(&record, 1).unwrap()), "{:?}", record.faults);
@@ -143,8 +144,8 @@ fn each_fault_waits_for_the_steady_state_and_a_missed_recovery_fails() {
     let each = |outage| {
         drill(outage, |options| {
             add_fault(options);
-            options.steady.before_each = true;
-            options.recovery = vec![spec::Recovery::within(Span::secs(60))];
+            options.readiness.steady.before_each = true;
+            options.readiness.recovery = vec![spec::Recovery::within(Span::secs(60))];
         })
     };
     let (ended, record) = each(seconds(10));
@@ -165,8 +166,8 @@ fn each_fault_waits_for_the_steady_state_and_a_missed_recovery_fails() {
 /// Judges a rate over a minute, which is scraped every 15 s.
 fn rate(spec: spec::Probe, figure: fn(f64) -> f64) -> (Code, Record) {
     let (_, record) = drill(seconds(2), |options| {
-        options.probes = probe(figure, Timing::new(seconds(75), seconds(45), seconds(15)));
-        options.awaited = vec![Awaited::Probe(spec.clone())];
+        options.probes.all = probe(figure, Timing::new(seconds(75), seconds(45), seconds(15)));
+        options.probes.awaited = vec![Awaited::Probe(spec.clone())];
     });
     (finding(&record, "probe", &[check::Spec::Probe(spec)]).code, record)
 }

@@ -15,7 +15,7 @@ fn with_rates(
     let corners = corners.iter().map(|(at, rate)| (Duration::from_secs(*at), *rate)).collect();
     let system = System::new(Script::once(FailureMode::Silent, outage), 0);
     let (end, record) = drill_with(&system, load, |options| {
-        options.pace = Some(drill::pace::Options { corners, retries });
+        options.load.pace = Some(drill::pace::Options { corners, retries });
         change(&mut options.plan);
     });
     assert_eq!(end.aborted, None);
@@ -134,7 +134,7 @@ fn peak_is_no_warm_up_and_no_fault_misses_it() {
         let corners = corners.map(|(at, rate)| (Duration::from_secs(at), rate)).into();
         let load = Load { seed: 1, rate: 100.0, timeout: Duration::from_millis(500) };
         drill_with(&System::new(script, 0), load, |options| {
-            options.pace = Some(drill::pace::Options { corners, retries: Retries::default() });
+            options.load.pace = Some(drill::pace::Options { corners, retries: Retries::default() });
         })
     };
     assert!(drill(8).0.aborted.unwrap().contains("to meet its planned rate"));

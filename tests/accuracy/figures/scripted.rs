@@ -10,6 +10,7 @@ use firedrill::history::{Call, Outcome, Process, Reply};
 use firedrill::inventory::{Inventory, Node, NodeId};
 use firedrill::target::{Notice, Proof, Target, TargetError};
 use firedrill::workload::client::{Client, ClientError, Driver};
+use firedrill_workload::client::{Leadership, Replicas};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -196,12 +197,27 @@ impl Driver for ScriptedDriver {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(ScriptedClient { system: self.system.clone(), timeout: self.timeout }))
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for ScriptedDriver {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { Some("n1".into()) })
     }
+}
+
+impl Replicas for ScriptedDriver {
     fn read_replica<'a>(&'a self, _: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async move { Some(Outcome::Ok(self.system.answer(call))) })
     }

@@ -8,6 +8,7 @@ use firedrill::secret::Secret;
 use firedrill::workload::Model;
 use firedrill::workload::client::mysql::{Login, Mysql};
 use firedrill::workload::client::{Client, Driver};
+use firedrill::workload::client::{Leadership, Replicas};
 use servers::{Product, SECOND, Servers};
 
 const READ: Call = Call::Read { key: 0 };

@@ -6,6 +6,7 @@ use firedrill::store::protocol::Response;
 use firedrill::workload::client::Driver;
 
 use super::cluster::{Cluster, until};
+use firedrill::workload::client::{Leadership, Replicas};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_elect_a_leader_and_support_every_model() {

@@ -12,6 +12,10 @@
 //!
 //! Invariant: it decrypts nothing, and no content leaves it. No fault outlasts its rule, except that a connection whose
 //! answer was dropped is reset.
+//!
+//! It is in place before the load: the kernel redirects connections to it (`network::interception`), or it is behind
+//! the fronts of local nodes. It forwards HTTP/2 frame by frame, and records the errors that it causes itself, which
+//! `judge::proxy_errors` keeps from failing a check.
 
 mod body;
 mod call;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::network::probe::Datagram;
 use crate::network::protocol::Connect;
-pub use firedrill_core::condition::finding::{Finding, confirmed, refuted};
+pub use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
 use firedrill_core::condition::{Delivery, Link};
 use firedrill_record::quantity::Bandwidth;
 
@@ -98,7 +98,7 @@ pub(super) fn check_sample(
     link: Link,
     arrivals: &Arrivals,
     silence: Duration,
-) -> Finding {
+) -> Measurement {
     let (sent, arrived) = (arrivals.sent, arrivals.arrived);
     let suffix = if arrivals.is_round_trip { " (round trip)" } else { "" };
     let text = match arrivals.times.iter().min() {
@@ -131,7 +131,7 @@ pub(super) fn check_sample(
 
 /// Compares random faults with the request. They must be within five standard deviations, and must occur at all if
 /// enough packets were sent.
-fn check_random_faults(text: String, link: Link, arrivals: &Arrivals, early: usize) -> Finding {
+fn check_random_faults(text: String, link: Link, arrivals: &Arrivals, early: usize) -> Measurement {
     let [lost, duplicated, corrupt, reordered] =
         [link.loss, link.duplicate, link.corrupt, link.reorder].map(|share| share.fraction());
     let (n, arrived) = (f64::from(arrivals.sent), arrivals.arrived as f64);
@@ -186,7 +186,7 @@ pub(super) fn check_rate(
     limit: Bandwidth,
     series: Series,
     arrivals: &Arrivals,
-) -> Finding {
+) -> Measurement {
     let (arrived, sent) = (arrivals.arrived, arrivals.sent);
     if arrived < 2 {
         return confirmed(format!(
@@ -208,7 +208,12 @@ pub(super) fn check_rate(
 }
 
 /// Compares the result of a TCP connect with the expected one: refused or accepted.
-pub(super) fn check_connect(label: &str, refused: bool, how: Connect, took: Duration) -> Finding {
+pub(super) fn check_connect(
+    label: &str,
+    refused: bool,
+    how: Connect,
+    took: Duration,
+) -> Measurement {
     let text = match how {
         Connect::Accepted => format!("{label}: connection accepted after {}", ms(took)),
         Connect::Refused => format!("{label}: connection refused after {}", ms(took)),

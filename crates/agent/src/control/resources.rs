@@ -3,7 +3,7 @@
 //!
 //! Invariant: an agent receives only changes. A new agent holds no faults.
 
-use super::judge::{Finding, confirmed, ms, refuted};
+use super::judge::{Measurement, confirmed, ms, refuted};
 use super::node_process::ProcessAgent;
 use crate::error::ControlError;
 use crate::node_process::protocol::{Clocks, Done, Measured, Order, Room};
@@ -46,7 +46,7 @@ pub struct InjectedFaults {
     /// Whether a new agent must receive all these faults again.
     must_resend: bool,
     /// What the agent measured on full disks when it filled them, in case the node ends before the next proof.
-    disk_findings: (Disk, Vec<Finding>),
+    disk_findings: (Disk, Vec<Measurement>),
 }
 
 impl InjectedFaults {
@@ -128,14 +128,14 @@ impl InjectedFaults {
     }
 
     /// Returns the measurements from before the node ended, or nothing if they do not prove the requested disk faults.
-    pub fn last_disk_findings(&self, requested: &Disk) -> Vec<Finding> {
+    pub fn last_disk_findings(&self, requested: &Disk) -> Vec<Measurement> {
         let (disk, disk_findings) = &self.disk_findings;
         if requested.is_healthy() || disk != requested { vec![] } else { disk_findings.clone() }
     }
 
     /// Measures the requested faults, and whether earlier ones are healed. `original` are the node's original limits,
     /// if the agent can change them.
-    pub async fn prove(&self, agent: &ProcessAgent, original: Option<&Limits>) -> Vec<Finding> {
+    pub async fn prove(&self, agent: &ProcessAgent, original: Option<&Limits>) -> Vec<Measurement> {
         let sent = &self.sent;
         let folders =
             self.to_measure().flat_map(|faults| faults.disk.full.keys().cloned()).collect();
@@ -168,7 +168,7 @@ impl InjectedFaults {
 }
 
 /// Checks the processors, memory and disk throughput of a node.
-fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> Vec<Finding> {
+fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> Vec<Measurement> {
     let mut findings = vec![];
     let (limits, expected) = (measured.limits.as_ref(), measured.asked.as_ref());
     let differs = |(file, value): (&String, &String)| {
@@ -211,7 +211,7 @@ fn check_load(requested: &Resources, original: &Limits, measured: &Measured) -> 
 }
 
 /// Checks the CPU time and memory that the stress process takes from a node.
-fn check_stress(requested: &Resources, measured: &Measured) -> Vec<Finding> {
+fn check_stress(requested: &Resources, measured: &Measured) -> Vec<Measurement> {
     let mut findings = vec![];
     match (requested.cpu_workers, measured.stress_cpus) {
         (0, None) => {}
@@ -238,7 +238,7 @@ fn check_stress(requested: &Resources, measured: &Measured) -> Vec<Finding> {
 }
 
 /// Checks the read throughput.
-fn check_reads(requested: &Resources, measured: &Measured) -> Option<Finding> {
+fn check_reads(requested: &Resources, measured: &Measured) -> Option<Measurement> {
     let limit = requested.read_limit?;
     Some(match measured.reads.as_ref()? {
         Ok(reads) if reads.is_within(limit) => confirmed(reads.describe()),
@@ -248,7 +248,7 @@ fn check_reads(requested: &Resources, measured: &Measured) -> Option<Finding> {
 }
 
 /// Checks the file systems of a node.
-fn check_disk(requested: &Disk, measured: &Measured) -> Vec<Finding> {
+fn check_disk(requested: &Disk, measured: &Measured) -> Vec<Measurement> {
     let finding = |(folder, room): (&String, &Room)| {
         let free = room.available / 1024;
         match (requested.full.contains_key(folder), room.refused) {
@@ -268,7 +268,7 @@ fn check_disk(requested: &Disk, measured: &Measured) -> Vec<Finding> {
 }
 
 /// Checks the clocks of a node's processes.
-fn check_clocks(requested: ClockSkew, clocks: &Clocks) -> Finding {
+fn check_clocks(requested: ClockSkew, clocks: &Clocks) -> Measurement {
     let Clocks { processes, odd, wall, width, as_asked } = clocks;
     let offset = *wall as f64 / 1e9;
     let text =

@@ -18,6 +18,10 @@
 //!
 //! Rejected: ext4's shutdown ioctl, which stops whichever file system the descriptor is on; a file system that imitates
 //! a page cache, which would hide the behaviour of a real one; ptrace for stalls, which misses io_uring.
+//!
+//! It runs only if a fault needs it, is the same for local nodes and for Docker, and mounts before the nodes start:
+//! ext4 on loop devices for power losses, and a FUSE layer above it for stalls. Just before a power loss, it holds back
+//! syncs with ptrace.
 
 #[cfg(feature = "agents")]
 mod damage;

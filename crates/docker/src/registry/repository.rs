@@ -17,6 +17,7 @@ use crate::image::{DOCKER_HUB, Reference};
 use firedrill_core::secret::Secret;
 use firedrill_http::client::{Access, body_up_to};
 use firedrill_http::proxy;
+use firedrill_record::shorten;
 
 /// Host of Docker Hub's API.
 const DOCKER_HUB_HOST: &str = "registry-1.docker.io";
@@ -44,7 +45,7 @@ impl Response {
         let error = &json["errors"][0];
         let message = error["message"].as_str().or(error["code"].as_str()).map(String::from);
         let text = String::from_utf8_lossy(&self.body);
-        let message = message.or_else(|| Some(text.lines().next()?.chars().take(200).collect()));
+        let message = message.or_else(|| Some(shorten::text(text.lines().next()?, 200)));
         message.filter(|message| !message.is_empty())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::{Exploration, Finding, Outcome, Stage, Trial};
+use crate::{Exploration, Outcome, Stage, Trial, Weakness};
 use firedrill_judge::key_figures::Metric;
 use firedrill_record::quantity::Span;
 use firedrill_report::{Status, plural};
@@ -163,7 +163,7 @@ pub(super) fn problems(search: &Exploration) -> Vec<String> {
     all
 }
 
-pub(super) fn recurrence(Finding { reproduced, runs, is_minimal, .. }: &Finding) -> String {
+pub(super) fn recurrence(Weakness { reproduced, runs, is_minimal, .. }: &Weakness) -> String {
     match (runs, is_minimal) {
         (1, _) => "seen once, and not repeated".into(),
         (_, true) => format!("reproduced {reproduced} of {runs} times"),
@@ -174,7 +174,7 @@ pub(super) fn recurrence(Finding { reproduced, runs, is_minimal, .. }: &Finding)
 }
 
 /// The name of the regression drill of a finding.
-pub fn drill_name(scenario: &str, finding: &Finding) -> String {
+pub fn drill_name(scenario: &str, finding: &Weakness) -> String {
     format!("{scenario:.68}-{}", finding.failures[0].code)
 }
 
@@ -188,7 +188,7 @@ pub fn drill_file(search: &Exploration, index: usize) -> String {
 }
 
 /// The comment at the top of a regression drill.
-pub fn drill_header(finding: &Finding) -> String {
+pub fn drill_header(finding: &Weakness) -> String {
     let failures = finding
         .failures
         .iter()

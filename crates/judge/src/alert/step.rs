@@ -11,6 +11,7 @@ use crate::claim::Evaluation;
 use crate::return_time::{Period, Seen};
 use crate::spec::Since;
 use crate::window;
+use firedrill_record::abilities::Abilities;
 use firedrill_record::history::{
     Detail, FaultSpan, NodeEventKind, Record, Sample, SampleValue, Time,
 };
@@ -129,7 +130,8 @@ impl<'a> States<'a> {
             starts.any(|event| event.node == *node && (injected..=end.returned).contains(&event.at))
         };
         // A pod's replacement can have another name.
-        let is_replaced = record.header.target == "kubernetes" && window.ends_by_itself();
+        let is_replaced =
+            Abilities::of(&record.header.target).has_orchestrator && window.ends_by_itself();
         let is_over = is_replaced || !fault.nodes.is_empty() && fault.nodes.iter().all(is_back);
         let doubt = is_firing(end).is_none().then(|| self.gap(end.at, end.returned)).flatten();
         (!is_over).then(|| EarlyEnd { fault, lead: healed.since(end.returned), doubt })

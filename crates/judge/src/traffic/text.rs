@@ -8,6 +8,7 @@ use crate::describe::{self, count};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};
+use firedrill_record::shorten;
 
 /// How many nodes or peers a sentence names.
 const NAMES_MAX: usize = 6;
@@ -16,13 +17,7 @@ const FAULTS_MAX: usize = 3;
 
 /// Lists the first names, and counts the others.
 pub fn names(all: impl IntoIterator<Item = impl Display>) -> String {
-    let all = Vec::from_iter(all.into_iter().map(|name| name.to_string()));
-    match all.split_at_checked(NAMES_MAX) {
-        Some((first, rest)) if !rest.is_empty() => {
-            format!("{} and {} more", first.join(", "), rest.len())
-        }
-        _ => all.join(", "),
-    }
+    shorten::list(all, NAMES_MAX)
 }
 
 pub fn bytes(bytes: u64) -> String {

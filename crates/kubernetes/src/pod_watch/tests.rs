@@ -32,7 +32,7 @@ async fn evicted_node_gets_a_running_replacement() {
         serde_json::from_value(pod).unwrap()
     };
     let node = || target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
-    target.network_agents_needed.store(true, Ordering::Release);
+    target.network.needs_agents.store(true, Ordering::Release);
     pod_watch.handle(watcher::Event::Apply(with_phase(1, "Succeeded")));
     assert!(target.context.added_pods.all().is_empty(), "no agent is brought to it");
     // An evicted pod stays in the list, and its controller creates another one.
@@ -50,13 +50,12 @@ async fn only_a_selected_pod_of_its_workload_replaces_a_node() {
         serde_json::from_value(pod).unwrap()
     };
     let stable = |number| changed(number, json!({"labels": {"track": "stable"}}));
-    let mut target =
-        fake::running_target(&fake::Server::new(), &[("web-1", read_state(&stable(0), None))]);
-    let RunningTarget { context, origins, .. } = Arc::get_mut(&mut target).unwrap();
     let selectors =
         [PodSelector::Labels("track=stable".into()), PodSelector::StatefulSet("web".into())];
-    context.options.pods.sources = selectors.map(Into::into).into();
-    origins.insert("web-1".into(), context.options.pods.origin(&stable(0)));
+    let target = fake::changed_target(&[("web-1", read_state(&stable(0), None))], |context| {
+        context.options.pods.sources = selectors.map(Into::into).into();
+        context.members.get_mut("web-1").unwrap().origin = context.options.pods.origin(&stable(0));
+    });
     let (listed, surge_pods) = Default::default();
     let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
     let node = || target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
@@ -105,12 +104,11 @@ async fn events_of_a_rollout_have_their_own_times() {
         steps.iter().take(step).for_each(|patch| fake::merge(&mut pod, patch));
         serde_json::from_value(pod).unwrap()
     };
-    let mut target =
-        fake::running_target(&fake::Server::new(), &[("web-1", read_state(&at_step(0, 2), None))]);
     let (notices, mut received) = mpsc::unbounded_channel();
-    let context = &mut Arc::get_mut(&mut target).unwrap().context;
-    (context.notices, context.options.pods.sources) =
-        (notices, vec![PodSelector::Deployment("web".into()).into()]);
+    let target = fake::changed_target(&[("web-1", read_state(&at_step(0, 2), None))], |context| {
+        context.notices = notices;
+        context.options.pods.sources = vec![PodSelector::Deployment("web".into()).into()];
+    });
     target.member(&"web-1".into()).unwrap().expects_termination.store(true, Ordering::Release);
     let (listed, surge_pods) = Default::default();
     let (mut pod_watch, started_at) =

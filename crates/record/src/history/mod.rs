@@ -11,6 +11,7 @@ mod detail;
 pub mod disks;
 pub mod encoding;
 mod error;
+mod events;
 pub mod file;
 pub mod foreign;
 mod membership;

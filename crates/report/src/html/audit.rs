@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::Page;
 use super::axis::instant;
 use crate::layout::{date, millis};
-use crate::text::describe_workload;
+use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
 
 /// The lines of one node's log around one fault.

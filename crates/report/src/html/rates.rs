@@ -5,6 +5,7 @@ use super::chart::{Chart, Series, Style};
 use crate::layout::count;
 use firedrill_record::history::{Record, Stage};
 use firedrill_record::quantity::Level;
+use firedrill_record::shorten;
 
 /// How many characters of a name the legend shows.
 const NAME_MAX: usize = 90;
@@ -21,8 +22,7 @@ pub(super) fn rate(
     let total = Some(counts.iter().sum()).filter(|total| *total > 0)?;
     let per_second = |(at, count): (usize, &u64)| Some(*count as f64 / axis.length(at));
     let values = counts.iter().enumerate().map(per_second).collect();
-    let cut = if name.chars().count() > NAME_MAX { "..." } else { "" };
-    let name = firedrill_core::secret::scrub(name).chars().take(NAME_MAX).collect::<String>() + cut;
+    let name = shorten::text(&firedrill_core::secret::scrub(name), NAME_MAX);
     Some(Series { name, colour, total: Some(count(total)), values })
 }
 

@@ -32,7 +32,7 @@ pub(crate) fn sentence(report: &RunReport) -> String {
             _ if checks().count() == 0 => {
                 "There is no verdict, because nothing was checked.".into()
             }
-            _ => format!("There is no verdict: {}.", crate::text::describe_verdict(report)),
+            _ => format!("There is no verdict: {}.", crate::sentences::describe_verdict(report)),
         };
     };
     let (clause, _) = first_clause(&case.summary);

@@ -2,6 +2,8 @@
 //!
 //! Invariant: no receiver can delay a fault or change a verdict. Each has its own queue and task. A failed delivery is
 //! tried again with increasing pauses, and reported in the end.
+//!
+//! Jira and Confluence get the whole result, and their requests depend on the answers.
 
 mod confluence;
 mod deliver;

@@ -18,6 +18,7 @@ use crate::Link;
 use crate::error::DeliveryError;
 use firedrill_core::secret::{Secret, scrub};
 use firedrill_http::client::{self, Access};
+use firedrill_record::shorten;
 
 /// How long a request may take.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -234,7 +235,7 @@ async fn read_body_prefix(mut response: Response) -> String {
 
 /// Redacts before it shortens, because a part of a secret would not be recognised.
 fn quoted(text: &str) -> String {
-    scrub(text.trim()).chars().take(QUOTE_MAX).collect()
+    shorten::text(&scrub(text.trim()), QUOTE_MAX)
 }
 
 /// Parses `Retry-After`: seconds, or a date (RFC 9110, section 10.2.3).

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::drill::subscribers::Messaging;
 use firedrill_judge::delivery::{DeliveryCheck, MessageCheck};
-use firedrill_scenario::{self as scenario, Scenario, Target};
+use firedrill_scenario::{self as scenario, Scenario};
 use firedrill_workload::{Model, messages};
 
 /// The options of the subscribers. `None`: the model has none.
@@ -32,7 +32,7 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         within: within.unwrap_or(DeliveryCheck::default().within.0),
         // An explicit `duration` is not extended.
         extension: longest(|_| true).filter(|_| scenario.duration.is_none()),
-        is_proxied: matches!(scenario.target.value, Target::Local(_)) && !is_direct,
+        is_proxied: !scenario.target.abilities().has_containers && !is_direct,
         subscribers,
     })
 }

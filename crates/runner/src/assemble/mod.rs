@@ -289,60 +289,81 @@ pub(crate) fn options_with(
             driver,
             preflight: |prepared, binary| Box::pin(preflight::ask(prepared, binary)),
         }),
-        folder: paths.folder.clone(),
-        header,
+        record: drill::RecordOptions {
+            folder: paths.folder.clone(),
+            header,
+            notes: crate::traffic::notes(prepared),
+            requests: workload.map(|workload| workload.request_names()).unwrap_or_default(),
+            tolerated_stall: None,
+        },
         plan: plan.clone(),
         admission: Some(shared),
-        notes: crate::traffic::notes(prepared),
-        tolerated_stall: None,
-        steady: SteadyState {
-            window: steady.window.0,
-            success: steady.success.value,
-            rate: steady.rate.value,
-            wait: steady.wait.0,
-            before_each: steady.before == scenario::Before::Each,
+        hooks: drill::hooks::Options {
+            setup: scenario.setup.iter().map(hook).collect(),
+            initialize: scenario.initialize.clone(),
+            teardown: scenario.teardown.iter().map(hook).collect(),
         },
-        guards: scenario.guards.iter().filter_map(guard).collect(),
-        probes,
-        receivers: alerts::receivers(scenario),
-        probe_guards: probes::guards(scenario),
-        steady_probes: probes::steady(scenario),
-        awaited: probes::awaited(scenario),
-        setup: scenario.setup.iter().map(hook).collect(),
-        initialize: scenario.initialize.clone(),
-        groups: groups::options(prepared, &paths.run),
-        workload_group: workload.and_then(|workload| Some(workload.group.clone()?.value)),
-        requests: workload.map(|workload| workload.request_names()).unwrap_or_default(),
-        teardown: scenario.teardown.iter().map(hook).collect(),
-        workload: workload.map(|workload| engine::Options {
-            model: workload.model,
-            mix: mix(workload),
-            keys: workload.keys.value,
-            seed: plan.seed,
-            rate: workload.rate.first(),
-            workers: workload.workers(surge.unwrap_or(1.0)),
-            timeout: workload.timeout.0,
-            from: Default::default(),
-            until: Default::default(),
-        }),
-        pace: workload.and_then(|workload| pace(workload, surge.is_some())),
-        generators: None,
+        groups: drill::groups::Options {
+            all: groups::options(prepared, &paths.run),
+            of_workload: workload.and_then(|workload| Some(workload.group.clone()?.value)),
+            redundancy: groups::redundancy(scenario, None),
+        },
+        load: drill::load::Options {
+            workload: workload.map(|workload| engine::Options {
+                model: workload.model,
+                mix: mix(workload),
+                keys: workload.keys.value,
+                seed: plan.seed,
+                rate: workload.rate.first(),
+                workers: workload.workers(surge.unwrap_or(1.0)),
+                timeout: workload.timeout.0,
+                from: Default::default(),
+                until: Default::default(),
+            }),
+            pace: workload.and_then(|workload| pace(workload, surge.is_some())),
+            generators: None,
+            messaging: messages::options(scenario, plan.seed),
+            live_checker: fail_fast
+                .then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
+        },
+        readiness: drill::readiness::Options {
+            steady: SteadyState {
+                window: steady.window.0,
+                success: steady.success.value,
+                rate: steady.rate.value,
+                wait: steady.wait.0,
+                before_each: steady.before == scenario::Before::Each,
+            },
+            guards: scenario.guards.iter().filter_map(guard).collect(),
+            probe_guards: probes::guards(scenario),
+            steady_probes: probes::steady(scenario),
+            recovery: recovery(scenario),
+        },
+        probes: drill::probing::Options {
+            all: probes,
+            tls: scenario
+                .probes
+                .iter()
+                .filter(|p| p.tls.is_some())
+                .map(|p| p.name.to_string())
+                .collect(),
+            receivers: alerts::receivers(scenario),
+            awaited: probes::awaited(scenario),
+        },
         scaling: groups::scaling(scenario),
         traffic: drill::traffic::Options {
             awaited: groups::redundancy_by_load(scenario),
             ..traffic::options(prepared)
         },
-        messaging: messages::options(scenario, plan.seed),
-        settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
-        late_writes: late_writes(scenario),
-        redundancy: groups::redundancy(scenario, None),
-        recovery: recovery(scenario),
-        live_checker: fail_fast.then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
-        cleanup: workload
-            .map_or(prepared.keeps_data, |w| {
-                (prepared.keeps_data || has_outside_data(w)) && !w.keep
-            })
-            .then(|| checks(scenario)),
+        final_reads: drill::final_reads::Options {
+            settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
+            late_writes: late_writes(scenario),
+            cleanup: workload
+                .map_or(prepared.keeps_data, |w| {
+                    (prepared.keeps_data || has_outside_data(w)) && !w.keep
+                })
+                .then(|| checks(scenario)),
+        },
     })
 }
 
@@ -418,8 +439,8 @@ fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
     recovery.collect()
 }
 
-fn hook(hook: &Hook) -> drill::Hook {
-    drill::Hook { argv: hook.run.value.clone().into(), limit: hook.timeout.0 }
+fn hook(hook: &Hook) -> drill::hooks::Hook {
+    drill::hooks::Hook { argv: hook.run.value.clone().into(), limit: hook.timeout.0 }
 }
 
 /// The scenario's checks, each with its line.

@@ -11,7 +11,7 @@ use firedrill_core::secret::Secret;
 use firedrill_http::client::Access;
 use firedrill_record::history::traffic::RequiredGroups;
 use firedrill_record::history::{Call, Step};
-use firedrill_scenario::{ClientSpec, HttpClient, Target, split_url};
+use firedrill_scenario::{ClientSpec, HttpClient, split_url};
 use firedrill_target::provider::Prepared;
 
 /// How long the server at the `url` may take to answer the first request.
@@ -20,17 +20,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) fn options(prepared: &Prepared) -> Options {
     let client = prepared.scenario.workload.as_ref().map(|workload| &workload.client.value);
     let http = client.and_then(ClientSpec::http).filter(|http| http.node_access().is_none());
-    let starts_system = match &prepared.scenario.target.value {
-        Target::Local(_) => true,
-        Target::Docker(docker) => docker.compose.is_some(),
-        Target::Kubernetes(_) => false,
-    };
     // A command may act on any system.
     let is_of_node =
         |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();
     let has_node_fault = prepared.plan.upcoming().into_values().any(is_of_node);
     let is_exec = matches!(client, Some(ClientSpec::Exec(_)));
-    let is_tested = starts_system && has_node_fault;
+    let is_tested = prepared.scenario.target.is_created() && has_node_fault;
     Options {
         is_indirect: http.is_some() || is_exec,
         url: http.filter(|_| is_tested).and_then(url),

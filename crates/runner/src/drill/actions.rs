@@ -1,20 +1,28 @@
 //! Applies the actions of people to the plan. An action is recorded only if it takes effect.
+//!
+//! Actions change only the remaining plan, and `judge::actions` judges them from the record.
 
-use super::Drill;
+use super::admission::Admission;
+use super::context::Context;
 use super::timeline::Timeline;
 use crate::error::Rejection;
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
 use firedrill_scenario::plan::{NotAdmitted, PlannedFault};
 
-impl Drill {
-    pub(super) fn act(
+pub(super) struct Actions<'a> {
+    pub context: &'a Context,
+    pub admission: &'a Admission<'a>,
+}
+
+impl Actions<'_> {
+    pub fn apply(
         &self,
         timeline: &mut Timeline,
         kind: ActionKind,
         by: &str,
     ) -> Result<(), Rejection> {
-        let now = self.clock.now();
+        let now = self.context.now();
         let require = |holds: bool, why| holds.then_some(()).ok_or(Rejection::Plan(why));
         match kind {
             ActionKind::Hold => {
@@ -67,7 +75,7 @@ impl Drill {
             ActionKind::Noticed | ActionKind::Note { .. } => {}
             _ => return Err(Rejection::Plan("only the drill itself takes this action")),
         }
-        self.record_action(Some(by), kind);
+        self.context.record_action(Some(by), kind);
         Ok(())
     }
 
@@ -79,8 +87,10 @@ impl Drill {
         } else if timeline.turn(&fault).is_none() {
             return Err(Rejection::Fault { id, state: "follows a fault that is not healed yet" });
         }
-        let due = self.earliest_start(timeline, now)?;
-        self.excess(timeline, &fault, now).map_or(Ok(()), |error| Err(NotAdmitted::Plan(error)))?;
+        let due = self.admission.earliest_start(timeline, now)?;
+        self.admission
+            .excess(timeline, &fault, now)
+            .map_or(Ok(()), |error| Err(NotAdmitted::Plan(error)))?;
         for fault in timeline.pending.iter_mut().filter(|fault| fault.id == id) {
             (fault.gate, fault.after) = (None, None);
         }
@@ -93,12 +103,12 @@ impl Drill {
         timeline.resume(now);
         for fault in timeline.queued().map(|fault| fault.id).collect::<Vec<_>>() {
             timeline.skip(fault);
-            self.record_action(Some(by), ActionKind::Skip { fault });
+            self.context.record_action(Some(by), ActionKind::Skip { fault });
         }
         let active = timeline.active().map(|fault| fault.id);
         for fault in active.filter(|id| !timeline.released.contains(id)).collect::<Vec<_>>() {
             timeline.release(fault, now);
-            self.record_action(Some(by), ActionKind::Heal { fault });
+            self.context.record_action(Some(by), ActionKind::Heal { fault });
         }
         (timeline.is_open_ended, timeline.is_finishing) = (false, true);
         timeline.end = timeline.last_change().map_or(now, |at| at + timeline.recover);

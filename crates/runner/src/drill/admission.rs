@@ -4,9 +4,11 @@
 //! The decision on the blast radius follows without a pause before the fault joins the timeline, so that it sees all
 //! other faults.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::Drill;
+use super::context::Context;
+use super::readiness::Readiness;
 use super::timeline::{Timeline, planned_span};
 use crate::control::{Demand, Injection};
 use crate::error::Rejection;
@@ -16,9 +18,9 @@ use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Spec;
-use firedrill_scenario::plan::{self, Plan, PlannedFault, Unplanned};
-use firedrill_target::TargetError;
+use firedrill_scenario::plan::{self, Plan, PlanError, PlannedFault, Unplanned};
 use firedrill_target::provider::Prepared;
+use firedrill_target::{Target, TargetError};
 
 fn plan_fault(
     prepared: &Prepared,
@@ -30,14 +32,23 @@ fn plan_fault(
     Ok(plan::admit(scenario, &plan.inventory, plan.seed, &cannot, others, fault)?)
 }
 
-impl Drill {
+/// Applies the planner's rules during the drill: the blast radius, and what the target can do.
+pub(super) struct Admission<'a> {
+    pub context: &'a Context,
+    /// The scenario and its platform. `None`: further faults are rejected.
+    pub prepared: Option<&'a Arc<Prepared>>,
+    pub target: &'a dyn Target,
+    pub readiness: &'a Readiness<'a>,
+}
+
+impl Admission<'_> {
     /// Checks that the target can apply a fault, and prepares it. `id`: the ID that it will get.
-    pub(super) async fn prepare_unplanned(
+    pub async fn prepare(
         &self,
         injection: Injection,
         id: u32,
     ) -> (Injection, Result<(), Rejection>) {
-        let prepared = self.options.admission.clone();
+        let prepared = self.prepared.cloned();
         let (spec, length) = (injection.fault.clone(), injection.length);
         let check = move || {
             let prepared = prepared.ok_or(Rejection::PlanEnded)?;
@@ -60,17 +71,17 @@ impl Drill {
     }
 
     /// Adds a prepared fault to the timeline, and returns its ID.
-    pub(super) fn admit(
+    pub fn admit(
         &self,
         timeline: &mut Timeline,
         spec: &Spec,
         length: Duration,
         demand: Option<Demand>,
     ) -> Result<u32, Rejection> {
-        let now = self.clock.now();
+        let now = self.context.now();
         let due = self.earliest_start(timeline, now)?;
         let (id, at) = (timeline.faults.len() as u32, timeline.elapsed(now) + due.since(now));
-        let prepared = self.options.admission.as_ref().ok_or(Rejection::PlanEnded)?;
+        let prepared = self.prepared.ok_or(Rejection::PlanEnded)?;
         let others = match demand {
             None => timeline.remaining(now),
             Some(_) => {
@@ -81,15 +92,15 @@ impl Drill {
             }
         };
         for fault in plan_fault(prepared, &others, &Unplanned { spec, id, at, length })? {
-            self.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
+            self.context.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
             if let Some(Demand { name, by, expect }) = &demand {
                 timeline.is_steered = true;
-                self.record_action(
+                self.context.record_action(
                     Some(by),
                     ActionKind::Inject { fault: fault.id, name: name.clone() },
                 );
                 if let Some(text) = expect.clone().filter(|_| fault.id == id) {
-                    self.emit(EventKind::Hypothesis { id, text });
+                    self.context.emit(EventKind::Hypothesis { id, text });
                 }
             }
             let due = due + fault.at.saturating_sub(at);
@@ -99,15 +110,33 @@ impl Drill {
     }
 
     /// When a fault may start that is requested now.
-    pub(super) fn earliest_start(&self, timeline: &Timeline, now: Time) -> Result<Time, Rejection> {
+    pub fn earliest_start(&self, timeline: &Timeline, now: Time) -> Result<Time, Rejection> {
         // The figures exclude the time after the plan, so they would miss this fault's outage.
         if timeline.end_of_plan.is_some() || timeline.is_finishing {
             return Err(Rejection::PlanEnded);
         }
         if !timeline.has_injected {
-            return Ok(now.max(timeline.counts_from + self.measured_window()));
+            return Ok(now.max(timeline.counts_from + self.readiness.measured_window()));
         }
-        self.objection(timeline.last_change(), now)
+        self.readiness
+            .objection(timeline.last_change(), now)
             .map_or(Ok(now), |why| Err(Rejection::NotReady(why)))
+    }
+
+    /// How the fault would exceed the blast radius together with the active ones.
+    pub fn excess(
+        &self,
+        timeline: &Timeline,
+        fault: &PlannedFault,
+        now: Time,
+    ) -> Option<PlanError> {
+        let prepared = self.prepared?;
+        let (active, at) = (Vec::from_iter(timeline.active()), timeline.elapsed(now));
+        plan::exceeds_blast_radius(
+            &prepared.scenario,
+            &prepared.plan.inventory,
+            &active,
+            (fault, at),
+        )
     }
 }

@@ -1,4 +1,8 @@
 //! Records the calls of nodes to their dependencies, and waits after the load for those that writes still owe.
+//!
+//! A *dependency* is a service that nodes call and that is not drilled itself. The rules for these calls are a part of
+//! a node's condition, and a proxy applies them (`firedrill_agent::calls`). The check `calls` adds a *watch*, a rule
+//! without a fault, for the whole drill. A time without a proxy is recorded as a gap.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,24 +12,32 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::Drill;
+use super::context::Context;
+use super::monitor::Monitor;
 use super::reconcile::Reconciler;
 use crate::error::Abort;
 use firedrill_agent::calls::Report;
 use firedrill_core::condition::{Condition, Watch};
 use firedrill_core::event::EventKind;
 use firedrill_judge::calls::CallsCheck;
+use firedrill_record::history::Time;
 use firedrill_record::history::calls::{
     Acceptance, CallFact, CallObservation, DependencyCall, Value,
 };
 use firedrill_record::inventory::NodeId;
-use firedrill_workload::client::Driver;
+use firedrill_scenario::Scenario;
+use firedrill_target::Network;
 
 /// The interval between two readings. A node that dies with its agent loses at most the calls of this time.
 const PERIOD: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Default)]
-pub(super) struct State {
+/// The calls of a drill's nodes.
+pub(super) struct Calls<'a> {
+    context: &'a Context,
+    network: Option<&'a dyn Network>,
+    monitor: &'a Monitor,
+    /// The checks that expect a call for each write.
+    guarantees: Vec<&'a CallsCheck>,
     /// Whether the record has a line about calls.
     is_used: AtomicBool,
     /// The values that were accepted, by the position of the check in `guarantees`. True: the answer to the latest call
@@ -35,16 +47,26 @@ pub(super) struct State {
     keys: Mutex<HashSet<(usize, u64)>>,
 }
 
-impl Drill {
-    /// Puts the proxies in place, and starts to record the calls that checks need.
-    pub(super) async fn watch_calls(
+impl<'a> Calls<'a> {
+    pub fn new(
+        context: &'a Context,
+        network: Option<&'a dyn Network>,
+        monitor: &'a Monitor,
+        scenario: Option<&'a Scenario>,
+    ) -> Calls<'a> {
+        let checks = scenario.into_iter().flat_map(|scenario| scenario.call_checks());
+        let guarantees = checks.map(|(_, check)| check).filter(|c| c.guarantee.is_some()).collect();
+        let (is_used, accepted, keys) = Default::default();
+        Calls { context, network, monitor, guarantees, is_used, accepted, keys }
+    }
+
+    /// Puts the proxies in place for the watches in these conditions. `mark`: a text that all values of this run have.
+    pub async fn watch(
         &self,
         reconciler: &Reconciler,
-        driver: &dyn Driver,
+        mut conditions: BTreeMap<NodeId, Condition>,
+        mark: String,
     ) -> Result<(), Abort> {
-        let mut conditions = self.options.plan.watched.clone();
-        let mark =
-            driver.mark().unwrap_or_else(|| super::protection::mark(&self.options.header.run));
         let mut all = BTreeSet::new();
         for Condition { calls, .. } in conditions.values_mut() {
             all.extend(
@@ -57,29 +79,24 @@ impl Drill {
                 .collect();
         }
         for (to, key) in all {
-            self.observe_calls(CallObservation::Watch { to, key });
+            self.observe(CallObservation::Watch { to, key });
         }
-        if self.guarantees().next().is_some() {
+        if !self.guarantees.is_empty() {
             self.monitor.keep_values();
         }
-        self.unless_stopped(reconciler.hold(conditions)).await?.map_err(Abort::failed)
+        self.context.unless_stopped(reconciler.hold(conditions)).await?.map_err(Abort::failed)
     }
 
-    fn observe_calls(&self, observation: CallObservation) {
-        self.calls.is_used.store(true, Ordering::Relaxed);
-        self.emit(EventKind::Calls(observation));
-    }
-
-    fn guarantees(&self) -> impl Iterator<Item = &CallsCheck> {
-        let checks = self.options.admission.iter().flat_map(|drill| drill.scenario.call_checks());
-        checks.map(|(_, check)| check).filter(|check| check.guarantee.is_some())
+    fn observe(&self, observation: CallObservation) {
+        self.is_used.store(true, Ordering::Relaxed);
+        self.context.emit(EventKind::Calls(observation));
     }
 
     /// Records the rule of a fault with these conditions, if it has one.
-    pub(super) fn record_rule(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+    pub fn record_rule(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
         if let Some(rule) = conditions.values().find_map(|condition| condition.calls.faults.first())
         {
-            self.observe_calls(CallObservation::Rule {
+            self.observe(CallObservation::Rule {
                 fault,
                 rule: rule.id(),
                 to: rule.to.name.clone(),
@@ -88,16 +105,17 @@ impl Drill {
     }
 
     /// Records the calls until `end`.
-    pub(super) async fn follow_calls(&self, end: &CancellationToken) {
+    pub async fn follow(&self, end: &CancellationToken) {
         while end.run_until_cancelled(sleep(PERIOD)).await.is_some() {
-            self.read_calls(false).await;
+            self.read(false).await;
         }
     }
 
-    async fn read_calls(&self, is_last: bool) {
-        for Report { node, origin, mut facts } in self.target.calls(is_last).await {
+    async fn read(&self, is_last: bool) {
+        let Some(network) = self.network else { return };
+        for Report { node, origin, mut facts } in network.calls(is_last).await {
             let age = Instant::now().saturating_duration_since(origin);
-            let now = self.clock.now();
+            let now = self.context.now();
             for fact in &mut facts {
                 fact.shift(now, age);
                 if let CallFact::Call(call) = fact {
@@ -105,17 +123,22 @@ impl Drill {
                 }
             }
             if !facts.is_empty() {
-                self.observe_calls(CallObservation::Facts { node, facts });
+                self.observe(CallObservation::Facts { node, facts });
             }
         }
     }
 
     fn note_call(&self, call: &DependencyCall) {
-        let mut accepted = self.calls.accepted.lock();
-        let checks = self.guarantees().enumerate().filter(|_| call.acceptance == Acceptance::Yes);
+        let mut accepted = self.accepted.lock();
+        let checks = self
+            .guarantees
+            .iter()
+            .copied()
+            .enumerate()
+            .filter(|_| call.acceptance == Acceptance::Yes);
         for (position, check) in checks.filter(|(_, check)| check.selects(call)) {
             let key = call.key.filter(|_| check.idempotency_key.is_some());
-            let is_new = key.is_none_or(|key| self.calls.keys.lock().insert((position, key)));
+            let is_new = key.is_none_or(|key| self.keys.lock().insert((position, key)));
             let known = accepted.entry(position).or_default();
             for value in &call.values {
                 if is_new || known.contains_key(value) {
@@ -126,12 +149,12 @@ impl Drill {
     }
 
     /// Ends the observation. `waits`: first gives callers the time that the checks allow. Repetitions can come until
-    /// that time after the last heal.
-    pub(super) async fn end_calls(&self, waits: bool) {
-        let (ended, healed) = (self.clock.now(), *self.healed.lock());
+    /// that time after the last heal, `healed`.
+    pub async fn end(&self, waits: bool, healed: Option<Time>) {
+        let ended = self.context.now();
         let values = self.monitor.take_values();
         let is_open = |(position, check): (usize, &CallsCheck)| {
-            let (now, mut accepted) = (self.clock.now(), self.calls.accepted.lock());
+            let (now, mut accepted) = (self.context.now(), self.accepted.lock());
             let accepted = accepted.entry(position).or_default();
             let has_all = values.iter().all(|value| accepted.contains_key(value));
             let after_heal = check.observation(accepted.values().any(|is_lost| *is_lost));
@@ -140,15 +163,53 @@ impl Drill {
                 || healed.is_some_and(|healed| now <= healed + after_heal)
         };
         while waits
-            && self.guarantees().enumerate().any(is_open)
-            && self.unless_stopped(sleep(PERIOD)).await.is_ok()
+            && self.guarantees.iter().copied().enumerate().any(is_open)
+            && self.context.unless_stopped(sleep(PERIOD)).await.is_ok()
         {
-            self.read_calls(false).await;
+            self.read(false).await;
         }
-        let at = self.clock.now();
-        let is_read = self.stop.hard.run_until_cancelled(self.read_calls(true)).await.is_some();
-        if is_read && self.calls.is_used.load(Ordering::Relaxed) {
-            self.observe_calls(CallObservation::End(at));
+        let at = self.context.now();
+        let is_read = self.context.stop.hard.run_until_cancelled(self.read(true)).await.is_some();
+        if is_read && self.is_used.load(Ordering::Relaxed) {
+            self.observe(CallObservation::End(at));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::drill::fixture::Fixture;
+    use firedrill_record::history::calls::Answer;
+
+    /// For how many seconds the observation continues after the load and a heal, if the dependency has seen this call.
+    async fn observation(guarantee: &str, answer: Answer) -> u64 {
+        let fixture = Fixture::new();
+        let check = json!({"to": "push", "guarantee": guarantee, "within": "5s"});
+        let check = serde_json::from_value(check).unwrap();
+        let mut calls = Calls::new(&fixture.context, None, &fixture.monitor, None);
+        calls.guarantees.push(&check);
+        let mut call = DependencyCall::default();
+        (call.to, call.values) = ("push".into(), vec![vec![0, 1]]);
+        (call.acceptance, call.answer) = (Acceptance::Yes, answer);
+        calls.note_call(&call);
+        calls.end(true, Some(Time::ZERO)).await;
+        fixture.context.now().since(Time::ZERO).as_secs()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lost_answer_extends_the_search_for_duplicates() {
+        assert_eq!(observation("exactly-once", Answer::Status(200)).await, 5);
+        assert_eq!(observation("at-least-once", Answer::None).await, 5);
+        assert!(observation("exactly-once", Answer::None).await > 5);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn drill_without_dependencies_records_nothing_and_does_not_wait() {
+        let fixture = Fixture::new();
+        Calls::new(&fixture.context, None, &fixture.monitor, None).end(true, None).await;
+        assert_eq!((fixture.events(), fixture.context.now()), (vec![], Time::ZERO));
     }
 }

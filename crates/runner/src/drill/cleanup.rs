@@ -9,13 +9,13 @@ use backon::{ConstantBuilder, Retryable};
 use futures::future::OptionFuture;
 use tokio::time::timeout;
 
-use super::Drill;
+use super::context::Context;
 use super::groups::Systems;
 use crate::error::{Abort, CleanupError};
 use firedrill_core::event::EventKind;
-use firedrill_judge::{self as check, Budget, Verdict};
+use firedrill_judge::{self as check, Budget, RunCheck, Verdict};
 use firedrill_record::history::End;
-use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
+use firedrill_record::history::run::{Run, Stage};
 use firedrill_workload::client::Driver;
 
 /// Time limit of the removal.
@@ -23,11 +23,17 @@ const LIMIT: Duration = Duration::from_secs(30);
 const RETRIES: ConstantBuilder =
     ConstantBuilder::new().with_delay(Duration::from_secs(1)).with_max_times(2);
 
-impl Drill {
+pub(super) struct Cleanup<'a> {
+    pub context: &'a Context,
+    /// The checks that must not fail for the data to be removed. `None`: it is not removed.
+    pub checks: Option<&'a Vec<RunCheck>>,
+}
+
+impl Cleanup<'_> {
     /// Names the data that the drill would leave if it died.
-    pub(super) async fn announce_data(&self, systems: &Systems) {
-        let journal = self.safety.journal.as_ref().filter(|_| self.options.cleanup.is_some());
-        let written = systems.all().filter(|system| system.has_client() && system.is_written());
+    pub async fn announce_data(&self, systems: &Systems) {
+        let journal = self.context.journal.as_ref().filter(|_| self.checks.is_some());
+        let written = systems.with_clients().filter(|system| system.is_written());
         for data in Vec::from_iter(written.filter_map(|system| system.driver.data())) {
             OptionFuture::from(journal.map(|journal| journal.set_client_data(&data, true))).await;
         }
@@ -35,12 +41,12 @@ impl Drill {
 
     /// Removes the data if the options say so, and reports the result. The data of a failed drill is evidence, and
     /// stays. `abort`: why the drill ended early.
-    pub(super) async fn clean_up(&self, driver: &dyn Driver, abort: Option<&Abort>) {
-        let Some((checks, data)) = self.options.cleanup.clone().zip(driver.data()) else { return };
-        self.emit(EventKind::Stage(Stage::Cleanup));
-        let history = self.options.folder.join(HISTORY_FILE);
+    pub async fn remove_data(&self, driver: &dyn Driver, abort: Option<&Abort>) {
+        let Some((checks, data)) = self.checks.cloned().zip(driver.data()) else { return };
+        self.context.emit(EventKind::Stage(Stage::Cleanup));
+        let history = self.context.history();
         let aborted = abort.map(Abort::to_string);
-        let end = Some(End { at: self.clock.now(), aborted, left_behind: vec![] });
+        let end = Some(End { at: self.context.now(), aborted, left_behind: vec![] });
         let judge = move || {
             let mut run = Run::read(&history)?;
             run.record.end = end;
@@ -57,12 +63,13 @@ impl Drill {
         };
         let removed = tokio::select! {
             biased;
-            () = self.stop.hard.cancelled() => Err(CleanupError::Interrupted),
+            () = self.context.stop.hard.cancelled() => Err(CleanupError::Interrupted),
             removed = removal => removed,
         };
-        if let Some(journal) = self.safety.journal.as_ref().filter(|_| removed.is_ok()) {
+        if let Some(journal) = self.context.journal.as_ref().filter(|_| removed.is_ok()) {
             journal.set_client_data(&data, false).await;
         }
-        self.emit(EventKind::CleanedUp { data, kept: removed.err().map(|e| e.to_string()) });
+        self.context
+            .emit(EventKind::CleanedUp { data, kept: removed.err().map(|e| e.to_string()) });
     }
 }

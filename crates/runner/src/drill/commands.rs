@@ -1,22 +1,23 @@
 //! Runs the scenario's commands for nodes: those of `initialize`, of `backup`, of restores, and of migrations.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::Drill;
+use super::context::Context;
 use super::groups::Systems;
+use super::step::RunningStep;
 use crate::error::{Abort, GroupError};
-use firedrill_agent::command;
+use firedrill_agent::command::{self, CommandEnv};
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
-use firedrill_record::history::run::{Stage, Step};
+use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
 use firedrill_scenario::{Initialize, Variable, placeholders_in, replace_placeholders};
 use firedrill_target::Target;
-use firedrill_target::provider::backups_in;
 
 /// The pause before another attempt.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -33,55 +34,66 @@ pub(super) struct Purpose<'a> {
     pub are_down: bool,
 }
 
-impl Drill {
+/// Runs commands on this machine, or in the containers of nodes.
+pub(super) struct CommandRunner<'a> {
+    pub context: &'a Context,
+    pub target: &'a dyn Target,
+    pub systems: &'a Systems,
+    /// The seed for commands that select their nodes at random.
+    pub seed: u64,
+    /// The value of `{backups}`.
+    pub backups: Option<PathBuf>,
+}
+
+impl CommandRunner<'_> {
+    /// All nodes of the drill.
+    pub fn nodes(&self) -> Vec<NodeId> {
+        self.systems.placeholders.inventory.ids().cloned().collect()
+    }
+
+    /// The purpose of a command for these nodes of the drill, which run.
+    pub fn purpose<'a>(&'a self, stage: Stage, nodes: &'a [NodeId]) -> Purpose<'a> {
+        Purpose { stage, target: self.target, nodes, are_down: false }
+    }
+
     /// Runs the commands of `initialize` in order, until one fails.
-    pub(super) async fn initialize(&self, systems: &Systems) -> Result<(), Abort> {
-        if self.options.initialize.is_empty() {
+    pub async fn initialize(&self, commands: &[Initialize]) -> Result<(), Abort> {
+        if commands.is_empty() {
             return Ok(());
         }
-        self.emit(EventKind::Stage(Stage::Initialize));
-        let all = Vec::from_iter(self.options.plan.inventory.ids().cloned());
-        for command in &self.options.initialize {
-            let purpose = Purpose {
-                stage: Stage::Initialize,
-                target: self.target.as_ref(),
-                nodes: if command.uses_data() { &all } else { &[] },
-                are_down: false,
-            };
-            let run = self.run_command(command, purpose, systems, self.stop.soft.cancelled());
+        self.context.emit(EventKind::Stage(Stage::Initialize));
+        let all = self.nodes();
+        for command in commands {
+            let nodes = if command.uses_data() { &all[..] } else { &[] };
+            let purpose = self.purpose(Stage::Initialize, nodes);
+            let run = self.run(command, purpose, self.context.stop.soft.cancelled());
             let result = wait::announce("`initialize`".into(), run).await;
             result.ok_or(Abort::Interrupted)?.map_err(Abort::Initialize)?;
         }
-        self.emit(EventKind::Stage(Stage::Startup));
+        self.context.emit(EventKind::Stage(Stage::Startup));
         Ok(())
     }
 
     /// Runs a command, and records it as a step. `None`: `end` came first.
-    pub(super) async fn run_command(
+    pub async fn run(
         &self,
         command: &Initialize,
         purpose: Purpose<'_>,
-        systems: &Systems,
         end: impl Future,
     ) -> Option<Result<(), GroupError>> {
-        let step = Step::new(purpose.stage, command::quote(&command.run), self.clock.now());
-        self.emit(EventKind::Step(step.clone()));
-        let mark = self.mark_command(&step);
+        let step = RunningStep::begin(self.context, purpose.stage, &command.run);
         let result = tokio::select! {
             biased;
             _ = end => None,
-            result = self.run_for_nodes(command, purpose, systems, &mark.name) => Some(result),
+            result = self.run_for_nodes(command, purpose, step.env()) => Some(result),
         };
-        let error = match &result {
+        match &result {
             Some(Err(error)) if purpose.stage == Stage::Initialize => {
-                Some(format!("initialize: {error}"))
+                step.finish(Some(format!("initialize: {error}")));
             }
-            Some(result) => result.as_ref().err().map(ToString::to_string),
-            None => Some(Abort::Interrupted.to_string()),
-        };
-        // The processes of an interrupted command stay in the journal.
-        let mark = if result.is_some() { mark } else { mark.without_entry() };
-        self.finish_command(step, mark, error);
+            Some(result) => step.finish(result.as_ref().err().map(ToString::to_string)),
+            None => step.abandon(Abort::Interrupted.to_string()),
+        }
         result
     }
 
@@ -89,12 +101,11 @@ impl Drill {
         &self,
         command: &Initialize,
         purpose: Purpose<'_>,
-        systems: &Systems,
-        mark: &str,
+        env: CommandEnv,
     ) -> Result<(), GroupError> {
         let deadline = Instant::now() + command.timeout.0;
         let remaining = || deadline.saturating_duration_since(Instant::now());
-        let placeholders = self.placeholders(&systems.book);
+        let (systems, placeholders) = (self.systems, &self.systems.placeholders);
         let selected = command.nodes.iter().flat_map(|nodes| nodes.leaders());
         let mut leaders = Leaders::new();
         for group in placeholders.leaders(&command.run).map(Some).chain(selected) {
@@ -103,12 +114,11 @@ impl Drill {
         }
         let argv = placeholders.fill(&command.run, &leaders)?;
         let is_inside = command.nodes.is_some();
-        let purpose =
-            if is_inside { Purpose { target: self.target.as_ref(), ..purpose } } else { purpose };
+        let purpose = if is_inside { Purpose { target: self.target, ..purpose } } else { purpose };
         for node in self.command_nodes(command, purpose, &leaders)? {
             let argv = self.fill_for_node(&argv, node.as_ref(), purpose, is_inside).await?;
             let node = node.as_ref().filter(|_| is_inside);
-            while let Err(error) = self.execute(node, &argv, purpose, remaining(), mark).await {
+            while let Err(error) = self.execute(node, &argv, purpose, remaining(), &env).await {
                 // An attempt that the deadline cuts short would hide why the earlier ones failed.
                 if !command.retry || remaining() < 3 * PAUSE {
                     return Err(error);
@@ -133,11 +143,12 @@ impl Drill {
             let nodes = Some(purpose.nodes).filter(|nodes| is_for_each && !nodes.is_empty());
             return Ok(nodes.map_or(vec![None], |nodes| nodes.iter().cloned().map(Some).collect()));
         };
-        let (plan, groups) = (&self.options.plan, self.options.groups.iter());
+        let (inventory, groups) =
+            (&self.systems.placeholders.inventory, self.systems.placeholders.groups.iter());
         let groups = &groups.map(|group| (group.name.clone(), group.nodes.clone())).collect();
-        let draw = SeededRng::new(plan.seed, "initialize");
+        let draw = SeededRng::new(self.seed, "initialize");
         let mut selector = Selector {
-            inventory: &plan.inventory,
+            inventory,
             dependencies: &Default::default(),
             groups,
             leaders,
@@ -159,11 +170,7 @@ impl Drill {
         let (mut values, inventory) = (HashMap::new(), purpose.target.inventory());
         for variable in placeholders_in(argv) {
             let common = match variable {
-                Variable::Backups => self
-                    .options
-                    .protection
-                    .as_ref()
-                    .map(|options| backups_in(&options.paths.data).display().to_string()),
+                Variable::Backups => self.backups.as_ref().map(|path| path.display().to_string()),
                 _ if purpose.stage == Stage::Initialize && purpose.nodes.is_empty() => continue,
                 Variable::Name => node.map(NodeId::to_string),
                 Variable::Zone => {
@@ -197,16 +204,16 @@ impl Drill {
         argv: &[String],
         purpose: Purpose<'_>,
         limit: Duration,
-        mark: &str,
+        env: &CommandEnv,
     ) -> Result<(), GroupError> {
         let execution =
             node.and_then(|node| match purpose.are_down && purpose.nodes.contains(node) {
                 true => self.target.storage()?.execute_stopped(node, argv, limit),
-                false => self.target.execute(node, argv, limit),
+                false => Some(self.target.containers()?.execute(node, argv, limit)),
             });
         match execution {
             Some(execution) => Ok(execution.await?),
-            None => Ok(command::run(argv.to_vec(), limit, self.command_env(mark)).await?),
+            None => Ok(command::run(argv.to_vec(), limit, env.clone()).await?),
         }
     }
 }

@@ -1,11 +1,11 @@
 //! Injects and heals the fault `deploy`: adds the version to the conditions of its nodes one after the other, and
 //! removes it in the same way.
 //!
-//! The fault counts from the start of its first step, because users feel each one. A controller of Kubernetes gets the
-//! conditions of all nodes together, and decides on the order itself.
+//! The fault counts from the start of its first step, because users feel each one. Local nodes and containers are
+//! replaced within `Target::apply`. A controller of Kubernetes gets the conditions of all nodes together, and decides on
+//! the order itself, so the drill only follows its rollout.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -13,10 +13,12 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::Drill;
-use super::commands::Purpose;
-use super::groups::Systems;
+use super::commands::CommandRunner;
+use super::context::Context;
+use super::nodes::{NodeStates, Replacement};
 use super::reconcile::Reconciler;
+use super::subscribers::Audience;
+use super::traffic::TrafficRecorder;
 use crate::error::Abort;
 use firedrill_core::condition::Version;
 use firedrill_core::event::EventKind;
@@ -24,39 +26,30 @@ use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Change, Evidence, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::TargetKind;
 use firedrill_scenario::fault::{Deploy, Effect};
 use firedrill_target::versions::{RolloutError, RunningVersion};
+use firedrill_target::{Orchestrator, Target};
 
 /// How often the nodes are examined during a pause or a controller's rollout.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The parts of a drill's state that only this module changes.
-#[derive(Default)]
-pub(super) struct State {
+/// The deploys of a drill.
+pub(super) struct Deploys<'a> {
+    context: &'a Context,
+    target: &'a dyn Target,
+    reconciler: &'a Reconciler,
+    nodes: &'a NodeStates,
+    /// Runs the migrations.
+    commands: &'a CommandRunner<'a>,
+    /// Its samples must not span two steps.
+    traffic: &'a TrafficRecorder<'a>,
+    /// New subscribers test each replaced node.
+    audience: &'a Audience<'a>,
     /// Cancelled when the plan has ended. A rollout stops then.
     pub ending: CancellationToken,
     active: Mutex<BTreeMap<u32, Rollout>>,
     /// The deploys that have started, in order. Each has its nodes until it is healed.
     started: Mutex<Vec<(u32, Vec<NodeId>)>>,
-    /// The last replacement of each node.
-    pub replaced: Arc<Mutex<BTreeMap<NodeId, Replacement>>>,
-}
-
-/// The step that has given a node its version.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) struct Replacement {
-    fault: u32,
-    is_rollback: bool,
-    /// Whether another fault has started since.
-    is_disturbed: bool,
-}
-
-impl Replacement {
-    /// A later fact about its node.
-    pub fn event(self, at: Time, fact: DeployFact) -> EventKind {
-        EventKind::Deploy(DeployStep::new(self.fault, self.is_rollback, [at; 2], fact))
-    }
 }
 
 /// A deploy in one direction.
@@ -72,41 +65,65 @@ struct Rollout {
     unproven: Option<String>,
 }
 
-impl Drill {
-    fn has_controller(&self) -> bool {
-        self.options.plan.target == TargetKind::Kubernetes.to_string()
+impl<'a> Deploys<'a> {
+    pub fn new(
+        commands: &'a CommandRunner<'a>,
+        reconciler: &'a Reconciler,
+        traffic: &'a TrafficRecorder<'a>,
+        audience: &'a Audience<'a>,
+    ) -> Deploys<'a> {
+        let (context, target, nodes) = (commands.context, commands.target, &*reconciler.states);
+        let (ending, active, started) = Default::default();
+        Deploys {
+            context,
+            target,
+            reconciler,
+            nodes,
+            commands,
+            traffic,
+            audience,
+            ending,
+            active,
+            started,
+        }
     }
 
-    fn record_deploy(&self, rollout: &Rollout, from: Time, fact: DeployFact) {
-        let times = [from, self.clock.now()];
-        self.emit(EventKind::Deploy(DeployStep::new(rollout.id, rollout.is_rollback, times, fact)));
+    fn has_controller(&self) -> bool {
+        self.target.orchestrator().is_some()
+    }
+
+    async fn version(&self, node: &NodeId) -> Option<RunningVersion> {
+        self.target.versions()?.version(node).await
+    }
+
+    fn record(&self, rollout: &Rollout, from: Time, fact: DeployFact) {
+        let times = [from, self.context.now()];
+        self.context.emit(EventKind::Deploy(DeployStep::new(
+            rollout.id,
+            rollout.is_rollback,
+            times,
+            fact,
+        )));
     }
 
     /// Whether a deploy has failed, so that it is healed at once.
-    pub(super) fn has_deploy_stopped(&self, id: u32) -> bool {
-        self.deploys.active.lock().get(&id).is_some_and(|rollout| rollout.has_stopped)
+    pub fn has_stopped(&self, id: u32) -> bool {
+        self.active.lock().get(&id).is_some_and(|rollout| rollout.has_stopped)
     }
 
-    pub(super) async fn deploy(
-        &self,
-        reconciler: &Reconciler,
-        systems: &Systems,
-        id: u32,
-        spec: Deploy,
-        mut effect: Effect,
-    ) -> Change {
+    pub async fn inject(&self, id: u32, spec: Deploy, mut effect: Effect) -> Change {
         let (nodes, mut planned) = (effect.victims.clone(), std::mem::take(&mut effect.conditions));
         let version = Version([(self.await_turn(id, &nodes).await, spec.release())].into());
         planned.values_mut().for_each(|condition| condition.version = version.clone());
-        let (issued, batches) = (self.clock.now(), self.batches(&spec, nodes));
+        let (issued, batches) = (self.context.now(), self.batches(&spec, nodes));
         let (is_rollback, has_stopped, evidence, unproven) = Default::default();
         let mut rollout =
             Rollout { id, spec, effect, is_rollback, has_stopped, evidence, unproven };
         // The drill heals only the faults that the reconciler knows.
-        reconciler.update(id, rollout.effect.clone(), &[], true).await;
-        self.migrate(systems, &mut rollout).await;
+        self.reconciler.update(id, rollout.effect.clone(), &[], true).await;
+        self.migrate(&mut rollout).await;
         for (number, batch) in (1..).zip(&batches) {
-            if self.deploys.ending.is_cancelled() && !rollout.has_stopped {
+            if self.ending.is_cancelled() && !rollout.has_stopped {
                 rollout.unproven = Some("the drill ended during the rollout".into());
                 rollout.has_stopped = true;
             }
@@ -114,11 +131,11 @@ impl Drill {
                 break;
             }
             rollout.effect.conditions.extend(batch.iter().filter_map(|n| planned.remove_entry(n)));
-            self.replace(reconciler, &mut rollout, batch).await;
+            self.replace(&mut rollout, batch).await;
             self.pause(&mut rollout, number < batches.len()).await;
         }
-        let change = rollout.change([issued, issued, self.clock.now()]);
-        self.deploys.active.lock().insert(id, rollout);
+        let change = rollout.change([issued, issued, self.context.now()]);
+        self.active.lock().insert(id, rollout);
         change
     }
 
@@ -127,10 +144,10 @@ impl Drill {
     async fn await_turn(&self, id: u32, nodes: &[NodeId]) -> u32 {
         loop {
             {
-                let mut started = self.deploys.started.lock();
+                let mut started = self.started.lock();
                 let mut busy = started.iter().flat_map(|(_, others)| others);
                 let waits = self.has_controller() && busy.any(|node| nodes.contains(node));
-                if !waits || self.deploys.ending.is_cancelled() {
+                if !waits || self.ending.is_cancelled() {
                     started.push((id, nodes.to_vec()));
                     return started.len() as u32;
                 }
@@ -146,20 +163,19 @@ impl Drill {
         nodes.chunks(size).map(<[NodeId]>::to_vec).collect()
     }
 
-    async fn migrate(&self, systems: &Systems, rollout: &mut Rollout) {
-        let (target, nodes) = (self.target.as_ref(), &rollout.effect.victims.clone());
-        let purpose = Purpose { stage: Stage::Migration, target, nodes, are_down: false };
+    async fn migrate(&self, rollout: &mut Rollout) {
+        let nodes = rollout.effect.victims.clone();
+        let purpose = self.commands.purpose(Stage::Migration, &nodes);
         for step in rollout.spec.before.clone().into_iter().flat_map(|steps| steps.0) {
-            let (from, end) = (self.clock.now(), self.deploys.ending.cancelled());
-            let Some(result) = self.run_command(&step.command(), purpose, systems, end).await
-            else {
+            let (from, end) = (self.context.now(), self.ending.cancelled());
+            let Some(result) = self.commands.run(&step.command(), purpose, end).await else {
                 rollout.unproven = Some(Abort::Interrupted.to_string());
                 rollout.has_stopped = true;
                 return;
             };
             let error = result.err().map(|error| error.to_string());
             rollout.has_stopped = error.is_some();
-            self.record_deploy(rollout, from, DeployFact::Migration { name: step.name, error });
+            self.record(rollout, from, DeployFact::Migration { name: step.name, error });
             if rollout.has_stopped {
                 return;
             }
@@ -167,24 +183,24 @@ impl Drill {
     }
 
     /// Applies the rollout's conditions to these nodes, and waits until they are ready.
-    async fn replace(&self, reconciler: &Reconciler, rollout: &mut Rollout, nodes: &[NodeId]) {
-        self.review_versions(reconciler, Some(nodes)).await;
-        self.deploys.replaced.lock().retain(|node, _| !nodes.contains(node));
-        let before = join_all(nodes.iter().map(|node| self.target.version(node))).await;
+    async fn replace(&self, rollout: &mut Rollout, nodes: &[NodeId]) {
+        self.review(Some(nodes)).await;
+        self.nodes.replaced.lock().retain(|node, _| !nodes.contains(node));
+        let before = join_all(nodes.iter().map(|node| self.version(node))).await;
         let mut before = BTreeMap::from_iter(nodes.iter().zip(before));
         let (from, effect, is_new) =
-            (self.clock.now(), rollout.effect.clone(), !rollout.is_rollback);
-        let mut change = reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
-        if self.has_controller() && change.unproven.is_none() {
-            self.follow_controller(rollout, from, &mut before).await;
+            (self.context.now(), rollout.effect.clone(), !rollout.is_rollback);
+        let mut change = self.reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
+        if let Some(controller) = self.target.orchestrator().filter(|_| change.unproven.is_none()) {
+            self.follow_controller(controller, rollout, from, &mut before).await;
             if !(rollout.has_stopped && is_new) {
-                change = reconciler.update(rollout.id, effect, nodes, is_new).await;
+                change = self.reconciler.update(rollout.id, effect, nodes, is_new).await;
             }
         }
         for (node, before) in before.into_iter().filter(|_| !self.has_controller()) {
-            let is_running = reconciler.is_running(node);
+            let is_running = self.reconciler.is_running(node);
             let failure = self.target.failure(node).await.filter(|_| change.unproven.is_some());
-            let fact = match (failure, self.target.version(node).await) {
+            let fact = match (failure, self.version(node).await) {
                 (Some(cause), _) => DeployFact::NotReady { node: node.clone(), cause },
                 _ if !is_running => DeployFact::Deferred { node: node.clone() },
                 (None, Some(after)) if change.unproven.is_none() => {
@@ -197,7 +213,7 @@ impl Drill {
                 change.unproven = Some(format!("{node} did not become ready"));
             }
             let step = DeployStep::new(rollout.id, !is_new, [from, change.effective], fact);
-            self.emit(EventKind::Deploy(step));
+            self.context.emit(EventKind::Deploy(step));
         }
         rollout.evidence.extend(change.evidence);
         rollout.has_stopped |= change.unproven.is_some();
@@ -211,8 +227,8 @@ impl Drill {
         before: Option<RunningVersion>,
         after: RunningVersion,
     ) -> DeployFact {
-        self.deploys.replaced.lock().insert(node.clone(), rollout.replacement());
-        self.test_restored(std::slice::from_ref(node));
+        self.nodes.replaced.lock().insert(node.clone(), rollout.replacement());
+        self.audience.test_restored(std::slice::from_ref(node));
         let is_same = before.as_ref().is_some_and(|old| old.fingerprint == after.fingerprint);
         let (node, before) = (node.clone(), before.map(|old| old.name));
         DeployFact::Replaced { node, before, after: after.name, is_same }
@@ -221,6 +237,7 @@ impl Drill {
     /// Records each node that the controller replaces, until it is done.
     async fn follow_controller(
         &self,
+        controller: &dyn Orchestrator,
         rollout: &mut Rollout,
         mut from: Time,
         waiting: &mut BTreeMap<&NodeId, Option<RunningVersion>>,
@@ -229,12 +246,12 @@ impl Drill {
             return;
         };
         waiting.retain(|_, before| before.as_ref().is_none_or(|old| old.is_deployed != is_new));
-        let mut end = self.target.await_rollout(first);
+        let mut end = controller.await_rollout(first);
         let result = loop {
             let result = tokio::select! {
                 biased;
                 result = &mut end => Some(result),
-                () = self.deploys.ending.cancelled(), if is_new => {
+                () = self.ending.cancelled(), if is_new => {
                     rollout.unproven = Some("the drill ended during the rollout".into());
                     rollout.has_stopped = true;
                     return;
@@ -243,22 +260,22 @@ impl Drill {
             };
             let count = waiting.len();
             for node in Vec::from_iter(waiting.keys().copied()) {
-                let after = self.target.version(node).await.filter(|v| v.is_deployed == is_new);
+                let after = self.version(node).await.filter(|v| v.is_deployed == is_new);
                 let Some(after) = after else { continue };
                 let fact = self.note_replaced(rollout, node, waiting.remove(node).flatten(), after);
-                self.record_deploy(rollout, from, fact);
+                self.record(rollout, from, fact);
             }
-            from = if waiting.len() < count { self.clock.now() } else { from };
+            from = if waiting.len() < count { self.context.now() } else { from };
             if let Some(result) = result {
                 break result;
             }
         };
         rollout.has_stopped |= result.is_err();
         match result {
-            Ok(()) => self.record_deploy(rollout, from, DeployFact::Settled),
+            Ok(()) => self.record(rollout, from, DeployFact::Settled),
             Err(RolloutError::NotReady(node, cause)) => {
                 rollout.unproven = Some(format!("{node} did not become ready"));
-                self.record_deploy(rollout, from, DeployFact::NotReady { node, cause });
+                self.record(rollout, from, DeployFact::NotReady { node, cause });
             }
             Err(RolloutError::Other(error)) => rollout.unproven = Some(error.to_string()),
         }
@@ -266,55 +283,55 @@ impl Drill {
 
     /// Waits after a replacement. A node that dies meanwhile stops the rollout. `is_mixed`: other nodes follow.
     async fn pause(&self, rollout: &mut Rollout, is_mixed: bool) {
-        let (from, pause) = (self.clock.now(), rollout.spec.pause());
-        self.end_traffic_sample().await;
+        let (from, pause) = (self.context.now(), rollout.spec.pause());
+        self.traffic.end_sample().await;
         let has_died = || {
-            let dead = self.dead.lock().clone();
+            let dead = self.nodes.dead.lock().clone();
             let own = rollout.replacement();
-            self.deploys.replaced.lock().iter().any(|(node, by)| *by == own && dead.contains(node))
+            self.nodes.replaced.lock().iter().any(|(node, by)| *by == own && dead.contains(node))
         };
-        let is_over = || rollout.has_stopped || self.deploys.ending.is_cancelled() || has_died();
-        while self.clock.now() < from + pause && !is_over() {
-            sleep(POLL_INTERVAL.min((from + pause).since(self.clock.now()))).await;
+        let is_over = || rollout.has_stopped || self.ending.is_cancelled() || has_died();
+        while self.context.now() < from + pause && !is_over() {
+            sleep(POLL_INTERVAL.min((from + pause).since(self.context.now()))).await;
         }
         let (has_died, is_complete) = (has_died(), !is_over());
         rollout.has_stopped |= has_died;
         if is_mixed && is_complete && !pause.is_zero() {
-            self.end_traffic_sample().await;
-            self.record_deploy(rollout, from, DeployFact::Pause);
+            self.traffic.end_sample().await;
+            self.record(rollout, from, DeployFact::Pause);
         }
     }
 
     /// Records the nodes that have failed since their replacement. Called before they are replaced again, and for all
     /// nodes (`None`) before each other fault and after the load.
-    pub(super) async fn review_versions(&self, reconciler: &Reconciler, only: Option<&[NodeId]>) {
-        let deploys = Vec::from_iter(self.deploys.started.lock().iter().map(|(id, _)| *id));
-        let is_calm = reconciler.active_faults().iter().all(|id| deploys.contains(id));
-        let mut all = self.deploys.replaced.lock().clone();
+    pub async fn review(&self, only: Option<&[NodeId]>) {
+        let deploys = Vec::from_iter(self.started.lock().iter().map(|(id, _)| *id));
+        let is_calm = self.reconciler.active_faults().iter().all(|id| deploys.contains(id));
+        let mut all = self.nodes.replaced.lock().clone();
         all.retain(|node, _| only.is_none_or(|only| only.contains(node)));
         for (node, by) in all {
             // Other cases judge a node that another fault may have ended.
-            let is_excused = self.disks.excused.lock().iter().any(|(other, _)| *other == node);
-            if by.is_disturbed && (!is_calm || is_excused || self.dead.lock().contains(&node)) {
+            let is_excused = self.nodes.is_excused(&node);
+            if by.is_disturbed && (!is_calm || is_excused || self.nodes.is_dead(&node)) {
                 continue;
             }
             if let Some(cause) = self.target.failure(&node).await {
-                self.deploys.replaced.lock().remove(&node);
-                self.emit(by.event(self.clock.now(), DeployFact::Died { node, cause }));
+                self.nodes.replaced.lock().remove(&node);
+                self.context.emit(by.event(self.context.now(), DeployFact::Died { node, cause }));
             }
         }
     }
 
     /// Notes that a fault starts which may disturb the replaced nodes.
-    pub(super) async fn disturb_versions(&self, reconciler: &Reconciler) {
-        self.review_versions(reconciler, None).await;
-        self.deploys.replaced.lock().values_mut().for_each(|by| by.is_disturbed = true);
+    pub async fn disturb(&self) {
+        self.review(None).await;
+        self.nodes.replaced.lock().values_mut().for_each(|by| by.is_disturbed = true);
     }
 
     /// Heals a fault, if it is a deploy.
-    pub(super) async fn roll_back(&self, reconciler: &Reconciler, id: u32) -> Option<Change> {
-        let mut rollout = self.deploys.active.lock().remove(&id)?;
-        let (issued, has_failed) = (self.clock.now(), rollout.has_stopped);
+    pub async fn heal(&self, id: u32) -> Option<Change> {
+        let mut rollout = self.active.lock().remove(&id)?;
+        let (issued, has_failed) = (self.context.now(), rollout.has_stopped);
         (rollout.is_rollback, rollout.has_stopped, rollout.unproven) = (true, false, None);
         let mut nodes = rollout.effect.victims.clone();
         nodes.retain(|node| {
@@ -322,32 +339,33 @@ impl Drill {
         });
         // Nodes that are down return first, so that others keep serving.
         nodes.rotate_right(usize::from(has_failed && !rollout.effect.conditions.is_empty()));
-        nodes.sort_by_key(|node| !self.dead.lock().contains(node));
+        nodes.sort_by_key(|node| !self.nodes.is_dead(node));
         let batches = self.batches(&rollout.spec, nodes);
         for (number, batch) in (1..).zip(&batches) {
             // After a failure, replacing further nodes would only cause an outage. After the end of the plan, a system
             // that the drill has started is removed anyway.
             if rollout.has_stopped && !has_failed
-                || self.deploys.ending.is_cancelled() && !self.has_controller()
+                || self.ending.is_cancelled() && !self.has_controller()
             {
                 break;
             }
             rollout.effect.conditions.retain(|node, _| !batch.contains(node));
-            self.replace(reconciler, &mut rollout, batch).await;
+            self.replace(&mut rollout, batch).await;
             if number < batches.len() && !has_failed {
                 self.pause(&mut rollout, true).await;
             }
         }
-        let effective = self.clock.now();
+        let effective = self.context.now();
         if rollout.evidence.is_empty() && rollout.unproven.is_none() {
-            let proof =
-                reconciler.update(id, rollout.effect.clone(), &rollout.effect.victims, false).await;
+            let proof = self
+                .reconciler
+                .update(id, rollout.effect.clone(), &rollout.effect.victims, false)
+                .await;
             (rollout.evidence, rollout.unproven) = (proof.evidence, proof.unproven);
         }
-        let change = rollout.change([issued, effective, self.clock.now()]);
-        reconciler.keep(id);
-        self.deploys
-            .started
+        let change = rollout.change([issued, effective, self.context.now()]);
+        self.reconciler.keep(id);
+        self.started
             .lock()
             .iter_mut()
             .filter(|(other, _)| *other == id)
@@ -366,3 +384,6 @@ impl Rollout {
         Change { issued, effective, measured, evidence, unproven }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,8 @@
 //! Injects and heals the faults `power-loss`, `disk-stall` and `damage`. Their conditions stop the nodes and hold back
 //! the syncs. Losing and changing data cannot be reverted, so these are steps around the conditions.
+//!
+//! One *disk agent* owns the nodes' data, and carries the steps out (`firedrill_agent::disks`). A *cut* is the moment of a
+//! power loss: the agent stops the nodes, and copies what has reached their disks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,16 +11,20 @@ use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use super::Drill;
-use super::reconcile::{ExcusedNodes, Reconciler};
+use super::context::Context;
+use super::monitor::Monitor;
+use super::nodes::NodeStates;
+use super::reconcile::Reconciler;
 use crate::error::{Abort, DiskError};
 use firedrill_agent::disks::protocol::{DamageOrder, Done, Hold, Order};
+use firedrill_agent::plaintext::Marks;
 use firedrill_core::condition::{Condition, Drive, Life};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::disks::{DiskFact, DiskObservation};
-use firedrill_record::history::{Change, Evidence, Time};
+use firedrill_record::history::{Change, Evidence, Time, WorkloadFacts};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::{Damage, Effect, SeededRng, Spec};
+use firedrill_target::Target;
 use firedrill_target::disks::Disks;
 
 /// How often a cut is tried if the kernel writes during the copies, and how many of these tries require that nothing
@@ -38,14 +45,26 @@ const EXIT_TIME: [Duration; 2] = [Duration::from_millis(200), Duration::from_sec
 /// How many files of a node the record lists.
 const FILES_MAX: usize = 1_000;
 
-/// The parts of a drill's state that only this module changes.
-#[derive(Default)]
-pub(super) struct State {
-    /// The nodes that may end by themselves, because their files are damaged or their syncs fail.
-    pub excused: ExcusedNodes,
+/// The faults of a drill's disks.
+pub(super) struct DiskFaults<'a> {
+    context: &'a Context,
+    target: &'a dyn Target,
+    reconciler: &'a Reconciler,
+    nodes: &'a NodeStates,
+    writes: Writes<'a>,
     active: Mutex<BTreeMap<u32, Active>>,
     /// The nodes that were started on what a fault has left of their files, and had no fault since.
     restarted: Mutex<BTreeMap<NodeId, u32>>,
+}
+
+/// The clients' writes, at which the faults aim.
+pub(super) struct Writes<'a> {
+    pub monitor: &'a Monitor,
+    pub workload: &'a WorkloadFacts,
+    /// Whether the drill has clients.
+    pub exist: bool,
+    /// Finds their values in files.
+    pub marks: Marks,
 }
 
 /// How the nodes were stopped for a power loss.
@@ -65,7 +84,17 @@ struct Active {
     nodes: BTreeMap<NodeId, u64>,
 }
 
-impl Drill {
+impl<'a> DiskFaults<'a> {
+    pub fn new(
+        context: &'a Context,
+        target: &'a dyn Target,
+        reconciler: &'a Reconciler,
+        writes: Writes<'a>,
+    ) -> DiskFaults<'a> {
+        let (nodes, (active, restarted)) = (&*reconciler.states, Default::default());
+        DiskFaults { context, target, reconciler, nodes, writes, active, restarted }
+    }
+
     fn disks(&self) -> Result<&dyn Disks, DiskError> {
         self.target.disks().ok_or(DiskError::NoAgent)
     }
@@ -78,25 +107,27 @@ impl Drill {
         self.order(order).await.map_err(|error| DiskError::Node(node.clone(), error.into()))
     }
 
-    fn record_disk(&self, fault: u32, node: &NodeId, fact: DiskFact) {
-        self.emit(EventKind::Disk(DiskObservation::new(fault, node.clone(), fact)));
+    fn record(&self, fault: u32, node: &NodeId, fact: DiskFact) {
+        self.context.emit(EventKind::Disk(DiskObservation::new(fault, node.clone(), fact)));
     }
 
     /// Syncs the data from before the load. A power loss would otherwise also discard what the setup has created.
-    pub(super) async fn sync_disks(&self) -> Result<(), Abort> {
+    pub async fn sync(&self) -> Result<(), Abort> {
         let Some(disks) = self.target.disks() else { return Ok(()) };
         disks.request(Order::Sync).await.map(drop).map_err(Abort::failed)
     }
 
     /// Records the nodes that accepted connections after their restart, and ended later. Called before each fault and
     /// after the load, because later ends have other causes.
-    pub(super) async fn review_restarts(&self, reconciler: &Reconciler) {
-        let restarted = std::mem::take(&mut *self.disks.restarted.lock());
+    pub async fn review_restarts(&self) {
+        let restarted = std::mem::take(&mut *self.restarted.lock());
         for (node, fault) in restarted {
-            let is_dead = self.dead.lock().contains(&node);
-            if !(is_dead && reconciler.is_healthy(&node) && self.record_failure(fault, &node).await)
+            let is_dead = self.nodes.is_dead(&node);
+            if !(is_dead
+                && self.reconciler.is_healthy(&node)
+                && self.record_failure(fault, &node).await)
             {
-                self.disks.excused.lock().remove(&(node, fault));
+                self.nodes.excused.lock().remove(&(node, fault));
             }
         }
     }
@@ -104,64 +135,54 @@ impl Drill {
     /// Returns whether the node is down.
     async fn record_failure(&self, fault: u32, node: &NodeId) -> bool {
         let Some(log) = self.target.failure(node).await else { return false };
-        self.dead.lock().insert(node.clone());
-        self.record_disk(fault, node, DiskFact::Down { log });
+        self.nodes.dead.lock().insert(node.clone());
+        self.record(fault, node, DiskFact::Down { log });
         true
     }
 
     /// `seed`: that of the fault.
-    pub(super) async fn inject_at_disks(
-        &self,
-        reconciler: &Reconciler,
-        (id, seed): (u32, u64),
-        spec: &Spec,
-        effect: Effect,
-    ) -> Change {
+    pub async fn inject(&self, (id, seed): (u32, u64), spec: &Spec, effect: Effect) -> Change {
         let nodes = effect.victims.iter().map(|node| (node.clone(), 0)).collect();
-        let (mut active, issued) = (Active { drive: spec.drive(), nodes }, self.clock.now());
+        let (mut active, issued) = (Active { drive: spec.drive(), nodes }, self.context.now());
         let change = match spec {
-            Spec::Damage(damage) => Ok(self.damage(reconciler, (id, seed), damage, effect).await),
-            Spec::DiskStall(_) => self.stall(reconciler, id, &mut active, effect).await,
-            _ => self.cut_power(reconciler, id, effect).await,
+            Spec::Damage(damage) => Ok(self.damage((id, seed), damage, effect).await),
+            Spec::DiskStall(_) => self.stall(id, &mut active, effect).await,
+            _ => self.cut_power(id, effect).await,
         };
         if change.is_ok() {
-            self.disks.active.lock().insert(id, active);
+            self.active.lock().insert(id, active);
         }
         change.unwrap_or_else(|error| {
-            let (effective, unproven) = (self.clock.now(), Some(error.to_string()));
+            let (effective, unproven) = (self.context.now(), Some(error.to_string()));
             Change { issued, effective, measured: effective, evidence: vec![], unproven }
         })
     }
 
     /// Records where the nodes keep their data.
     async fn survey(&self, id: u32, nodes: &[NodeId]) -> Result<(), DiskError> {
-        let client = self.options.header.workload.client.as_str();
-        let has_texts = self.options.workload.is_some() && !matches!(client, "store" | "exec");
+        let client = self.writes.workload.client.as_str();
+        let has_texts = self.writes.exist && !matches!(client, "store" | "exec");
         for node in nodes {
             let (processes, marks) =
-                (self.disks()?.processes(node)?, has_texts.then(|| self.marks()));
+                (self.disks()?.processes(node)?, has_texts.then(|| self.writes.marks.clone()));
             let order = Order::Survey(node.clone(), processes, marks);
             if let Done::Fact(fact) = self.order_at(node, order).await? {
-                self.record_disk(id, node, fact);
+                self.record(id, node, fact);
             }
         }
         Ok(())
     }
 
-    async fn cut_power(
-        &self,
-        reconciler: &Reconciler,
-        id: u32,
-        effect: Effect,
-    ) -> Result<Change, DiskError> {
+    async fn cut_power(&self, id: u32, effect: Effect) -> Result<Change, DiskError> {
         let nodes = effect.victims.clone();
         let cut = async {
-            let cut = self.cut(&nodes, nodes.iter().any(|node| reconciler.is_stalled(node))).await;
+            let cut =
+                self.cut(&nodes, nodes.iter().any(|node| self.reconciler.is_stalled(node))).await;
             self.order(Order::Release(nodes.clone())).await?;
             // The stopped nodes still have their files open.
             Ok::<_, DiskError>((cut?, self.survey(id, &nodes).await))
         };
-        let ((cut, survey), change) = reconciler.inject_after(id, effect, cut).await?;
+        let ((cut, survey), change) = self.reconciler.inject_after(id, effect, cut).await?;
         let Cut { issued, effective, follows_write, has_other_syncs } = cut;
         let mut change = Change { issued, effective, ..change };
         // Only the disk of a node that has ended can be replaced.
@@ -169,9 +190,9 @@ impl Drill {
             match self.order_at(node, Order::Replace(node.clone())).await {
                 Ok(Done::Replaced { mut files, proofs }) => {
                     files.truncate(FILES_MAX);
-                    self.record_disk(id, node, DiskFact::Lost { files, follows_write });
+                    self.record(id, node, DiskFact::Lost { files, follows_write });
                     if has_other_syncs {
-                        self.record_disk(id, node, DiskFact::OtherSyncs);
+                        self.record(id, node, DiskFact::OtherSyncs);
                     }
                     let evidence = |measured| Evidence { node: node.clone(), measured };
                     change.evidence.extend(proofs.into_iter().map(evidence));
@@ -180,24 +201,25 @@ impl Drill {
             }
         }
         let unproven = change.unproven.or(survey.err().map(|error| error.to_string()));
-        Ok(Change { measured: self.clock.now(), unproven, ..change })
+        Ok(Change { measured: self.context.now(), unproven, ..change })
     }
 
     /// Stops the nodes and copies their disks.
     async fn cut(&self, nodes: &[NodeId], is_stalled: bool) -> Result<Cut, DiskError> {
         let with_processes = |node: &NodeId| Ok((node.clone(), self.disks()?.processes(node)?));
         let all = nodes.iter().map(with_processes).collect::<Result<_, DiskError>>()?;
-        let issued = self.clock.now();
+        let issued = self.context.now();
         self.order(Order::Trace(all)).await?;
         let (latency, is_unsynced) = match is_stalled {
-            true => (self.options.workload.as_ref().map(|_| Duration::ZERO), true),
+            true => (self.writes.exist.then_some(Duration::ZERO), true),
             false => self.await_unsynced_write(nodes).await?,
         };
-        let limit = self.options.header.workload.timeout.0;
-        let patience = latency.map(|latency| HOLD.1.max(HOLD.0 * latency).min(limit));
-        let follows_write = match patience.filter(|_| !is_unsynced) {
-            Some(patience) => {
-                self.hold_syncs_after_answer(nodes, patience.min(limit / STEPS_PER_TIMEOUT)).await?
+        let limit = self.writes.workload.timeout.0;
+        let answer_timeout = latency.map(|latency| HOLD.1.max(HOLD.0 * latency).min(limit));
+        let follows_write = match answer_timeout.filter(|_| !is_unsynced) {
+            Some(answer_timeout) => {
+                self.hold_syncs_after_answer(nodes, answer_timeout.min(limit / STEPS_PER_TIMEOUT))
+                    .await?
             }
             None => {
                 self.order(Order::HoldSyncs(nodes.to_vec(), Hold::AtStart)).await?;
@@ -213,8 +235,11 @@ impl Drill {
                 _ => None,
             };
             // A correct system does not answer.
-            OptionFuture::from(patience.map(|patience| self.await_write(patience))).await;
-            let (now, order) = (self.clock.now(), Order::Cut(nodes.to_vec(), writes));
+            OptionFuture::from(
+                answer_timeout.map(|answer_timeout| self.await_write(answer_timeout)),
+            )
+            .await;
+            let (now, order) = (self.context.now(), Order::Cut(nodes.to_vec(), writes));
             if let Done::Cut { after } = self.order(order).await? {
                 let has_other_syncs = needs_silence && !is_strict;
                 return Ok(Cut { issued, effective: now + after, follows_write, has_other_syncs });
@@ -233,7 +258,7 @@ impl Drill {
         let hold = |place| self.order(Order::HoldSyncs(nodes.to_vec(), place));
         hold(Hold::AtEnd).await?;
         sleep(step).await;
-        let mut acknowledgements = self.monitor.acknowledgements();
+        let mut acknowledgements = self.writes.monitor.acknowledgements();
         for _ in 0..STEPS_MAX {
             let is_idle = hold(Hold::AtStart).await? != Done::Released(true);
             let has_answered = tokio::select! {
@@ -242,24 +267,24 @@ impl Drill {
                 () = sleep(step), if !is_idle => false,
                 _ = self.await_write(step), if is_idle => false,
             };
-            if has_answered || self.stop.soft.is_cancelled() {
+            if has_answered || self.context.stop.soft.is_cancelled() {
                 return Ok(has_answered);
             }
         }
         Ok(false)
     }
 
-    /// Waits until a write is sent, and for at most `patience` until one is acknowledged. Returns its latency.
-    async fn await_write(&self, patience: Duration) -> Option<Duration> {
-        let workload = self.options.workload.as_ref().map(|_| &self.options.header.workload)?;
+    /// Waits until a write is sent, and for at most `answer_timeout` until one is acknowledged. Returns its latency.
+    async fn await_write(&self, answer_timeout: Duration) -> Option<Duration> {
+        let workload = self.writes.exist.then_some(self.writes.workload)?;
         let [shortest, longest] = WRITE_TIMEOUT.map(|limit| limit.as_secs_f64());
         let limit = (10.0 / workload.rate.per_second()).clamp(shortest, longest);
-        let (limit, after) = (Duration::from_secs_f64(limit), self.clock.now());
+        let (limit, after) = (Duration::from_secs_f64(limit), self.context.now());
         let write = async {
-            timeout(limit, self.monitor.await_sent_write(after)).await?;
-            timeout(patience, self.monitor.await_write(after)).await
+            timeout(limit, self.writes.monitor.await_sent_write(after)).await?;
+            timeout(answer_timeout, self.writes.monitor.await_write(after)).await
         };
-        self.unless_stopped(write).await.ok()?.ok()
+        self.context.unless_stopped(write).await.ok()?.ok()
     }
 
     /// Waits for an acknowledged write, if possible for one during which nothing has reached the disks: a system may
@@ -268,14 +293,14 @@ impl Drill {
         &self,
         nodes: &[NodeId],
     ) -> Result<(Option<Duration>, bool), DiskError> {
-        let (end, mut longest) = (self.clock.now() + SEARCH_TIME, None);
+        let (end, mut longest) = (self.context.now() + SEARCH_TIME, None);
         let count = || self.order(Order::CountWrites(nodes.to_vec()));
         loop {
             let before = count().await?;
-            let latency = self.await_write(self.options.header.workload.timeout.0).await;
+            let latency = self.await_write(self.writes.workload.timeout.0).await;
             longest = longest.max(latency);
             let is_unsynced = latency.is_some() && count().await? == before;
-            if is_unsynced || latency.is_none() || self.clock.now() >= end {
+            if is_unsynced || latency.is_none() || self.context.now() >= end {
                 return Ok((longest, is_unsynced));
             }
         }
@@ -290,7 +315,6 @@ impl Drill {
 
     async fn stall(
         &self,
-        reconciler: &Reconciler,
         id: u32,
         active: &mut Active,
         effect: Effect,
@@ -301,55 +325,49 @@ impl Drill {
             *released = affected.saturating_sub(waiting);
         }
         if active.drive.stall.fails {
-            self.disks.excused.lock().extend(effect.victims.iter().map(|node| (node.clone(), id)));
+            self.nodes.excused.lock().extend(effect.victims.iter().map(|node| (node.clone(), id)));
         }
-        Ok(reconciler.inject(id, effect).await)
+        Ok(self.reconciler.inject(id, effect).await)
     }
 
-    async fn damage(
-        &self,
-        reconciler: &Reconciler,
-        (id, seed): (u32, u64),
-        damage: &Damage,
-        effect: Effect,
-    ) -> Change {
+    async fn damage(&self, (id, seed): (u32, u64), damage: &Damage, effect: Effect) -> Change {
         let nodes = effect.victims.clone();
-        let mut change = reconciler.inject(id, effect).await;
+        let mut change = self.reconciler.inject(id, effect).await;
         for node in nodes.iter().filter(|_| change.unproven.is_none()).collect::<Vec<_>>() {
             let seed = SeededRng::new(seed, &format!("damage/{node}")).seed();
             let (files, how) = (damage.files.clone(), damage.how);
-            let order = DamageOrder { files, marks: self.marks(), how, seed };
+            let order = DamageOrder { files, marks: self.writes.marks.clone(), how, seed };
             match self.order_at(node, Order::Damage(node.clone(), order)).await {
                 Ok(Done::Fact(fact)) => {
-                    self.disks.excused.lock().insert((node.clone(), id));
-                    self.record_disk(id, node, fact);
+                    self.nodes.excused.lock().insert((node.clone(), id));
+                    self.record(id, node, fact);
                 }
                 other => change.unproven = Some(DiskError::of(other).to_string()),
             }
         }
-        Change { measured: self.clock.now(), ..change }
+        Change { measured: self.context.now(), ..change }
     }
 
     /// Heals a fault, if it is one of these.
-    pub(super) async fn heal_at_disks(&self, reconciler: &Reconciler, id: u32) -> Option<Change> {
-        let Active { drive, nodes } = self.disks.active.lock().remove(&id)?;
+    pub async fn heal(&self, id: u32) -> Option<Change> {
+        let Active { drive, nodes } = self.active.lock().remove(&id)?;
         let mut restarted = Vec::from_iter(nodes.keys().cloned());
         let mut change = None;
         if !drive.stall.is_healthy() {
             restarted.clear();
         }
         if drive.stall.fails {
-            let (ended, healed) = self.end_failures(reconciler, id, nodes.keys()).await;
+            let (ended, healed) = self.end_failures(id, nodes.keys()).await;
             (restarted, change) = (ended, Some(healed));
         }
-        let mut healed = reconciler.heal(id).await;
+        let mut healed = self.reconciler.heal(id).await;
         if let Some(first) = change {
             let effective = if restarted.is_empty() { first.effective } else { healed.effective };
             healed = Change { issued: first.issued, effective, ..healed };
         }
         for (node, released) in nodes.iter().filter(|_| !drive.stall.is_healthy()) {
             match self.count_syncs(node).await {
-                Ok((all, _)) => self.record_disk(
+                Ok((all, _)) => self.record(
                     id,
                     node,
                     DiskFact::Syncs { count: all - released, failed: drive.stall.fails },
@@ -360,10 +378,10 @@ impl Drill {
         for node in restarted {
             let may_be_down = drive.is_damaged || healed.unproven.is_some();
             if !(may_be_down
-                && reconciler.is_healthy(&node)
+                && self.reconciler.is_healthy(&node)
                 && self.record_failure(id, &node).await)
             {
-                self.disks.restarted.lock().insert(node, id);
+                self.restarted.lock().insert(node, id);
             }
         }
         Some(healed)
@@ -373,20 +391,19 @@ impl Drill {
     /// as a supervisor would. Returns those nodes, and the change of the syncs.
     async fn end_failures(
         &self,
-        reconciler: &Reconciler,
         id: u32,
         nodes: impl Iterator<Item = &NodeId>,
     ) -> (Vec<NodeId>, Change) {
         let conditions = nodes.map(|node| (node.clone(), Condition::default())).collect();
         let mut effect = Effect { what: String::new(), victims: vec![], conditions };
-        let change = reconciler.inject(id, effect.clone()).await;
+        let change = self.reconciler.inject(id, effect.clone()).await;
         sleep(EXIT_TIME[0]).await;
         // A server may first try to recover, and end only then.
-        let has_ended = || effect.conditions.keys().any(|node| self.dead.lock().contains(node));
-        let until = self.clock.now() + EXIT_TIME[1];
-        while self.options.workload.is_some() && !has_ended() && self.clock.now() < until {
-            let write = timeout(EXIT_TIME[0], self.monitor.await_write(change.effective));
-            if !matches!(self.unless_stopped(write).await, Ok(Err(_))) {
+        let has_ended = || effect.conditions.keys().any(|node| self.nodes.is_dead(node));
+        let until = self.context.now() + EXIT_TIME[1];
+        while self.writes.exist && !has_ended() && self.context.now() < until {
+            let write = timeout(EXIT_TIME[0], self.writes.monitor.await_write(change.effective));
+            if !matches!(self.context.unless_stopped(write).await, Ok(Err(_))) {
                 break;
             }
         }
@@ -394,14 +411,17 @@ impl Drill {
             if self.target.failure(node).await.is_some() {
                 condition.life = Life::Killed;
                 effect.victims.push(node.clone());
-                self.record_disk(id, node, DiskFact::Restarted);
+                self.record(id, node, DiskFact::Restarted);
             }
         }
         let ended = effect.victims.clone();
         if !ended.is_empty() {
-            reconciler.inject(id, effect).await;
+            self.reconciler.inject(id, effect).await;
         }
-        self.disks.excused.lock().retain(|(_, fault)| *fault != id);
+        self.nodes.excused.lock().retain(|(_, fault)| *fault != id);
         (ended, change)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,9 +1,13 @@
 //! The replicated systems of a drill: that of the workload, and each group with its own client or leader query.
 //!
-//! A group's client sees only the group's members. It writes nothing, unless `convergence` checks the group.
+//! A *group* is a named set of nodes. The target finds its members, and a planned fault keeps those that it names. A
+//! group's client is an ordinary driver whose address book shows only that group. It writes nothing, unless
+//! `convergence` checks the group. Its observations go to `run.jsonl`.
+//!
+//! The leader is part of the system's own protocol. A target knows processes, and a driver knows the protocol.
 
 mod leader;
-mod markers;
+pub(super) mod markers;
 mod placeholders;
 
 use std::fmt;
@@ -12,16 +16,21 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use tokio::time::{sleep, timeout};
+use tokio_util::task::AbortOnDropHandle;
 
+use super::MakeDriver;
+use super::context::Context;
 use super::members::Roster;
-use super::{Drill, MakeDriver};
 use crate::error::{Abort, GroupError};
-use firedrill_core::wait;
-use firedrill_record::history::MemberStatus;
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_core::event::EventKind;
+use firedrill_core::{runtime, wait};
+use firedrill_record::history::{MemberStatus, NodeEvent, NodeEventKind};
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_scenario::fault::Leader;
+use firedrill_target::Target;
 use firedrill_workload::client::Driver;
 pub use leader::LeaderQuery;
+use placeholders::Placeholders;
 
 /// How long a group may take to answer after its nodes have started, unless `ready.timeout` is longer.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,6 +38,17 @@ const READY_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) const LEADER_PERIOD: Duration = Duration::from_millis(500);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
+
+/// The groups of a drill.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// The groups that the scenario uses.
+    pub all: Vec<Arc<Group>>,
+    /// The group to which the workload connects. `None`: all nodes with the port `client`.
+    pub of_workload: Option<String>,
+    /// How long the members of the workload's system may take to recover after a heal, if a check requires it.
+    pub redundancy: Option<Duration>,
+}
 
 /// A group that the scenario uses.
 #[derive(Debug)]
@@ -97,10 +117,38 @@ impl System {
         self.group.as_ref().is_none_or(|group| group.client.is_some())
     }
 
+    /// The key of the set into which `convergence` inserts its [`markers`]. `None`: it writes none.
+    pub fn marker_key(&self) -> Option<u32> {
+        let group = self.group.as_ref().filter(|group| group.convergence)?;
+        Some(group.client.as_ref()?.key)
+    }
+
+    /// Whether the drill writes data with its client.
+    pub fn is_written(&self) -> bool {
+        self.group.is_none() || self.marker_key().is_some()
+    }
+
     /// The pause between two queries for its leader. `None`: another system's queries find it.
-    pub fn leader_period(&self) -> Option<Duration> {
+    fn leader_period(&self) -> Option<Duration> {
         let period = self.finder.as_ref().map(|finder| finder.period());
         period.or(self.has_client().then_some(LEADER_PERIOD))
+    }
+
+    /// Records every change of the leader, until the result is dropped.
+    pub fn watch_leader(&self, context: &Context) -> Option<AbortOnDropHandle<()>> {
+        let (period, system, context) = (self.leader_period()?, self.clone(), context.clone());
+        Some(AbortOnDropHandle::new(runtime::spawn(async move {
+            let mut known = None;
+            loop {
+                let leader = system.leader().await.ok();
+                if let Some(node) = leader.clone().filter(|_| leader != known) {
+                    let event = NodeEvent { at: context.now(), node, kind: NodeEventKind::Leads };
+                    context.bus.emit_at(event.at, EventKind::Node(event));
+                    known = leader;
+                }
+                sleep(period).await;
+            }
+        })))
     }
 
     /// Returns the current leader, or why it is unknown.
@@ -192,9 +240,62 @@ pub(super) struct Systems {
     pub groups: Vec<System>,
     /// The addresses of all nodes.
     pub book: AddressBook,
+    /// Their names and addresses in commands.
+    pub placeholders: Placeholders,
 }
 
 impl Systems {
+    /// Creates the drivers, without connecting to the nodes.
+    pub fn new(
+        context: &Context,
+        options: &Options,
+        (target, inventory, book): (&Arc<dyn Target>, &Inventory, &AddressBook),
+        make_driver: &MakeDriver,
+    ) -> Result<Systems, Abort> {
+        let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
+        let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
+        let workload_book = used.map_or_else(|| book.view(None, "client"), |group| view(group));
+        let workload = System {
+            group: None,
+            driver: make_driver(&workload_book).map_err(Abort::failed)?,
+            book: workload_book,
+            roster: Arc::default(),
+            finder: None,
+        };
+        // A standby is a member, although no load balancer sends clients to it.
+        let book = book.direct();
+        let placeholders = Placeholders {
+            inventory: inventory.clone(),
+            book: book.clone(),
+            groups: options.all.clone(),
+            target: target.clone(),
+        };
+        let system = |group: &Arc<Group>| -> Result<System, GroupError> {
+            let finder = |query| leader::Finder::new(context, query, group, &placeholders);
+            let mut system = System {
+                group: Some(group.clone()),
+                book: book.view(Some(&group.nodes), &group.port),
+                finder: group.leader.as_ref().map(finder).transpose()?.map(Arc::new),
+                ..workload.clone()
+            };
+            if let Some(client) = &group.client {
+                system.driver = (client.driver)(&system.book)?;
+                system.roster = Arc::new(Roster::listed());
+            }
+            Ok(system)
+        };
+        let groups = options.all.iter().map(|group| {
+            system(group).map_err(|error| Abort::Group { group: group.name.clone(), error })
+        });
+        let groups = groups.collect::<Result<_, _>>()?;
+        Ok(Systems { workload, groups, book, placeholders })
+    }
+
+    /// The systems that have a client of their own.
+    pub fn with_clients(&self) -> impl Iterator<Item = &System> {
+        self.all().filter(|system| system.has_client())
+    }
+
     /// The system of a group, or with `None`, that of the workload.
     pub fn get(&self, group: Option<&str>) -> Option<&System> {
         self.all().find(|system| system.name() == group)
@@ -223,44 +324,40 @@ impl Systems {
     }
 }
 
-impl Drill {
-    /// Creates the drivers, without connecting to the nodes.
-    pub(super) fn systems(
-        &self,
-        book: &AddressBook,
-        driver: &MakeDriver,
-    ) -> Result<Systems, Abort> {
-        let groups = &self.options.groups;
-        let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
-        let used = groups.iter().find(|g| Some(&g.name) == self.options.workload_group.as_ref());
-        let workload_book = used.map_or_else(|| book.view(None, "client"), |group| view(group));
-        let workload = System {
-            group: None,
-            driver: driver(&workload_book).map_err(Abort::failed)?,
-            book: workload_book,
-            roster: Arc::default(),
-            finder: None,
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::drill::fixture::Fixture;
+
+    /// The group `db` has the node `b`, and this command finds its leader.
+    fn systems(fixture: &Fixture, command: &str) -> Systems {
+        let group = Group {
+            name: "db".into(),
+            nodes: vec!["b".into()],
+            port: "client".into(),
+            client: None,
+            leader: Some(LeaderQuery::Command(command.split(' ').map(String::from).collect())),
+            needs_leader: true,
+            redundancy: None,
+            convergence: false,
         };
-        // A standby is a member, although no load balancer sends clients to it.
-        let book = &book.direct();
-        let system = |group: &Arc<Group>| -> Result<System, GroupError> {
-            let finder = group.leader.as_ref().map(|query| self.finder(query, group, book));
-            let mut system = System {
-                group: Some(group.clone()),
-                book: book.view(Some(&group.nodes), &group.port),
-                finder: finder.transpose()?.map(Arc::new),
-                ..workload.clone()
-            };
-            if let Some(client) = &group.client {
-                system.driver = (client.driver)(&system.book)?;
-                system.roster = Arc::new(Roster::listed());
-            }
-            Ok(system)
-        };
-        let groups = groups.iter().map(|group| {
-            system(group).map_err(|error| Abort::Group { group: group.name.clone(), error })
-        });
-        let groups = groups.collect::<Result<_, _>>()?;
-        Ok(Systems { workload, groups, book: book.clone() })
+        let of_workload = Some("db".into());
+        fixture.systems(&Options { all: vec![group.into()], of_workload, redundancy: None })
+    }
+
+    #[tokio::test]
+    async fn group_sees_only_its_members_and_shares_the_client() {
+        let systems = systems(&Fixture::new(), "echo b");
+        assert_eq!(systems.workload.book.nodes(), ["b".into()]);
+        assert_eq!(systems.book.nodes().len(), 3);
+        assert_eq!((systems.all().count(), systems.with_clients().count()), (2, 1));
+    }
+
+    #[tokio::test]
+    async fn leader_must_be_a_member() {
+        let fixture = Fixture::new();
+        let leader = async |command| systems(&fixture, command).groups[0].leader().await;
+        assert_eq!(leader("echo b").await.unwrap(), "b".into());
+        assert!(leader("echo a").await.is_err());
     }
 }

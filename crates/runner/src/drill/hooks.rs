@@ -4,37 +4,68 @@
 //! run after the faults are healed and the nodes are gone. A successful teardown command is not repeated; a failed
 //! one stays in the journal for `firedrill heal`.
 
+use std::time::Duration;
+
 use tokio_util::sync::CancellationToken;
 
-use super::{Drill, Hook};
+use super::context::Context;
+use super::step::RunningStep;
 use crate::error::Abort;
 use crate::journal::Undo;
-use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_agent::command::{self, CommandError};
 use firedrill_core::event::EventKind;
-use firedrill_record::history::run::{Stage, Step};
+use firedrill_record::history::run::Stage;
+use firedrill_scenario::Initialize;
 
-impl Drill {
+/// The scenario's commands before and after the load.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// They run before the nodes start.
+    pub setup: Vec<Hook>,
+    /// They run after the nodes have started.
+    pub initialize: Vec<Initialize>,
+    /// They run after the nodes are shut down, even if the setup failed or never ran.
+    pub teardown: Vec<Hook>,
+}
+
+/// A command of the scenario.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Hook {
+    /// Program and arguments.
+    pub argv: Vec<String>,
+    /// Timeout.
+    pub limit: Duration,
+}
+
+/// Hooks whose teardown is in the journal.
+pub(super) struct Hooks<'a> {
+    context: &'a Context,
+    options: &'a Options,
+    /// The journal's entry of each teardown command.
+    entries: Vec<u32>,
+}
+
+impl<'a> Hooks<'a> {
     /// Adds the teardown commands to the journal in reverse order, because a replay starts with the latest entry.
-    /// Returns their IDs in the order of the commands.
-    pub(super) async fn journal_teardown(&self) -> Result<Vec<u32>, Abort> {
+    pub async fn register(context: &'a Context, options: &'a Options) -> Result<Self, Abort> {
         let undo = |Hook { argv, limit }: &Hook| Undo::Teardown {
             argv: argv.clone(),
             limit: *limit,
             removes: None,
         };
-        let mut ids =
-            self.journal(Vec::from_iter(self.options.teardown.iter().rev().map(undo))).await?;
-        ids.reverse();
-        Ok(ids)
+        let changes = Vec::from_iter(options.teardown.iter().rev().map(undo));
+        let mut entries = context.journal(changes).await?;
+        entries.reverse();
+        Ok(Hooks { context, options, entries })
     }
 
     /// Runs the setup commands in order, until one fails or the user interrupts.
-    pub(super) async fn set_up(&self) -> Result<(), Abort> {
+    pub async fn set_up(&self) -> Result<(), Abort> {
         if !self.options.setup.is_empty() {
-            self.emit(EventKind::Stage(Stage::Setup));
+            self.context.emit(EventKind::Stage(Stage::Setup));
         }
         for hook in &self.options.setup {
-            self.run_hook(Stage::Setup, hook, &self.stop.soft).await.map_err(|e| match e {
+            self.run(Stage::Setup, hook, &self.context.stop.soft).await.map_err(|e| match e {
                 CommandError::Cancelled { .. } => Abort::Interrupted,
                 e => Abort::Setup(e.into()),
             })?;
@@ -44,22 +75,20 @@ impl Drill {
 
     /// Runs all teardown commands, even after a failure or the first Ctrl-C. After the second Ctrl-C, the remaining
     /// ones stay in the journal.
-    pub(super) async fn tear_down(&self, ids: &[u32]) -> Result<(), Abort> {
+    pub async fn tear_down(&self) -> Result<(), Abort> {
         if !self.options.teardown.is_empty() {
-            self.emit(EventKind::Stage(Stage::Teardown));
+            self.context.emit(EventKind::Stage(Stage::Teardown));
         }
         let mut failures = vec![];
         for (index, hook) in self.options.teardown.iter().enumerate() {
-            let entry = self.safety.journal.as_ref().zip(ids.get(index).copied());
-            match self.run_hook(Stage::Teardown, hook, &self.stop.hard).await {
-                Ok(()) => {
-                    if let Some(Err(e)) = entry.map(|(journal, id)| journal.done(id)) {
-                        tracing::warn!("{e}"); // the teardown itself succeeded
-                    }
-                }
+            let entry = self.entries.get(index).copied();
+            match self.run(Stage::Teardown, hook, &self.context.stop.hard).await {
+                Ok(()) => self.context.close_entry(entry),
                 Err(CommandError::Cancelled { .. }) => return Err(Abort::Interrupted),
                 Err(e) => {
-                    entry.iter().for_each(|(journal, id)| journal.failed(*id, e.reason()));
+                    if let Some((journal, id)) = self.context.journal.as_ref().zip(entry) {
+                        journal.failed(id, e.reason());
+                    }
                     failures.push(e.into());
                 }
             }
@@ -68,56 +97,19 @@ impl Drill {
     }
 
     /// Runs a command, and kills it when `stop` is cancelled.
-    async fn run_hook(
+    async fn run(
         &self,
         stage: Stage,
         Hook { argv, limit }: &Hook,
         stop: &CancellationToken,
     ) -> Result<(), CommandError> {
-        let step = Step::new(stage, command::quote(argv), self.clock.now());
-        self.emit(EventKind::Step(step.clone()));
-        let mark = self.mark_command(&step);
+        let step = RunningStep::begin(self.context, stage, argv);
         let result = tokio::select! {
             biased;
-            () = stop.cancelled() => Err(CommandError::Cancelled { command: step.command.clone() }),
-            result = command::run(argv.clone(), *limit, self.command_env(&mark.name)) => result,
+            () = stop.cancelled() => Err(CommandError::Cancelled { command: command::quote(argv) }),
+            result = command::run(argv.clone(), *limit, step.env()) => result,
         };
-        self.finish_command(step, mark, result.as_ref().err().map(CommandError::reason));
+        step.finish(result.as_ref().err().map(CommandError::reason));
         result
-    }
-
-    /// If the runner dies during a command, its children must end before the teardown. Daemons of a finished command
-    /// belong to the user, so each command has a mark of its own.
-    pub(super) fn mark_command(&self, step: &Step) -> Mark {
-        let name = format!("{}/{}", self.options.header.run, step.started_at.0);
-        let undo = Undo::ReapProcesses { run: name.clone() };
-        let entry = self.safety.journal.as_ref().map(|journal| journal.before(undo)).transpose();
-        Mark { name, entry: entry.inspect_err(|e| tracing::warn!("{e}")).ok().flatten() }
-    }
-
-    pub(super) fn command_env(&self, mark: &str) -> CommandEnv {
-        CommandEnv { guard: self.safety.guard.clone(), run: Some(mark.into()), folder: None }
-    }
-
-    pub(super) fn finish_command(&self, mut step: Step, mark: Mark, error: Option<String>) {
-        if let Some(Err(e)) = self.safety.journal.as_ref().zip(mark.entry).map(|(j, id)| j.done(id))
-        {
-            tracing::warn!("{e}");
-        }
-        (step.ended_at, step.error) = (Some(self.clock.now()), error);
-        self.emit(EventKind::Step(step));
-    }
-}
-
-/// The mark of a command's processes, and its entry in the journal.
-pub(super) struct Mark {
-    pub name: String,
-    entry: Option<u32>,
-}
-
-impl Mark {
-    /// The same mark, whose entry is left to the journal.
-    pub fn without_entry(self) -> Mark {
-        Mark { entry: None, ..self }
     }
 }

@@ -1,17 +1,99 @@
-//! Emits the events of the nodes: their starts and ends from the target, and the leader from the clients.
-//!
-//! The leader is part of the system's own protocol. A target knows processes, and a driver knows the protocol.
+//! Records the starts and ends of the nodes' processes, and knows which of these ends the faults have caused.
 
-use tokio_util::task::AbortOnDropHandle;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use super::Drill;
-use super::groups::System;
+use parking_lot::Mutex;
+
+use super::context::Context;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
-use firedrill_record::history::deploys::DeployFact;
-use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind};
+use firedrill_record::history::deploys::{DeployFact, DeployStep};
+use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{ClientNotice, Exit};
+use firedrill_target::{ClientNotice, Exit, Notice, Target};
+
+/// The state of the nodes that the faults share with the watch of their processes.
+#[derive(Default)]
+pub(super) struct NodeStates {
+    /// The nodes that crashed by themselves and have not been restarted.
+    pub dead: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that do right if they end or refuse to start, because their files are damaged or their syncs fail.
+    /// Each has the fault that is the reason.
+    pub excused: Mutex<BTreeSet<(NodeId, u32)>>,
+    /// The nodes on which custom faults are active or being healed, by the faults' IDs. Their commands may stop the
+    /// nodes. An empty list stands for all nodes.
+    pub command_targets: Mutex<BTreeMap<u32, Vec<NodeId>>>,
+    /// The last replacement of each node by a deploy.
+    pub replaced: Mutex<BTreeMap<NodeId, Replacement>>,
+}
+
+/// The step of a deploy that has given a node its version.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) struct Replacement {
+    pub fault: u32,
+    pub is_rollback: bool,
+    /// Whether another fault has started since.
+    pub is_disturbed: bool,
+}
+
+impl Replacement {
+    /// A later fact about its node.
+    pub fn event(self, at: Time, fact: DeployFact) -> EventKind {
+        EventKind::Deploy(DeployStep::new(self.fault, self.is_rollback, [at; 2], fact))
+    }
+}
+
+impl NodeStates {
+    pub fn is_dead(&self, node: &NodeId) -> bool {
+        self.dead.lock().contains(node)
+    }
+
+    pub fn is_excused(&self, node: &NodeId) -> bool {
+        self.excused.lock().iter().any(|(other, _)| other == node)
+    }
+
+    /// Records the events of the nodes' processes until the target stops sending them.
+    pub fn watch(self: &Arc<Self>, context: &Context, target: &dyn Target) {
+        let (states, context, mut notices) = (self.clone(), context.clone(), target.notices());
+        runtime::spawn(async move {
+            while let Some(notice) = notices.recv().await {
+                states.record(&context, notice);
+            }
+        });
+    }
+
+    fn record(&self, context: &Context, Notice { at, node, mut kind, exit }: Notice) {
+        let at = context.clock.at(at);
+        match &kind {
+            NodeEventKind::Died(how) => {
+                let is_requested = exit.is_some_and(|exit| self.is_requested(&node, exit));
+                if !is_requested {
+                    self.dead.lock().insert(node.clone());
+                }
+                if is_requested || self.is_excused(&node) {
+                    kind = NodeEventKind::Ended(how.clone());
+                }
+            }
+            NodeEventKind::Started => drop(self.dead.lock().remove(&node)),
+            _ => {}
+        }
+        if matches!(exit, Some(Exit::Deleted | Exit::Drained))
+            && let Some(by) = self.replaced.lock().remove(&node)
+        {
+            context.emit(by.event(at, DeployFact::Deleted { node: node.clone() }));
+        }
+        context.bus.emit_at(at, EventKind::Node(NodeEvent { at, node, kind }));
+    }
+
+    /// Whether the command of a custom fault may have ended the node.
+    fn is_requested(&self, node: &NodeId, exit: Exit) -> bool {
+        self.command_targets.lock().values().any(|nodes| {
+            let is_named = nodes.contains(node);
+            (is_named || nodes.is_empty()) && looks_requested(exit, is_named)
+        })
+    }
+}
 
 /// Whether a command may have ended a node in this way. A crash has another exit code or signal. `is_named`: the fault
 /// names the node, so the command may also have killed it or deleted its pod.
@@ -23,86 +105,45 @@ fn looks_requested(exit: Exit, is_named: bool) -> bool {
     }
 }
 
-impl Drill {
-    /// Records the events of the nodes' processes until the target stops sending them.
-    pub(super) fn watch_notices(&self) {
-        let mut notices = self.target.notices();
-        let (bus, clock) = (self.bus.clone(), self.clock);
-        let (dead, command_targets) = (self.dead.clone(), self.command_targets.clone());
-        let (excused, replaced) = (self.disks.excused.clone(), self.deploys.replaced.clone());
-        let is_requested = move |node: &NodeId, exit: Exit| {
-            let command_targets = command_targets.lock();
-            let by = |nodes: &Vec<NodeId>| {
-                let is_named = nodes.contains(node);
-                (is_named || nodes.is_empty()) && looks_requested(exit, is_named)
-            };
-            command_targets.values().any(by)
+/// Records what the target reports about the clients' path.
+pub(super) fn watch_client_path(context: &Context, target: &dyn Target) {
+    let notices = target.orchestrator().and_then(|platform| platform.client_notices());
+    let Some(mut notices) = notices else { return };
+    let (bus, clock) = (context.bus.clone(), context.clock);
+    runtime::spawn(async move {
+        while let Some(notice) = notices.recv().await {
+            bus.emit(match notice {
+                ClientNotice::Delay { from, to, length } => {
+                    let sample = DelaySource::Client.sample(clock.at(from), clock.at(to), length);
+                    EventKind::Sample(sample)
+                }
+                ClientNotice::ServiceImitated(reason) => EventKind::ServiceImitated(reason),
+                ClientNotice::Note(note) => EventKind::Note(note),
+            });
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::drill::fixture::Fixture;
+
+    #[tokio::test]
+    async fn only_an_end_that_no_fault_explains_is_a_death() {
+        let (fixture, states) = (Fixture::new(), NodeStates::default());
+        states.command_targets.lock().insert(0, vec!["a".into()]);
+        states.excused.lock().insert(("c".into(), 1));
+        let end = |node: &str, signal| {
+            let (at, kind) = (tokio::time::Instant::now(), NodeEventKind::Died("so".into()));
+            let exit = Some(Exit::Signal(signal));
+            states.record(&fixture.context, Notice { at, node: node.into(), kind, exit });
+            let Some(EventKind::Node(event)) = fixture.events().pop() else { panic!() };
+            (matches!(event.kind, NodeEventKind::Died(_)), states.is_dead(&node.into()))
         };
-        runtime::spawn(async move {
-            while let Some(mut notice) = notices.recv().await {
-                let at = clock.at(notice.at);
-                if let NodeEventKind::Died(how) = &notice.kind
-                    && notice.exit.is_some_and(|exit| is_requested(&notice.node, exit))
-                {
-                    notice.kind = NodeEventKind::Ended(how.clone());
-                }
-                let mut dead = dead.lock();
-                match notice.kind {
-                    NodeEventKind::Died(_) => drop(dead.insert(notice.node.clone())),
-                    NodeEventKind::Started => drop(dead.remove(&notice.node)),
-                    _ => {}
-                }
-                drop(dead);
-                if let NodeEventKind::Died(how) = &notice.kind
-                    && excused.lock().iter().any(|(node, _)| *node == notice.node)
-                {
-                    notice.kind = NodeEventKind::Ended(how.clone());
-                }
-                if matches!(notice.exit, Some(Exit::Deleted | Exit::Drained))
-                    && let Some(by) = replaced.lock().remove(&notice.node)
-                {
-                    bus.emit(by.event(at, DeployFact::Deleted { node: notice.node.clone() }));
-                }
-                let event = NodeEvent { at, node: notice.node, kind: notice.kind };
-                bus.emit_at(event.at, EventKind::Node(event));
-            }
-        });
-    }
-
-    /// Records what the target reports about the clients' path.
-    pub(super) fn watch_client_path(&self) {
-        let Some(mut notices) = self.target.client_notices() else { return };
-        let (bus, clock) = (self.bus.clone(), self.clock);
-        runtime::spawn(async move {
-            while let Some(notice) = notices.recv().await {
-                bus.emit(match notice {
-                    ClientNotice::Delay { from, to, length } => {
-                        let sample =
-                            DelaySource::Client.sample(clock.at(from), clock.at(to), length);
-                        EventKind::Sample(sample)
-                    }
-                    ClientNotice::ServiceImitated(reason) => EventKind::ServiceImitated(reason),
-                    ClientNotice::Note(note) => EventKind::Note(note),
-                });
-            }
-        });
-    }
-
-    /// Records every change of the leader.
-    pub(super) fn watch_leader(&self, system: &System) -> Option<AbortOnDropHandle<()>> {
-        let (period, system) = (system.leader_period()?, system.clone());
-        let (bus, clock) = (self.bus.clone(), self.clock);
-        Some(AbortOnDropHandle::new(runtime::spawn(async move {
-            let mut known = None;
-            loop {
-                let leader = system.leader().await.ok();
-                if let Some(node) = leader.clone().filter(|_| leader != known) {
-                    let event = NodeEvent { at: clock.now(), node, kind: NodeEventKind::Leads };
-                    bus.emit_at(event.at, EventKind::Node(event));
-                    known = leader;
-                }
-                tokio::time::sleep(period).await;
-            }
-        })))
+        assert_eq!(end("a", 9), (false, false), "the command has killed it");
+        assert_eq!(end("a", 11), (true, true));
+        assert_eq!(end("b", 9), (true, true));
+        assert_eq!(end("c", 11), (false, true), "its files are damaged");
     }
 }

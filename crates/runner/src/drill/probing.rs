@@ -7,20 +7,39 @@ use futures::future::join_all;
 use tokio::time::{Instant, MissedTickBehavior, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use super::context::Context;
+use super::observation::{self, Awaited};
 use super::samples::Samples;
-use super::{Drill, Options};
 use crate::error::Abort;
 use crate::events::Bus;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
-use firedrill_judge::MISSED_START;
+use firedrill_judge::{MISSED_START, spec};
 use firedrill_probe::instances::{Instances, Selector};
 use firedrill_probe::{Probe, Reading};
-use firedrill_record::history::{Detail, Sample, SampleValue, Time, Timing};
+use firedrill_record::history::protection::Observation;
+use firedrill_record::history::{Detail, FaultSpan, Sample, SampleValue, Time, Timing};
 use firedrill_workload::Clock;
 
 /// How often a sampler checks whether the runner has stalled.
 const STALL_RESOLUTION: Duration = Duration::from_millis(50);
+/// How long after its effect probes may still take a heal for a part of the fault.
+const HEAL_MARGIN: Duration = Duration::from_millis(500);
+/// How long a drill waits for the last sample of a probe `tls`.
+const TLS_LIMIT: Duration = Duration::from_secs(60);
+
+/// What a drill samples during its load.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// The probes.
+    pub all: Vec<Probing>,
+    /// The names of the probes `tls`.
+    pub tls: Vec<String>,
+    /// The addresses on which alerts arrive.
+    pub receivers: Vec<Receiver>,
+    /// The checks of probes and alerts that the load waits for.
+    pub awaited: Vec<Awaited>,
+}
 
 /// A probe with its schedule.
 #[derive(Debug, Clone)]
@@ -170,35 +189,40 @@ async fn with_longest_stall<T>(future: impl Future<Output = T>) -> (T, Duration)
     }
 }
 
-/// Takes one sample of each probe, to find those that can never have a result.
-async fn try_all(options: &Options) -> Result<(), Abort> {
-    let results = join_all(options.probes.iter().map(|Probing { name, probe, .. }| async move {
-        let reading = probe
-            .sample()
-            .await
-            .map_err(|e| Abort::Probe { name: name.clone(), source: e.into() })?;
-        let guards =
-            options.probe_guards.iter().map(|g| (&g.limits, "`above` or `below` to its guard"));
-        let steady = options.steady_probes.iter();
-        let steady = steady.map(|limits| (limits, "`at_most` or `at_least` in `steady_state`"));
-        let mut uses = guards.chain(steady).filter(|(limits, _)| limits.name == *name);
-        match uses.find(|(limits, _)| reading.values.iter().any(|value| limits.lacks_limit(value)))
-        {
-            Some((_, fields)) => Err(Abort::ProbeWithoutLimit { name: name.clone(), fields }),
-            None => Ok(()),
-        }
-    }));
-    results.await.into_iter().collect()
+/// The probes of a drill, and their samples so far.
+pub(super) struct Probes<'a> {
+    context: &'a Context,
+    options: &'a Options,
+    pub samples: Arc<Samples>,
 }
 
-impl Drill {
-    fn sampler(&self) -> Sampler {
-        Sampler { samples: self.samples.clone(), bus: self.bus.clone(), clock: self.clock }
+impl<'a> Probes<'a> {
+    pub fn new(context: &'a Context, options: &'a Options) -> Probes<'a> {
+        Probes { context, options, samples: Arc::default() }
     }
 
-    /// Tries each probe, and listens for notifications until `end`.
-    pub(super) async fn prepare_probes(&self, end: &CancellationToken) -> Result<(), Abort> {
-        try_all(&self.options).await?;
+    fn sampler(&self) -> Sampler {
+        let Context { bus, clock, .. } = self.context;
+        Sampler { samples: self.samples.clone(), bus: bus.clone(), clock: *clock }
+    }
+
+    /// Takes one sample of each probe, to find those that can never have a result. Then listens for notifications until
+    /// `end`. `uses`: the limits that will be applied to the samples, each with the fields that would complete it.
+    pub async fn prepare(
+        &self,
+        uses: &[(&spec::Probe, &'static str)],
+        end: &CancellationToken,
+    ) -> Result<(), Abort> {
+        let results = self.options.all.iter().map(|Probing { name, probe, .. }| async move {
+            let failed = |e| Abort::Probe { name: name.clone(), source: Box::new(e) };
+            let values = probe.sample().await.map_err(failed)?.values;
+            let mut uses = uses.iter().filter(|(limits, _)| limits.name == *name);
+            match uses.find(|(limits, _)| values.iter().any(|value| limits.lacks_limit(value))) {
+                Some((_, fields)) => Err(Abort::ProbeWithoutLimit { name: name.clone(), fields }),
+                None => Ok(()),
+            }
+        });
+        join_all(results).await.into_iter().collect::<Result<(), _>>()?;
         for receiver in &self.options.receivers {
             self.sampler().receive(receiver, end.clone()).await?;
         }
@@ -206,8 +230,8 @@ impl Drill {
     }
 
     /// Samples all probes until `end`.
-    pub(super) fn start_probes(&self, end: &CancellationToken) {
-        for probing in self.options.probes.iter().cloned() {
+    pub fn start(&self, end: &CancellationToken) {
+        for probing in self.options.all.iter().cloned() {
             let sampler = self.sampler();
             sampler.timing(&probing, probing.probe.estimated_timing());
             let sample =
@@ -216,17 +240,39 @@ impl Drill {
         }
     }
 
-    /// Records for how long each guard had no result since `counts_from`.
-    pub(super) fn record_guards(&self, counts_from: Time) {
-        let now = self.clock.now();
-        let mut guards: Vec<_> = self.options.probe_guards.iter().collect();
-        guards.sort_by_key(|guard| &guard.limits.name);
-        guards.dedup_by_key(|guard| &guard.limits.name);
-        for guard in guards {
-            let name = &guard.limits.name;
-            let unguarded =
-                self.samples.with(name, |series| guard.unguarded(series, counts_from, now));
-            self.bus.emit(EventKind::Sample(Detail::Unguarded.sample(name, now, unguarded)));
+    pub fn all(&self) -> impl Iterator<Item = &dyn Probe> {
+        self.options.all.iter().map(|probing| probing.probe.as_ref())
+    }
+
+    /// How much longer the load may have to continue after the `end` of the plan, until the checks have their samples.
+    pub fn time_to_observe(&self, faults: &[&FaultSpan], end: Time) -> Option<Duration> {
+        observation::remaining(
+            &self.options.awaited,
+            &self.samples,
+            faults,
+            end,
+            self.context.now(),
+        )
+    }
+
+    /// How much longer the load may continue until each probe `tls` has asked after the last heal. A fault excuses the
+    /// silence of a node, so earlier samples say nothing about one that has restarted.
+    pub fn time_to_probe_tls(&self, healed: Option<Time>) -> Option<Duration> {
+        let from = healed? + HEAL_MARGIN;
+        let is_missing = self.options.tls.iter().any(|name| {
+            self.samples.with(name, |all| all.readings.last().is_none_or(|(at, _)| *at < from))
+        });
+        let left = (from + TLS_LIMIT).since(self.context.now());
+        (is_missing && !left.is_zero()).then_some(left)
+    }
+
+    /// Records what the probes `tls` could not test.
+    pub fn record_tls_limits(&self) {
+        for Probing { name, probe, .. } in &self.options.all {
+            for (node, limit) in probe.tls_limits() {
+                let observation = Observation::TlsLimit { probe: name.clone(), node, limit };
+                self.context.emit(EventKind::Protection(observation));
+            }
         }
     }
 }

@@ -14,7 +14,6 @@
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,6 +21,8 @@ use std::time::Duration;
 use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::context::Context;
+use super::nodes::NodeStates;
 use crate::error::{ApplyError, JournalError};
 use crate::journal::{Journal, Undo};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
@@ -44,15 +45,8 @@ const PROOF_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a custom fault's heal waits for the `prove` command to report whether the fault is still active.
 const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
 
-/// The nodes on which custom faults are active or being healed, by the faults' IDs. Their commands may stop the
-/// nodes. An empty list stands for all nodes.
-pub type CommandTargets = Arc<Mutex<BTreeMap<u32, Vec<NodeId>>>>;
-
-/// The nodes that do right if they end or refuse to start, each with the fault that is the reason.
-pub type ExcusedNodes = Arc<Mutex<BTreeSet<(NodeId, u32)>>>;
-
 /// Applies conditions to nodes.
-pub struct Reconciler {
+pub(super) struct Reconciler {
     target: Arc<dyn Target>,
     clock: Clock,
     journal: Option<Arc<Journal>>,
@@ -61,8 +55,7 @@ pub struct Reconciler {
     active: Mutex<BTreeMap<u32, Effect>>,
     /// The faults that have ended, and whose versions stay.
     kept: Mutex<BTreeSet<u32>>,
-    pub command_targets: CommandTargets,
-    pub excused: ExcusedNodes,
+    pub states: Arc<NodeStates>,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
     /// change meanwhile.
     generation: AtomicU64,
@@ -92,37 +85,25 @@ struct Applied {
 }
 
 impl Reconciler {
-    /// Creates a reconciler for healthy nodes. Without a journal (only in tests), nothing reverts the changes if the
-    /// runner dies.
+    /// Creates a reconciler for healthy nodes.
     pub fn new(
+        context: &Context,
         target: Arc<dyn Target>,
         inventory: &Inventory,
-        clock: Clock,
-        journal: Option<Arc<Journal>>,
-        run: String,
-        guard: Option<PathBuf>,
+        states: Arc<NodeStates>,
     ) -> Reconciler {
-        let nodes = inventory.ids().map(|id| (id.clone(), Default::default())).collect();
-        let (active, generation) = (Mutex::default(), AtomicU64::new(0));
-        let marked = CommandEnv { guard, run: Some(run), folder: None };
-        let (command_targets, excused, stall_turn, kept) = Default::default();
         Reconciler {
             target,
-            clock,
-            journal,
-            marked,
-            active,
-            kept,
-            command_targets,
-            excused,
-            generation,
-            nodes,
-            stall_turn,
+            clock: context.clock,
+            journal: context.journal.clone(),
+            marked: context.command_env(&context.run),
+            active: Mutex::default(),
+            kept: Mutex::default(),
+            states,
+            generation: AtomicU64::new(0),
+            nodes: inventory.ids().map(|id| (id.clone(), Default::default())).collect(),
+            stall_turn: Default::default(),
         }
-    }
-
-    fn command_targets(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Vec<NodeId>>> {
-        self.command_targets.lock()
     }
 
     fn active(&self) -> parking_lot::MutexGuard<'_, BTreeMap<u32, Effect>> {
@@ -174,8 +155,7 @@ impl Reconciler {
 
     /// Describes how a node is down, if it may be.
     async fn excuse(&self, node: &NodeId) -> Option<String> {
-        let is_excused = self.excused.lock().iter().any(|(other, _)| other == node);
-        let failure = is_excused.then(|| self.target.failure(node))?.await?;
+        let failure = self.states.is_excused(node).then(|| self.target.failure(node))?.await?;
         failure.split(';').next().map(String::from)
     }
 
@@ -183,7 +163,7 @@ impl Reconciler {
     pub async fn inject(&self, id: u32, effect: Effect) -> Change {
         let nodes: Vec<NodeId> = effect.conditions.keys().cloned().collect();
         if effect.conditions.values().any(|condition| !condition.commands.is_empty()) {
-            self.command_targets().insert(id, effect.victims.clone());
+            self.states.command_targets.lock().insert(id, effect.victims.clone());
         }
         self.active().insert(id, effect);
         self.change(&nodes, Some(id)).await
@@ -212,8 +192,11 @@ impl Reconciler {
     /// other effects unchanged.
     pub fn observed(&self, mut effect: Effect) -> Effect {
         let scales = effect.conditions.values().any(|c| c.controller.replicas.is_some());
-        if scales && !effect.victims.is_empty() {
-            effect.victims = self.target.absent_nodes();
+        if let Some(platform) = self.target.orchestrator()
+            && scales
+            && !effect.victims.is_empty()
+        {
+            effect.victims = platform.absent_nodes();
             effect.victims.retain(|node| effect.conditions.contains_key(node));
             let names: Vec<&str> = effect.victims.iter().map(NodeId::as_str).collect();
             if !names.is_empty() {
@@ -223,12 +206,17 @@ impl Reconciler {
         effect
     }
 
+    /// The current zones of the nodes, if the platform may have moved them.
+    pub fn moved_zones(&self) -> BTreeMap<NodeId, String> {
+        self.target.orchestrator().map(|platform| platform.zones()).unwrap_or_default()
+    }
+
     /// Heals a fault, and measures that only the other active faults remain.
     pub async fn heal(&self, id: u32) -> Change {
         let effect = self.active().remove(&id);
         let nodes: Vec<NodeId> = effect.iter().flat_map(|e| e.conditions.keys().cloned()).collect();
         let change = self.change(&nodes, None).await;
-        self.command_targets().remove(&id);
+        self.states.command_targets.lock().remove(&id);
         change
     }
 

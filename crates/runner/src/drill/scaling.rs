@@ -1,15 +1,18 @@
 //! Records the sizes of the groups during the load, and keeps the load running until `scaling` can decide.
+//!
+//! The sizes include pods and containers that are no nodes.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
-use super::Drill;
+use super::context::Context;
 use firedrill_core::event::EventKind;
 use firedrill_judge::scaling::{Demand, ScalingCheck};
 use firedrill_record::history::scaling::SizeSample;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, RateCurve, Time};
+use firedrill_target::Containers;
 
 /// The pause between two counts.
 const PERIOD: Duration = Duration::from_millis(500);
@@ -27,24 +30,36 @@ pub struct Options {
     pub checks: Vec<ScalingCheck>,
 }
 
-#[derive(Default)]
-pub(super) struct State {
+/// The sizes of a drill's groups.
+pub(super) struct Sizes<'a> {
+    context: &'a Context,
+    containers: Option<&'a dyn Containers>,
+    options: &'a Options,
     samples: Mutex<Vec<SizeSample>>,
     /// The start of the last count that succeeded.
     counted_at: Mutex<Option<Time>>,
 }
 
-impl Drill {
+impl<'a> Sizes<'a> {
+    pub fn new(
+        context: &'a Context,
+        containers: Option<&'a dyn Containers>,
+        options: &'a Options,
+    ) -> Sizes<'a> {
+        let (samples, counted_at) = Default::default();
+        Sizes { context, containers, options, samples, counted_at }
+    }
+
     /// Counts the nodes once, and records the changes. `is_last`: also records sizes that have not changed.
-    pub(super) async fn count_nodes(&self, is_last: bool) -> Result<(), String> {
-        let (groups, started_at) = (&self.options.scaling.groups, self.clock.now());
-        if groups.is_empty() {
+    pub async fn count(&self, is_last: bool) -> Result<(), String> {
+        let (groups, started_at) = (&self.options.groups, self.context.now());
+        let Some(containers) = self.containers.filter(|_| !groups.is_empty()) else {
             return Ok(());
-        }
-        let sizes = tokio::time::timeout(COUNT_LIMIT, self.target.group_sizes(groups)).await;
+        };
+        let sizes = tokio::time::timeout(COUNT_LIMIT, containers.group_sizes(groups)).await;
         let sizes = sizes.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-        let previous_at = self.scaling.counted_at.lock().replace(started_at).unwrap_or(started_at);
-        let (at, mut samples) = (self.clock.now(), self.scaling.samples.lock());
+        let previous_at = self.counted_at.lock().replace(started_at).unwrap_or(started_at);
+        let (at, mut samples) = (self.context.now(), self.samples.lock());
         for (group, size) in groups.iter().zip(sizes) {
             let last = samples.iter().rfind(|sample| sample.group == *group);
             if !is_last
@@ -57,17 +72,17 @@ impl Drill {
             });
             let sample = SizeSample::new(group.clone(), previous_at, at, size);
             samples.push(sample.clone());
-            self.emit(EventKind::Size { sample, is_change });
+            self.context.emit(EventKind::Size { sample, is_change });
         }
         Ok(())
     }
 
     /// Counts the nodes until `end`.
-    pub(super) async fn follow_sizes(&self, end: &CancellationToken) {
+    pub async fn follow(&self, end: &CancellationToken) {
         let mut has_failed = false;
-        while !self.options.scaling.groups.is_empty() {
+        while !self.options.groups.is_empty() {
             let is_last = end.run_until_cancelled(tokio::time::sleep(PERIOD)).await.is_none();
-            let result = self.count_nodes(is_last).await;
+            let result = self.count(is_last).await;
             if let (Err(error), false) = (&result, has_failed) {
                 tracing::warn!("cannot count the nodes: {error}");
             }
@@ -79,10 +94,14 @@ impl Drill {
     }
 
     /// How much longer the load may have to continue for the checks.
-    pub(super) fn time_to_scale(&self, faults: &[&FaultSpan]) -> Option<Duration> {
-        let demand = Demand::find(self.rate_curve().as_ref(), faults.iter().copied())?;
-        let (samples, checks) = (self.scaling.samples.lock(), self.options.scaling.checks.iter());
+    pub fn time_to_scale(
+        &self,
+        faults: &[&FaultSpan],
+        curve: Option<&RateCurve>,
+    ) -> Option<Duration> {
+        let demand = Demand::find(curve, faults.iter().copied())?;
+        let (samples, checks) = (self.samples.lock(), self.options.checks.iter());
         let until = checks.filter_map(|check| check.needs_load_until(&samples, demand)).max()?;
-        Some(until.since(self.clock.now())).filter(|left| !left.is_zero())
+        Some(until.since(self.context.now())).filter(|left| !left.is_zero())
     }
 }

@@ -1,417 +1,539 @@
-//! Runs the stages of a drill in order: setup, node startup, load with faults, final reads, node shutdown, teardown.
-//! If a stage fails, the drill ends early, but all changes are still reverted.
+//! The order of a drill. Each stage runs inside the previous one, which cleans up after it even if it fails:
+//!
+//! ```text
+//! run_stages      setup                                                                restore, teardown
+//! with_nodes         start the nodes                                            search the stopped nodes
+//! with_clients          prepare the clients                       final reads, remove their data
+//! run_load                 steady state, faults (see `schedule`)
+//! ```
+//!
+//! This module only creates the parts and calls them in order.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::{OptionFuture, join_all, try_join_all};
+use futures::future::join_all;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::groups::{LEADER_PERIOD, System, Systems};
-use super::members::Watch;
+use super::admission::Admission;
+use super::calls::Calls;
+use super::catch_up::CatchUp;
+use super::cleanup::Cleanup;
+use super::commands::CommandRunner;
+use super::context::Context;
+use super::deploys::Deploys;
+use super::disks::{DiskFaults, Writes};
+use super::extension::Extension;
+use super::faults::{Faults, Observers};
+use super::final_reads::FinalReads;
+use super::groups::{Group, Systems, markers};
+use super::health::Health;
+use super::hooks::Hooks;
+use super::live_checker::{self, Alarm};
+use super::load::Load;
+use super::members::LatestPoll;
+use super::monitor::Monitor;
+use super::nodes::{self, NodeStates};
+use super::pace::LoadRate;
+use super::preflight::Preflight;
+use super::probing::Probes;
+use super::protection::{self, Backups, Credentials, Reads, Restores, Search};
+use super::reach::ReachTest;
+use super::readiness::Readiness;
 use super::reconcile::Reconciler;
-use super::{Drill, MakeDriver, tryout};
-use crate::control::Commands;
+use super::scaling::Sizes;
+use super::schedule::Schedule;
+use super::stalls::Stalls;
+use super::steady_state::SteadyGate;
+use super::subscribers::Audience;
+use super::timeline::{Timeline, planned_span};
+use super::traffic::TrafficRecorder;
+use super::{MakeDriver, Options, Safety, close};
+use crate::control::{Commands, Stop};
 use crate::error::Abort;
-use firedrill_core::event::EventKind;
-use firedrill_core::{runtime, wait};
-use firedrill_judge::{Budget, Code, judge_all};
-use firedrill_record::history::run::{HISTORY_FILE, Run, Stage};
-use firedrill_record::history::{Call, Header, LoadSpan, Membership, Time};
+use crate::events::{Bus, Subscriber};
+use crate::record::Recorder;
+use firedrill_core::event::{EventKind, Start};
+use firedrill_core::wait;
+use firedrill_record::history::file::HistoryError;
+use firedrill_record::history::run::{GroupRecord, Stage};
+use firedrill_record::history::{End, LoadSpan, Time};
 use firedrill_record::inventory::Inventory;
-use firedrill_workload::remote::RemoteLoad;
-use firedrill_workload::{Sink, engine, final_reads};
+use firedrill_scenario::Scenario;
+use firedrill_target::Target;
+use firedrill_workload::engine::Summary;
+use firedrill_workload::{Clock, Sink};
 
-/// How long to wait for a leader before the final reads start without one.
-const LEADER_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for the final reads. Missing reads are recorded as unknown, and the checks report them.
-const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 /// How long the target may take to shut down after a second Ctrl-C.
 const HARD_STOP_LIMIT: Duration = Duration::from_secs(5);
 
-/// The workload has no end time of its own. It ends with the plan.
-const NEVER: Time = Time(u64::MAX);
+/// A drill in progress, with the parts that exist from its start to its end.
+pub(super) struct Drill {
+    pub options: Options,
+    pub context: Context,
+    pub target: Arc<dyn Target>,
+    pub safety: Safety,
+    pub nodes: Arc<NodeStates>,
+    monitor: Arc<Monitor>,
+    /// Signals a violation that the live checker has found.
+    alarm: Alarm,
+    search: Search,
+    /// Whether it ends as soon as its first fault could start.
+    pub is_tryout: bool,
+}
+
+/// The parts that exist while the clients do.
+struct Clients<'a> {
+    systems: &'a Systems,
+    reconciler: Reconciler,
+    commands: CommandRunner<'a>,
+    audience: Audience<'a>,
+    calls: Calls<'a>,
+    reads: Reads<'a>,
+}
 
 impl Drill {
     /// Runs the setup, the `work` with the nodes, and all stages after it. Returns why the drill ended early, and what
     /// could not be restored.
-    pub(super) async fn run_stages(
+    pub async fn run_stages(
         &self,
         work: impl Future<Output = Result<(), Abort>>,
     ) -> (Option<Abort>, Vec<String>) {
-        let teardown = async {
+        let hooks = async {
             self.reserve_files()?;
-            self.journal_teardown().await
+            Hooks::register(&self.context, &self.options.hooks).await
         };
-        let teardown = match self.announce_abort(teardown.await) {
-            Ok(teardown) => teardown,
+        let hooks = match self.announce_abort(hooks.await) {
+            Ok(hooks) => hooks,
             Err(abort) => return (Some(abort), vec![]), // nothing was changed
         };
-        let mut result = self.announce_abort(self.set_up().await);
+        let mut result = self.announce_abort(hooks.set_up().await);
         let mut left_behind = vec![];
         if result.is_ok() {
             result = self.announce_abort(work.await);
-            self.emit(EventKind::Stage(Stage::Restore));
             left_behind = self.restore().await;
-            self.search_output().await;
+            self.search.search_output().await;
         }
-        let torn_down = self.tear_down(&teardown).await;
+        let torn_down = hooks.tear_down().await;
         (result.and_then(|()| self.announce_abort(torn_down)).err(), left_behind)
     }
 
-    fn announce_abort<T>(&self, result: Result<T, Abort>) -> Result<T, Abort> {
-        result.inspect_err(|abort| self.emit(EventKind::Aborting(self.stop.describe(abort))))
-    }
-
     /// Runs the stages that need the nodes. The caller shuts the nodes down.
-    pub(super) async fn with_nodes(
+    pub async fn with_nodes(
         &self,
         make_driver: MakeDriver,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let inventory = self.start_nodes().await?;
-        self.unless_stopped(self.test_url()).await??;
-        let systems = self.systems(&self.options.book, &make_driver)?;
+        let systems = self.connect(&make_driver).await?;
         self.with_clients(&inventory, &systems, commands).await?;
-        self.unless_stopped(self.search_stopped_nodes()).await
-    }
-
-    /// Starts or finds the nodes, and the agents that the plan needs.
-    pub(super) async fn start_nodes(&self) -> Result<Inventory, Abort> {
-        self.emit(EventKind::Stage(Stage::Startup));
-        self.watch_notices();
-        self.journal(self.target.restores_start()).await?;
-        let book = self.options.book.clone();
-        self.target.keep_addresses(book.clone());
-        let inventory = self.unless_stopped(self.target.start()).await?.map_err(Abort::failed)?;
-        self.watch_client_path();
-        let mut upcoming = self.options.traffic.agents_for.clone();
-        upcoming.extend(self.options.plan.upcoming());
-        let agents =
-            wait::announce("the agents of the faults".into(), self.target.prepare(upcoming));
-        self.unless_stopped(agents).await?.map_err(Abort::failed)?;
-        self.emit(EventKind::NodesReady(inventory.clone()));
-        book.complete(&inventory);
-        Ok(inventory)
+        self.context.unless_stopped(self.search.search_stopped_nodes()).await
     }
 
     /// Prepares the clients, runs the load and the final reads, and removes the clients' data.
-    pub(super) async fn with_clients(
+    pub async fn with_clients(
         &self,
         inventory: &Inventory,
         systems: &Systems,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
-        let (journal, guard) = (self.safety.journal.clone(), self.safety.guard.clone());
-        let (target, run) = (self.target.clone(), self.options.header.run.clone());
-        let mut reconciler = Reconciler::new(target, inventory, self.clock, journal, run, guard);
-        reconciler.command_targets = self.command_targets.clone();
-        reconciler.excused = self.disks.excused.clone();
-        Box::pin(self.watch_calls(&reconciler, systems.workload.driver.as_ref())).await?;
-        let credentials = self.prepare_protection(systems).await?;
-        self.initialize(systems).await?;
-        self.announce_data(systems).await;
-        let prepare = async {
-            let timeout =
-                self.options.admission.as_ref().map(|drill| drill.scenario.ready_timeout());
-            wait::with_ready_timeout(timeout.unwrap_or_default(), systems.prepare()).await?;
-            self.test_program(systems.workload.driver.as_ref()).await
-        };
-        if let Err(abort) = self.unless_stopped(prepare).await.flatten() {
-            self.remove_credentials(systems, credentials).await;
-            let is_prepared = matches!(abort, Abort::ProgramMissesNodes);
-            if is_prepared || systems.workload.driver.is_partly_prepared() {
-                self.clean_up(systems.workload.driver.as_ref(), Some(&abort)).await;
+        let (context, options) = (&self.context, &self.options);
+        let clients = Box::pin(self.create_clients(inventory, systems)).await?;
+        let protection = options.protection.as_ref();
+        let credentials = Credentials::register(context, protection, &systems.workload).await?;
+        clients.commands.initialize(&options.hooks.initialize).await?;
+        let cleanup = Cleanup { context, checks: options.final_reads.cleanup.as_ref() };
+        cleanup.announce_data(systems).await;
+        if let Err(abort) = context.unless_stopped(self.prepare_clients(systems)).await.flatten() {
+            credentials.remove().await;
+            let driver = systems.workload.driver.as_ref();
+            if matches!(abort, Abort::ProgramMissesNodes) || driver.is_partly_prepared() {
+                cleanup.remove_data(driver, Some(&abort)).await;
             }
             return Err(abort);
         }
-        self.announce_data(systems).await; // an exec client names its data only now
-        let clients = || systems.all().filter(|system| system.has_client());
-        let rosters = join_all(clients().map(|s| s.roster.watch(s.driver.clone()))).await;
-        let leaders: Vec<_> = systems.all().filter_map(|s| self.watch_leader(s)).collect();
-        let members: Vec<_> = clients().filter_map(|s| self.watch_members(s)).collect();
-        let markers: Vec<_> = clients().filter_map(System::write_markers).collect();
-        let loaded = self.load(reconciler, inventory, systems, commands).await;
+        cleanup.announce_data(systems).await; // an exec client names its data only now
+        let result = Box::pin(self.load_and_read(&clients, inventory, commands)).await;
+        credentials.remove().await;
+        for system in systems.with_clients().filter(|system| system.is_written()) {
+            cleanup.remove_data(system.driver.as_ref(), result.as_ref().err()).await;
+        }
+        result
+    }
+
+    /// Observes the members while the load runs, lets the system come to rest, and reads its data.
+    async fn load_and_read(
+        &self,
+        clients: &Clients<'_>,
+        inventory: &Inventory,
+        commands: &mut Commands,
+    ) -> Result<(), Abort> {
+        let (context, systems) = (&self.context, clients.systems);
+        let rosters = systems.with_clients().map(|s| s.roster.watch(s.driver.clone()));
+        let rosters = join_all(rosters).await;
+        let _leaders = Vec::from_iter(systems.all().filter_map(|s| s.watch_leader(context)));
+        let (catch_up, members) = self.watch_members(systems);
+        let markers = Vec::from_iter(systems.with_clients().filter_map(markers::write));
+        let mut healed = None;
+        let loaded = Box::pin(self.run_load(clients, inventory, &members, commands, &mut healed));
+        let loaded = loaded.await;
         drop(markers);
         commands.reject_waiting();
-        let drained = self.drain(loaded.is_ok()).await;
-        let loaded = drained.and(loaded);
-        Box::pin(self.end_calls(loaded.is_ok())).await;
-        clients().for_each(|system| system.roster.record(&self.bus, system.client_group()));
+        let loaded = clients.audience.drain(loaded.is_ok()).await.and(loaded);
+        Box::pin(clients.calls.end(loaded.is_ok(), healed)).await;
+        systems.with_clients().for_each(|s| s.roster.record(&context.bus, s.client_group()));
         rosters.iter().for_each(JoinHandle::abort);
-        if !members.is_empty() && loaded.is_ok() && self.healed.lock().is_some() {
-            self.emit(EventKind::Stage(Stage::CatchUp));
-        }
-        let final_calls = loaded.iter().flatten().flat_map(|summary| &summary.final_calls);
-        let final_calls = Vec::from_iter(final_calls.filter(|call| call.is_read()).cloned());
-        members.iter().for_each(|(watch, _)| watch.end_load(&final_calls));
-        let waits = members.into_iter().map(|m| self.wait_for_members(m, loaded.is_ok()));
-        let recovered = try_join_all(waits).await;
-        let read = async {
-            // The subscribers have read all messages.
-            let mut summary = loaded?.filter(|_| self.options.messaging.is_none());
-            if let Some(engine::Summary { final_calls, .. }) =
-                summary.as_mut().filter(|_| self.is_tryout)
-            {
-                // One read is enough, but all queues are emptied.
-                final_calls.dedup_by(|later, _| later.is_read());
-            }
-            recovered?;
-            OptionFuture::from(summary.map(|s| self.final_reads(&systems.workload, s)))
-                .await
-                .transpose()?;
-            self.unless_stopped(join_all(clients().map(|s| self.read_markers(s)))).await?;
-            if !self.is_tryout {
-                self.unless_stopped(Box::pin(self.search_running_nodes())).await?;
-            }
-            let degraded = self.steady_members.lock().iter().find_map(|poll| poll.objection(None));
-            degraded.map_or_else(|| self.check_health(), |why| Err(Abort::StillDegraded(why)))
-        };
-        let read = read.await;
-        drop(leaders);
-        self.remove_credentials(systems, credentials).await;
-        for system in clients().filter(|system| system.is_written()) {
-            self.clean_up(system.driver.as_ref(), read.as_ref().err()).await;
-        }
-        read
+        let summary = loaded.as_ref().ok().and_then(Option::as_ref);
+        let calls = summary.map_or(&[][..], |summary| &summary.final_calls);
+        let caught_up = catch_up.wait(healed.filter(|_| loaded.is_ok()), calls, &self.nodes).await;
+        let summary = loaded?;
+        caught_up?;
+        self.read_data(clients, summary, healed).await?;
+        let degraded = members.iter().find_map(|poll| poll.objection(None));
+        degraded.map_or_else(|| self.health().check(), |why| Err(Abort::StillDegraded(why)))
     }
 
-    /// Polls the members of a system for a check or the steady state. Also returns how long they may take to recover.
-    fn watch_members(&self, system: &System) -> Option<(Watch, Duration)> {
-        let within = system.group.as_ref().map_or(self.options.redundancy, |g| g.redundancy);
-        let steady = self.options.admission.as_ref().map(|drill| &drill.scenario.steady_state);
-        let wait = steady.filter(|steady| steady.members == Some(true)).map(|steady| steady.wait.0);
-        let within = within.or(wait)?;
-        // If some nodes have ports, the ones without are not members.
-        let (_, mut nodes) = system.book.read();
-        if nodes.values().any(|endpoints| !endpoints.is_empty()) {
-            nodes.retain(|_, endpoints| !endpoints.is_empty());
-        }
-        let (roster, driver) = (system.roster.clone(), system.driver.clone());
-        let Header { workload, .. } = &self.options.header;
-        let reads = match (&system.group, workload.model.as_str()) {
-            (Some(_), _) => Vec::from_iter(system.marker_key().map(|key| Call::Elements { key })),
-            (None, "set") => (0..workload.keys).map(|key| Call::Elements { key }).collect(),
-            (None, "log") => (0..workload.keys).map(|key| Call::ReadLog { key, from: 0 }).collect(),
-            (None, "register") => (0..workload.keys).map(|key| Call::Read { key }).collect(),
-            (None, "counter") => (0..workload.keys).map(|key| Call::Total { key }).collect(),
-            (None, "bank") => vec![Call::Balances],
-            _ => vec![],
-        };
-        let (nodes, group) = (nodes.into_keys().collect(), system.name().map(String::from));
-        let watch = Watch::start(nodes, roster, driver, self.bus.clone(), group, reads);
-        self.steady_members.lock().extend(wait.map(|_| watch.latest()));
-        Some((watch, within))
-    }
-
-    /// Waits until all members have recovered after the last heal, at most as long as the checks permit. No
-    /// workload runs during this time, so that the duration does not affect other measurements.
-    async fn wait_for_members(
+    /// Runs the workload, if there is one, and the planned faults. All faults are healed when it returns, even after an
+    /// error, and `healed` has the time of the last heal.
+    async fn run_load(
         &self,
-        (mut watch, within): (Watch, Duration),
-        wait: bool,
-    ) -> Result<(), Abort> {
-        let healed = *self.healed.lock();
-        let Some(healed) = healed.filter(|_| wait) else {
-            tokio::select! {
-                biased;
-                () = self.stop.hard.cancelled() => {}
-                _ = watch.end() => {}
-            }
-            return Ok(());
+        clients: &Clients<'_>,
+        inventory: &Inventory,
+        members: &[LatestPoll],
+        commands: &mut Commands,
+        healed: &mut Option<Time>,
+    ) -> Result<Option<Summary>, Abort> {
+        let Drill { context, options, monitor, nodes, search, .. } = self;
+        let Clients { systems, reconciler, audience, calls, reads, .. } = clients;
+        let (target, has_clients) = (self.target.as_ref(), options.load.workload.is_some());
+        let (workload, end) = (&options.record.header.workload, CancellationToken::new());
+
+        // Prepare all that measures.
+        let subscribers = (audience, monitor, &self.reach());
+        let mut load =
+            Load::prepare(context, &options.load, &systems.workload, subscribers).await?;
+        let probes = &Probes::new(context, &options.probes);
+        probes.prepare(&options.readiness.probe_limits(), &end).await?;
+        let writes = Writes { monitor, workload, exist: has_clients, marks: search.marks() };
+        let disks = DiskFaults::new(context, target, reconciler, writes);
+        context.unless_stopped(disks.sync()).await??;
+        let sizes = &Sizes::new(context, target.containers(), &options.scaling);
+        sizes.count(false).await.map_err(Abort::failed)?;
+        let traffic = &TrafficRecorder::new(context, target, &options.traffic, &options.book);
+        let is_measured = context.unless_stopped(traffic.start_counting(has_clients)).await?;
+
+        // Start the load.
+        let start = context.now();
+        context.bus.emit_at(start, EventKind::Stage(Stage::Load));
+        context.emit(EventKind::LoadStarted(LoadSpan { began: start, ended: None }));
+        probes.start(&end);
+        let mut rate = LoadRate::new(context, monitor, load.source.remote(), workload.rate);
+        options.load.pace.iter().for_each(|pace| rate.start(pace, start));
+        let sink = reads.ledger.clone().map_or(monitor.clone() as Arc<dyn Sink>, |all| all);
+        load.start(start, rate.pace.clone(), sink, end.clone());
+
+        // Wait for the steady state, and follow the plan.
+        let (rate, samples) = (&rate, &*probes.samples);
+        let readiness = &Readiness {
+            options: &options.readiness,
+            has_clients,
+            monitor,
+            rate,
+            samples,
+            members,
         };
-        let limit = healed + within;
-        if !watch.has_recovered(healed) && self.clock.now() < limit {
-            self.emit(EventKind::WaitingForMembers { limit: limit.since(self.clock.now()) });
+        let driver = systems.workload.driver.as_ref();
+        let steady = &SteadyGate { context, readiness, audience, driver, nodes };
+        let backups = &Backups::new(options.protection.as_ref(), &clients.commands, search);
+        let source = load.source.clone();
+        let faults = &Faults {
+            context,
+            reconciler,
+            systems,
+            inventory,
+            deploys: Deploys::new(&clients.commands, reconciler, traffic, audience),
+            disks,
+            restores: Restores::new(reconciler, backups, reads, &self.safety.providers),
+            rate,
+            observers: Observers { source, audience, probes, traffic, calls, search },
+        };
+        let schedule = async {
+            let mut timeline = Timeline::new(&options.plan, start);
+            let extension = Extension {
+                context,
+                readiness,
+                audience,
+                probes,
+                sizes,
+                traffic,
+                is_announced: false,
+            };
+            let result = self.follow_plan(&mut timeline, faults, steady, extension, commands).await;
+            end.cancel();
+            let began = timeline.counts_from;
+            readiness.record_guards(context, began);
+            context.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(context.now()) }));
+            *healed = timeline.last_heal();
+            faults.review().await;
+            result
+        };
+        let protection = async {
+            protection::follow(backups, reads, search, &end).await;
+            probes.record_tls_limits();
+        };
+        let hard = &context.stop.hard;
+        let (result, ..) = tokio::join!(
+            biased;
+            schedule,
+            Box::pin(hard.run_until_cancelled(protection)),
+            Box::pin(hard.run_until_cancelled(sizes.follow(&end))),
+            Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
+            Box::pin(hard.run_until_cancelled(calls.follow(&end))),
+        );
+        result.and(load.finish().await)
+    }
+
+    /// Runs the schedule. A tryout only waits for the steady state.
+    async fn follow_plan(
+        &self,
+        timeline: &mut Timeline,
+        faults: &Faults<'_>,
+        steady: &SteadyGate<'_>,
+        extension: Extension<'_>,
+        commands: &mut Commands,
+    ) -> Result<(), Abort> {
+        let (context, options, health) = (&self.context, &self.options, self.health());
+        if self.is_tryout {
+            return context.unless_stopped(steady.try_out(&options.plan, health)).await.flatten();
         }
-        self.unless_stopped(watch.wait_for_recovery(healed, limit)).await?;
-        let lost = !watch.has_recovered(healed);
-        let absent = watch.end().await;
-        if lost {
-            // They would not answer the final reads either.
-            self.dead.lock().extend(absent);
+        let (prepared, readiness) = (options.admission.as_ref(), steady.readiness);
+        let admission = &Admission { context, prepared, target: self.target.as_ref(), readiness };
+        let preflight = Preflight::new(context, options.protection.as_ref());
+        let monitor = readiness.has_clients.then_some(readiness.monitor);
+        let (stalls, changes) =
+            (Stalls::new(context, monitor, timeline.origin), Default::default());
+        let schedule = Schedule {
+            context,
+            timeline,
+            faults,
+            changes,
+            admission,
+            steady,
+            preflight,
+            stalls,
+            extension,
+            health,
+        };
+        schedule.run(commands, &self.alarm).await
+    }
+
+    /// Runs the final reads of the workload and of the groups, and searches the nodes.
+    async fn read_data(
+        &self,
+        Clients { systems, reads, .. }: &Clients<'_>,
+        summary: Option<Summary>,
+        healed: Option<Time>,
+    ) -> Result<(), Abort> {
+        let Drill { context, options, monitor, nodes, .. } = self;
+        // The subscribers have read all messages.
+        if let Some(mut summary) = summary.filter(|_| options.load.messaging.is_none()) {
+            if self.is_tryout {
+                // One read is enough, but all queues are emptied.
+                summary.final_calls.dedup_by(|later, _| later.is_read());
+            }
+            let (workload, options) = (&options.record.header.workload, &options.final_reads);
+            let reads = FinalReads { context, options, workload, monitor, nodes, reads };
+            reads.run(&systems.workload, summary, healed).await?;
+        }
+        let groups = systems.with_clients().map(|system| markers::read(context, nodes, system));
+        context.unless_stopped(join_all(groups)).await?;
+        if !self.is_tryout {
+            context.unless_stopped(Box::pin(self.search.search_running_nodes())).await?;
         }
         Ok(())
     }
 
-    /// Runs the workload, if there is one, and the planned faults. All faults are healed when it returns, even after an
-    /// error.
-    async fn load(
-        &self,
-        reconciler: Reconciler,
+    /// Starts the clock and the record.
+    pub fn new(
+        mut options: Options,
+        target: Arc<dyn Target>,
+        safety: Safety,
+        stop: Stop,
+        subscribers: Vec<Subscriber>,
+    ) -> Result<Drill, HistoryError> {
+        let clock = Clock::start();
+        options.record.header.began = jiff::Timestamp::now().to_string();
+        let (record, plan) = (&options.record, &options.plan);
+        let group = |group: &Arc<Group>| {
+            let client = group.client.as_ref().map(|client| client.name.into());
+            GroupRecord::new(group.name.clone(), group.nodes.clone(), client)
+        };
+        let start = Start {
+            header: record.header.clone(),
+            load: plan.load,
+            faults: plan.faults.iter().map(planned_span).collect(),
+            notes: record.notes.clone(),
+            groups: options.groups.all.iter().map(group).collect(),
+            requests: record.requests.clone(),
+        };
+        let bus = Arc::new(Bus::new(clock, Recorder::create(&record.folder, &start)?, subscribers));
+        bus.emit(EventKind::Started(Box::new(start)));
+        record
+            .tolerated_stall
+            .into_iter()
+            .for_each(|time| bus.emit(EventKind::ToleratedStall(time)));
+        for fault in &plan.faults {
+            let hypothesis = |text| EventKind::Hypothesis { id: fault.id, text };
+            fault.expect.clone().into_iter().for_each(|text| bus.emit(hypothesis(text)));
+        }
+        let (run, folder) = (record.header.run.clone(), record.folder.clone());
+        let (journal, guard) = (safety.journal.clone(), safety.guard.clone());
+        let checker = options.load.live_checker.take();
+        let (checker, alarm) = checker.map(|checker| live_checker::start(checker, clock)).unzip();
+        let monitor = Arc::new(Monitor::new(bus.clone(), checker));
+        let context = Context { run, folder, clock, bus, stop, journal, guard };
+        let search = Search::new(context.clone(), target.clone(), options.protection.clone());
+        let (nodes, alarm) = (Arc::default(), alarm.unwrap_or_default());
+        Ok(Drill {
+            options,
+            context,
+            target,
+            safety,
+            nodes,
+            monitor,
+            alarm,
+            search,
+            is_tryout: false,
+        })
+    }
+
+    /// Starts or finds the nodes, and the agents that the plan needs.
+    pub async fn start_nodes(&self) -> Result<Inventory, Abort> {
+        let (context, target) = (&self.context, self.target.as_ref());
+        context.emit(EventKind::Stage(Stage::Startup));
+        self.nodes.watch(context, target);
+        context.journal(target.restores_start()).await?;
+        target.keep_addresses(self.options.book.clone());
+        let inventory = context.unless_stopped(target.start()).await?.map_err(Abort::failed)?;
+        nodes::watch_client_path(context, target);
+        let mut upcoming = self.options.traffic.agents_for.clone();
+        upcoming.extend(self.options.plan.upcoming());
+        let agents = wait::announce("the agents of the faults".into(), target.prepare(upcoming));
+        context.unless_stopped(agents).await?.map_err(Abort::failed)?;
+        context.emit(EventKind::NodesReady(inventory.clone()));
+        self.options.book.complete(&inventory);
+        Ok(inventory)
+    }
+
+    /// Tests the workload's `url`, and creates the drivers.
+    pub async fn connect(&self, make_driver: &MakeDriver) -> Result<Systems, Abort> {
+        self.context.unless_stopped(self.reach().url()).await??;
+        self.systems(make_driver)
+    }
+
+    pub fn systems(&self, make_driver: &MakeDriver) -> Result<Systems, Abort> {
+        let Options { groups, plan, book, .. } = &self.options;
+        Systems::new(&self.context, groups, (&self.target, &plan.inventory, book), make_driver)
+    }
+
+    /// Puts in place all that must see the first write.
+    async fn create_clients<'a>(
+        &'a self,
         inventory: &Inventory,
-        systems: &Systems,
-        commands: &mut Commands,
-    ) -> Result<Option<engine::Summary>, Abort> {
-        let clock = self.clock;
-        let end_of_load = CancellationToken::new();
-        let System { driver, book, .. } = &systems.workload;
-        let remote = self.options.generators.clone().map(|all| {
-            RemoteLoad::start(all, driver.clone(), book.clone(), &self.options.header.run, clock)
-        });
-        let remote = self.unless_stopped(OptionFuture::from(remote)).await?;
-        let remote = remote.transpose().map_err(Abort::failed)?;
-        let driver = self.subscribe(driver, remote.clone()).await?;
-        // Publishers stay in the runner.
-        let remote_load = remote.clone().filter(|_| self.options.messaging.is_none());
-        if let Some((remote, options)) = remote_load.zip(self.options.workload.as_ref()) {
-            self.unless_stopped(remote.prepare(options)).await?.map_err(Abort::failed)?;
-            self.remote.get_or_init(|| remote);
-        }
-        let local = self.options.workload.as_ref().filter(|_| self.remote.get().is_none());
-        let workers =
-            OptionFuture::from(local.map(|options| engine::Workers::start(options, driver)));
-        let workers = self.unless_stopped(workers).await?;
-        self.prepare_probes(&end_of_load).await?;
-        self.unless_stopped(self.sync_disks()).await??;
-        self.count_nodes(false).await.map_err(Abort::failed)?;
-        let is_measured = self.unless_stopped(self.start_counting()).await?;
-        let mut counts_from = clock.now();
-        self.bus.emit_at(counts_from, EventKind::Stage(Stage::Load));
-        self.emit(EventKind::LoadStarted(LoadSpan { began: counts_from, ended: None }));
-        self.start_probes(&end_of_load);
-        let work = self.options.workload.clone().and_then(|options| {
-            let options = engine::Options { from: counts_from, until: NEVER, ..options };
-            let (sink, pace, stop) =
-                (self.sink(), self.start_pace(counts_from), end_of_load.clone());
-            let Some(workers) = workers else {
-                return Some(runtime::spawn(
-                    self.remote.get()?.clone().run(options, pace, sink, stop),
-                ));
-            };
-            let workers = workers.with_pace(pace).with_reserve(self.reserve.clone());
-            Some(runtime::spawn(engine::run_with(workers, options, sink, clock, stop)))
-        });
-        let schedule = async {
-            let scheduled = match self.is_tryout {
-                true => {
-                    self.unless_stopped(tryout::await_steady_state(self, systems)).await.flatten()
-                }
-                false => {
-                    self.schedule(&reconciler, systems, inventory, &mut counts_from, commands).await
-                }
-            };
-            end_of_load.cancel();
-            self.record_guards(counts_from);
-            self.emit(EventKind::LoadEnded(LoadSpan {
-                began: counts_from,
-                ended: Some(clock.now()),
-            }));
-            self.review_restarts(&reconciler).await;
-            self.review_versions(&reconciler, None).await;
-            scheduled
-        };
-        let protection = self.stop.hard.run_until_cancelled(self.protect(systems, &end_of_load));
-        let sizes = self.stop.hard.run_until_cancelled(self.follow_sizes(&end_of_load));
-        let traffic = self.follow_traffic(is_measured, &end_of_load);
-        let traffic = Box::pin(self.stop.hard.run_until_cancelled(traffic));
-        let calls = Box::pin(self.stop.hard.run_until_cancelled(self.follow_calls(&end_of_load)));
-        let (scheduled, ..) =
-            tokio::join!(biased; schedule, Box::pin(protection), Box::pin(sizes), traffic, calls);
-        let ended = tokio::select! {
-            biased;
-            () = self.stop.hard.cancelled() => Err(Abort::Interrupted),
-            ended = OptionFuture::from(work) => {
-                ended.transpose().map_err(Abort::Workload)
-            }
-        };
-        remote.iter().for_each(|remote| self.emit(EventKind::Note(remote.note())));
-        let resends = self.options.pace.as_ref().is_some_and(|pace| pace.retries.resend);
-        if let (Ok(Some(summary)), true) = (&ended, resends) {
-            self.emit(EventKind::Note(match summary.resent {
-                0 => "no write of unknown outcome was sent again, so the system got no copy to \
-                    drop; `pause` or `latency` causes such writes"
-                    .into(),
-                count => format!("writes of unknown outcome that were sent again: {count}"),
-            }));
-        }
-        // A generator may have been lost while the last operations were in flight.
-        let is_complete = self.options.generators.iter().try_for_each(|all| all.check());
-        scheduled.and(is_complete.map_err(Abort::failed)).and(ended)
+        systems: &'a Systems,
+    ) -> Result<Clients<'a>, Abort> {
+        let Drill { context, options, target, monitor, .. } = self;
+        let reconciler = Reconciler::new(context, target.clone(), inventory, self.nodes.clone());
+        let mark = systems.workload.driver.mark().unwrap_or_else(|| protection::mark(&context.run));
+        let calls = Calls::new(context, target.network(), monitor, self.scenario());
+        calls.watch(&reconciler, options.plan.watched.clone(), mark.clone()).await?;
+        let protection = options.protection.as_ref();
+        protection.map_or(Ok(()), protection::Options::create_backup_folder)?;
+        self.search.begin(mark).await;
+        let workload = (&systems.workload, &options.record.header.workload);
+        let reads = Reads::new(context, protection, workload, monitor);
+        let audience = Audience::new(context, options.load.messaging.as_ref());
+        Ok(Clients {
+            systems,
+            reconciler,
+            commands: self.commands(systems),
+            audience,
+            calls,
+            reads,
+        })
     }
 
-    async fn final_reads(
-        &self,
-        System { driver, roster, book, .. }: &System,
-        summary: engine::Summary,
-    ) -> Result<(), Abort> {
-        self.emit(EventKind::Stage(Stage::FinalReads));
-        let healed = self.healed.lock().unwrap_or(self.clock.now());
-        let read = async {
-            let deadline = self.clock.now() + LEADER_LIMIT;
-            while driver.leader().await.is_none()
-                && driver.knows_leader()
-                && self.clock.now() < deadline
-            {
-                tokio::time::sleep(LEADER_PERIOD / 5).await;
-            }
-            tokio::time::sleep(self.options.settle).await;
-            // Skip crashed nodes, because each read from them would time out.
-            let dead = self.dead.lock().clone();
-            let nodes = book.serving("client").into_iter();
-            let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
-            let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
-            let options = final_reads::Options {
-                nodes: nodes.filter(|id| !dead.contains(id)).collect(),
-                calls: summary.final_calls,
-                process: summary.next_process,
-                timeout: self.options.header.workload.timeout.0,
-                interval: Duration::from_secs(1)
-                    .div_f64(self.options.header.workload.rate.per_second()),
-                deadline: self.clock.now() + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT },
-            };
-            let reads = options.calls.len() * (1 + options.nodes.len());
-            self.emit(EventKind::FinalReads { reads });
-            let sink = self.monitor.clone() as Arc<dyn Sink>;
-            let writes = self.monitor.acknowledged();
-            let are_missing = || self.has_lost_writes().boxed();
-            let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
-                until: healed + *wait,
-                are_missing: &are_missing,
-            });
-            let read = final_reads::run_expecting(
-                options,
-                &writes,
-                late,
-                driver.clone(),
-                sink,
-                self.clock,
-            );
-            let flaw = read.await.flaw;
-            self.read_nodes(driver, book).await;
-            flaw
-        };
-        let read = wait::announce("the final reads".into(), read);
-        self.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
+    /// Waits until the systems answer, and tests that an exec client reaches the nodes.
+    async fn prepare_clients(&self, systems: &Systems) -> Result<(), Abort> {
+        let timeout = self.scenario().map(Scenario::ready_timeout).unwrap_or_default();
+        wait::with_ready_timeout(timeout, systems.prepare()).await?;
+        self.reach().program(systems.workload.driver.as_ref()).await
     }
 
-    /// Whether a check of lost writes fails on the record so far.
-    async fn has_lost_writes(&self) -> bool {
-        let Some((_, checks)) = self.options.late_writes.clone() else { return false };
-        let history = self.options.folder.join(HISTORY_FILE);
-        let judge = move || {
-            let cases =
-                judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases;
-            let mut codes = cases
-                .iter()
-                .filter(|case| case.name.starts_with("lost-writes"))
-                .map(|case| case.finding.code);
-            codes.find(|code| matches!(code, Code::LostWrite | Code::QueueNotDrained))
-        };
-        matches!(tokio::task::spawn_blocking(judge).await, Ok(Some(_)))
+    /// Also returns the polls that are a part of the steady state.
+    fn watch_members(&self, systems: &Systems) -> (CatchUp<'_>, Vec<LatestPoll>) {
+        let steady = self.scenario().map(|scenario| &scenario.steady_state);
+        let wait = steady.filter(|steady| steady.members == Some(true)).map(|steady| steady.wait.0);
+        let Options { record, groups, .. } = &self.options;
+        let workload = &record.header.workload;
+        let catch_up = CatchUp::start(&self.context, systems, workload, groups.redundancy, wait);
+        let polls = if wait.is_some() { catch_up.latest() } else { vec![] };
+        (catch_up, polls)
     }
 
     /// Shuts the nodes down. After a second Ctrl-C, waits only for [`HARD_STOP_LIMIT`]; the journal has the rest.
     async fn restore(&self) -> Vec<String> {
+        self.context.emit(EventKind::Stage(Stage::Restore));
         let hard = async {
-            self.stop.hard.cancelled().await;
+            self.context.stop.hard.cancelled().await;
             tokio::time::sleep(HARD_STOP_LIMIT).await;
         };
         tokio::select! {
             left = self.target.stop() => left,
             () = hard => vec![],
         }
+    }
+
+    /// Reverts what the journal still has, and ends the record with the result of [`Drill::run_stages`].
+    pub fn end(self, (aborted, mut left_behind): (Option<Abort>, Vec<String>)) -> End {
+        let Context { bus, stop, clock, .. } = &self.context;
+        left_behind.extend(close(self.safety, &stop.hard));
+        let aborted = aborted.map(|abort| stop.describe(&abort));
+        let end = End { at: clock.now(), aborted, left_behind };
+        bus.emit_at(end.at, EventKind::Ended(end.clone()));
+        end
+    }
+
+    pub fn reserve_files(&self) -> Result<(), Abort> {
+        let Options { load, record, plan, .. } = &self.options;
+        let (workers, nodes) = (record.header.workload.workers, plan.inventory.nodes().len());
+        let mut messaging = load.messaging.iter();
+        messaging.try_for_each(|all| all.reserve_files(workers, nodes, load.generators.is_some()))
+    }
+
+    fn announce_abort<T>(&self, result: Result<T, Abort>) -> Result<T, Abort> {
+        let context = &self.context;
+        result.inspect_err(|abort| context.emit(EventKind::Aborting(context.stop.describe(abort))))
+    }
+
+    fn scenario(&self) -> Option<&Scenario> {
+        self.options.admission.as_ref().map(|prepared| &prepared.scenario)
+    }
+
+    fn reach(&self) -> ReachTest<'_> {
+        ReachTest { network: self.target.network(), options: &self.options.traffic }
+    }
+
+    pub fn commands<'a>(&'a self, systems: &'a Systems) -> CommandRunner<'a> {
+        let (context, target, seed) = (&self.context, self.target.as_ref(), self.options.plan.seed);
+        let backups = self.options.protection.as_ref().map(protection::Options::backups);
+        CommandRunner { context, target, systems, seed, backups }
+    }
+
+    pub fn health(&self) -> Health<'_> {
+        let (context, target) = (&self.context, self.target.as_ref());
+        let generators = self.options.load.generators.as_deref();
+        Health { context, target, watchdog: self.safety.watchdog.as_ref(), generators }
     }
 }

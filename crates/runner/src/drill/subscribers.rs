@@ -4,13 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-use super::Drill;
+use super::context::Context;
+use super::monitor::Monitor;
+use super::reach::ReachTest;
 use super::timeline::Timeline;
 use crate::error::Abort;
 use firedrill_agent::open_files;
 use firedrill_core::event::EventKind;
+use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
 use firedrill_workload::client::Driver;
@@ -33,16 +37,19 @@ pub struct Messaging {
     pub is_proxied: bool,
 }
 
-impl Drill {
+impl Messaging {
     /// Makes sure that firedrill and local nodes may open a file for each subscriber.
-    pub(super) fn reserve_files(&self) -> Result<(), Abort> {
-        let Some(Messaging { subscribers, is_proxied, .. }) = &self.options.messaging else {
-            return Ok(());
-        };
-        let publishers = self.options.header.workload.workers.max(subscribers.keys * 3);
-        let newcomers = self.options.plan.inventory.nodes().len() as u32 * NEWCOMERS_PER_SERVER;
+    pub(super) fn reserve_files(
+        &self,
+        workers: u32,
+        nodes: usize,
+        has_generators: bool,
+    ) -> Result<(), Abort> {
+        let Messaging { subscribers, is_proxied, .. } = self;
+        let publishers = workers.max(subscribers.keys * 3);
+        let newcomers = nodes as u32 * NEWCOMERS_PER_SERVER;
         let additional = newcomers + subscribers.keys * (subscribers.offline.each + 1);
-        let is_remote = self.options.generators.is_some() && !is_proxied;
+        let is_remote = has_generators && !is_proxied;
         let regular = if is_remote { 0 } else { subscribers.subscribers() };
         let connections = u64::from(regular + publishers + additional);
         let needed = connections * if *is_proxied { 3 } else { 1 } + OTHER_FILES;
@@ -57,72 +64,93 @@ impl Drill {
         open_files::raise_for_programs(needed);
         Ok(())
     }
+}
+
+/// The subscribers of a drill. Other models than `messages` have none.
+pub(super) struct Audience<'a> {
+    context: &'a Context,
+    messaging: Option<&'a Messaging>,
+    /// They exist from just before the load until the drain.
+    subscribers: Mutex<Option<Subscribers>>,
+}
+
+impl<'a> Audience<'a> {
+    pub fn new(context: &'a Context, messaging: Option<&'a Messaging>) -> Audience<'a> {
+        Audience { context, messaging, subscribers: Mutex::default() }
+    }
 
     /// Starts the subscribers, if the model has some, and returns the driver for the workers.
-    pub(super) async fn subscribe(
+    pub async fn subscribe(
         &self,
         driver: &Arc<dyn Driver>,
         remote: Option<Arc<RemoteLoad>>,
+        sink: Arc<Monitor>,
+        reach: &ReachTest<'_>,
     ) -> Result<Arc<dyn Driver>, Abort> {
-        let Some(messaging) = &self.options.messaging else { return Ok(Arc::clone(driver)) };
-        let (options, sink) = (&messaging.subscribers, self.monitor.clone());
+        let Some(messaging) = self.messaging else { return Ok(Arc::clone(driver)) };
+        let options = &messaging.subscribers;
         let started = match remote {
             Some(remote) => {
-                self.unless_stopped(Subscribers::start_with(
-                    remote, options, driver, sink, self.clock,
-                ))
-                .await?
+                self.context
+                    .unless_stopped(Subscribers::start_with(
+                        remote,
+                        options,
+                        driver,
+                        sink,
+                        self.context.clock,
+                    ))
+                    .await?
             }
-            None => Subscribers::start(options, driver, sink, self.clock),
+            None => Subscribers::start(options, driver, sink, self.context.clock),
         };
         let subscribers = started.map_err(Abort::failed)?;
-        self.unless_stopped(self.test_subscriptions(subscribers.wait_until_subscribed())).await??;
+        self.context
+            .unless_stopped(reach.subscriptions(subscribers.wait_until_subscribed()))
+            .await??;
         Ok(self.subscribers.lock().insert(subscribers).publishers())
     }
 
     /// Describes the subscribers that have received nothing yet.
-    pub(super) fn subscribers_without_messages(&self) -> Option<firedrill_workload::Error> {
+    pub fn without_messages(&self) -> Option<firedrill_workload::Error> {
         self.subscribers.lock().as_ref()?.without_messages()
     }
 
     /// Sends new subscribers and publishers to the nodes of a fault that was healed.
-    pub(super) fn test_restored(&self, nodes: &[NodeId]) {
+    pub fn test_restored(&self, nodes: &[NodeId]) {
         self.subscribers.lock().iter().for_each(|subscribers| subscribers.test_restored(nodes));
     }
 
     /// Lets subscribers go offline before the next fault, and return or join after the recovery.
-    pub(super) fn steer_subscribers(&self, timeline: &Timeline) {
+    pub fn follow(&self, timeline: &Timeline) {
         if let Some(subscribers) = &*self.subscribers.lock() {
             subscribers.follow(messages::Faults {
                 next_at: timeline.next_fault().map(|(at, _)| at),
                 is_any_active: timeline.active().next().is_some(),
-                healed_at: *self.healed.lock(),
+                healed_at: timeline.last_heal(),
             });
         }
     }
 
     /// Returns how much longer the load may have to continue after the last heal, for the subscribers.
-    pub(super) fn time_to_reconnect(&self) -> Option<Duration> {
-        let (within, healed) =
-            (self.options.messaging.as_ref()?.extension?, (*self.healed.lock())?);
+    pub fn time_to_reconnect(&self, healed: Time) -> Option<Duration> {
+        let within = self.messaging?.extension?;
         self.subscribers.lock().as_ref()?.time_to_recover(healed, within)
     }
 
     /// Disconnects the subscribers. After a complete load, they first receive the last messages.
-    pub(super) async fn drain(&self, is_complete: bool) -> Result<(), Abort> {
+    pub async fn drain(&self, is_complete: bool) -> Result<(), Abort> {
         let subscribers = self.subscribers.lock().take();
-        let Some((mut subscribers, messaging)) = subscribers.zip(self.options.messaging.as_ref())
-        else {
+        let Some((mut subscribers, messaging)) = subscribers.zip(self.messaging) else {
             return Ok(());
         };
         if !is_complete {
             // The drill already has a reason for its end.
-            let _ = self.stop.hard.run_until_cancelled(subscribers.disconnect()).await;
+            let _ = self.context.stop.hard.run_until_cancelled(subscribers.disconnect()).await;
             return Ok(());
         }
         let within = messaging.within;
-        self.emit(EventKind::Stage(Stage::Drain));
-        self.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
-        self.unless_stopped(subscribers.drain(within)).await?.map_err(Abort::failed)
+        self.context.emit(EventKind::Stage(Stage::Drain));
+        self.context.emit(EventKind::Draining { within, limit: subscribers.drain_limit(within) });
+        self.context.unless_stopped(subscribers.drain(within)).await?.map_err(Abort::failed)
     }
 }

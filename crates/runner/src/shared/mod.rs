@@ -11,6 +11,12 @@
 //! | `handover` | does so before a new drill |
 //! | `permit` | decides whether a drill may start, and stops it when it no longer may |
 //! | `preflight` | the scenario's own questions before a drill |
+//!
+//! There is no daemon, so switches and locks are stored at the target (`target::state_store`). Before a drill changes
+//! anything, it needs a `Permit`: the calendar, the stop switches, the locks of its nodes, and `preflight`. Its entry
+//! mirrors the journal's open changes, so a change is known at the target before it is made, and any machine can revert
+//! it. A new drill does that before it is planned, because stopped containers and scaled controllers would change its
+//! plan, and again for its permit. Others can write entries, so they are data: only a user's own journal runs commands.
 
 mod dead_drills;
 mod entry;

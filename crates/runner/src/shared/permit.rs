@@ -299,8 +299,7 @@ fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<String> 
     let effects = plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory));
     let mut nodes: BTreeSet<_> =
         effects.flat_map(|e| e.conditions.into_keys().chain(e.victims)).collect();
-    // In containers, each drill has agents in all nodes, and a node can have only one.
-    let has_all_agents = scenario.target.kind() == firedrill_scenario::TargetKind::Docker;
+    let has_all_agents = scenario.target.abilities().occupies_all_nodes;
     if takes_any_fault || has_all_agents || !scenario.on_demand.is_empty() {
         nodes.extend(plan.inventory.nodes().iter().map(|node| node.id.clone()));
     }

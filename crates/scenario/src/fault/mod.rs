@@ -40,10 +40,11 @@ use std::slice::from_ref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use crate::argv::Argv;
 pub use crate::error::FaultError;
 pub use crate::place::{At, Place};
 pub use clock_dns::{ClockFault, DnsFault};
-pub use command::{Argv, Command};
+pub use command::Command;
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
 pub use dependency::{DependencyFault, GrpcStatus, Lost};
 pub use deploy::Deploy;

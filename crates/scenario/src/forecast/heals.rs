@@ -6,6 +6,7 @@ use crate::fault::{Effect, Leaders};
 use crate::plan::{Plan, PlannedFault, all_leaders};
 use firedrill_core::condition::{Life, Peer};
 use firedrill_judge::{ends_by_itself, heal_takes_effect};
+use firedrill_record::abilities::Abilities;
 use firedrill_record::inventory::{Groups, NodeId};
 
 /// Whether only firedrill's heal ends a fault.
@@ -13,7 +14,7 @@ pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
     !ends_by_itself(&fault.fault, &plan.target)
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
-        && !(fault.fault == "crash" && plan.target == "docker")
+        && !(fault.fault == "crash" && Abilities::of(&plan.target).may_restart_crashes())
 }
 
 /// When the heal of a fault takes effect at the earliest, if the faults that overlap it find the same leaders.
@@ -24,9 +25,10 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
         return heal;
     }
     // A cluster replaces a pod at once.
+    let target = Abilities::of(&plan.target);
     let stays_down = |life| match life {
-        Life::Killed | Life::Stopped => plan.target != "kubernetes",
-        Life::Crashed => plan.target == "local",
+        Life::Killed | Life::Stopped => !target.has_orchestrator,
+        Life::Crashed => !target.may_restart_crashes(),
         life => life == Life::Paused,
     };
     let time = |leaders: &Leaders| {

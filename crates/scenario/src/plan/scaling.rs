@@ -24,7 +24,7 @@ impl Scenario {
             || self.surge_factors().next().is_some()
             || self.has_check("scaling")
             || self.has_check("calls");
-        is_wanted && !matches!(self.target.value, Target::Local(_))
+        is_wanted && self.target.abilities().has_containers
     }
 }
 

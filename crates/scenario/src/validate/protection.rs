@@ -170,7 +170,7 @@ impl Rules<'_> {
         let scenario = self.scenario;
         self.require_model(place, check.name(), check.models());
         let Some(workload) = &scenario.workload else { return };
-        let is_in_pods = matches!(scenario.target.value, Target::Kubernetes(_));
+        let is_in_pods = scenario.target.abilities().has_orchestrator;
         let has_texts = !matches!(workload.client.value, ClientSpec::Store | ClientSpec::Exec(_));
         let http = workload.http().filter(|_| workload.model == Model::Set);
         let error = match check {

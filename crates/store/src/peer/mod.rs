@@ -4,10 +4,8 @@
 //! and a connection is closed if its call fails, so that a late answer is never taken for that of the next call.
 //! Concurrent calls use separate connections and cannot block each other.
 
-mod incoming;
 mod outgoing;
-mod wire;
+pub(crate) mod wire;
 
-pub(crate) use incoming::serve;
 pub(crate) use outgoing::{Links, poll};
 pub(crate) use wire::Poll;

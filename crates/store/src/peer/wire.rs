@@ -10,7 +10,7 @@ use crate::raft::{LogId, TypeConfig};
 /// A call to a peer.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Request {
+pub(crate) enum Request {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<u64>),
     Poll(Poll),
@@ -19,7 +19,7 @@ pub(super) enum Request {
 /// The answer to a call.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     Append(Result<AppendEntriesResponse<u64>, RaftError<u64>>),
     Vote(Result<VoteResponse<u64>, RaftError<u64>>),
     /// Whether the peer would vote for the sender.
@@ -36,14 +36,14 @@ pub(crate) struct Poll {
 }
 
 /// Allows frames of up to 64 MiB, far more than a replication call needs.
-pub(super) fn codec() -> LengthDelimitedCodec {
+pub(crate) fn codec() -> LengthDelimitedCodec {
     LengthDelimitedCodec::builder().max_frame_length(64 << 20).new_codec()
 }
 
-pub(super) fn encode<T: Serialize>(value: &T) -> std::io::Result<tokio_util::bytes::Bytes> {
+pub(crate) fn encode<T: Serialize>(value: &T) -> std::io::Result<tokio_util::bytes::Bytes> {
     Ok(serde_json::to_vec(value)?.into())
 }
 
-pub(super) fn decode<T: DeserializeOwned>(frame: &[u8]) -> std::io::Result<T> {
+pub(crate) fn decode<T: DeserializeOwned>(frame: &[u8]) -> std::io::Result<T> {
     Ok(serde_json::from_slice(frame)?)
 }

@@ -1,6 +1,8 @@
 //! The model `access` for all clients: credentials that the drill creates, tries, and removes.
 //!
 //! Each use logs in anew. Clients of databases try the nodes in turn, because each node decides for itself.
+//!
+//! The released `Call` cannot get further variants, so these calls are recorded as those of registers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::health::Health;
 use super::{Client, ClientError, Driver};
+use crate::client::{Leadership, Replicas};
 use crate::error::Error;
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
@@ -182,35 +185,6 @@ impl Driver for WithAccess {
         self.inner.is_partly_prepared()
     }
 
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        self.inner.leader()
-    }
-
-    fn knows_leader(&self) -> bool {
-        self.inner.knows_leader()
-    }
-
-    fn read_replica<'a>(
-        &'a self,
-        node: &'a NodeId,
-        call: &'a Call,
-    ) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async {
-            match self.inner.client_at(node) {
-                None => self.shared.try_at(node, AccessCall::of(call)?.credential()).await,
-                inner => Some(self.user(inner).invoke(call).await),
-            }
-        })
-    }
-
-    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
-        self.inner.member_statuses()
-    }
-
-    fn members(&self) -> BoxFuture<'_, Option<Members>> {
-        self.inner.members()
-    }
-
     fn take_client_delay(&self) -> Option<Duration> {
         self.inner.take_client_delay()
     }
@@ -250,6 +224,37 @@ impl Driver for WithAccess {
             }
             Ok(())
         })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        self.inner.leadership()
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Replicas for WithAccess {
+    fn read_replica<'a>(
+        &'a self,
+        node: &'a NodeId,
+        call: &'a Call,
+    ) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async {
+            match self.inner.client_at(node) {
+                None => self.shared.try_at(node, AccessCall::of(call)?.credential()).await,
+                inner => Some(self.user(inner).invoke(call).await),
+            }
+        })
+    }
+
+    fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
+        Box::pin(self.inner.member_statuses())
+    }
+
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(self.inner.members())
     }
 }
 

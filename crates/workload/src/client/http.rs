@@ -9,6 +9,9 @@
 //!
 //! Each worker is a user with its own cookies and its own login. The client does not know about members, leaders or
 //! replicas.
+//!
+//! It turns each answer back into numbers, so the checks know no HTTP. It tries its mapping before the load (`trial`),
+//! and each worker owns its connections (`transport`).
 
 mod alias;
 mod answer;
@@ -57,11 +60,12 @@ use sha2::{Digest, Sha256};
 use super::subscriber::{History, Server, Subscriber, Texts};
 use super::tls;
 use super::{Client, ClientError, Driver, root_cause};
+use crate::client::{RunState, Subscriptions};
 use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
 use connection::Connection;
 use firedrill_core::secret::Secret;
-use firedrill_record::history::{Call, Key, Outcome, Process};
+use firedrill_record::history::{Key, Process};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use operations::Data;
 use prepare::Steps;
@@ -377,33 +381,6 @@ impl Driver for Http {
         Some(Box::new(self.user_at(node)?))
     }
 
-    fn servers(&self) -> Vec<Server> {
-        self.service.route(0).map(|route| route.servers()).unwrap_or_default()
-    }
-
-    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
-        let mut member = messages::Member::new(&self.service, messaging, key, ("", number))?;
-        if messaging.receive.gap.is_some() {
-            member.history = self.history_of(Arc::clone(&member.connection.session));
-        }
-        let route = self.service.route(number);
-        #[cfg(feature = "websocket")]
-        if messaging.frames.is_some() {
-            return Ok(Box::new(websocket::Listener { member, route }));
-        }
-        Ok(Box::new(events::Listener::new(member, route)))
-    }
-
-    fn history(&self) -> Option<Box<dyn History>> {
-        self.history_of(Arc::default())
-    }
-
-    fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
-        let at = |node: &NodeId| Some((node.clone(), self.reader(self.user_at(node)?)?));
-        self.service.nodes.iter().filter_map(at).collect()
-    }
-
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             self.run_prepare().await.map_err(client_error)?;
@@ -445,6 +422,54 @@ impl Driver for Http {
         Some(format!("{}{kind}", self.service.texts.run()))
     }
 
+    fn data(&self) -> Option<String> {
+        (!self.steps.cleanup.is_empty())
+            .then(|| format!("the data of `cleanup` ({})", self.service.texts.run()))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.run_cleanup())
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+
+    fn run_state(&self) -> Option<&dyn RunState> {
+        Some(self)
+    }
+}
+
+impl Subscriptions for Http {
+    fn servers(&self) -> Vec<Server> {
+        self.service.route(0).map(|route| route.servers()).unwrap_or_default()
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
+        let mut member = messages::Member::new(&self.service, messaging, key, ("", number))?;
+        if messaging.receive.gap.is_some() {
+            member.history = self.history_of(Arc::clone(&member.connection.session));
+        }
+        let route = self.service.route(number);
+        #[cfg(feature = "websocket")]
+        if messaging.frames.is_some() {
+            return Ok(Box::new(websocket::Listener { member, route }));
+        }
+        Ok(Box::new(events::Listener::new(member, route)))
+    }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        self.history_of(Arc::default())
+    }
+
+    fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        let at = |node: &NodeId| Some((node.clone(), self.reader(self.user_at(node)?)?));
+        self.service.nodes.iter().filter_map(at).collect()
+    }
+}
+
+impl RunState for Http {
     fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
         Some(self.with_state(book, self.mapping()).map(|copy| Arc::new(copy) as _))
     }
@@ -460,26 +485,5 @@ impl Driver for Http {
 
     fn merge(&self, state: serde_json::Value) {
         serde_json::from_value(state).into_iter().for_each(|state| self.add_findings(state));
-    }
-
-    fn data(&self) -> Option<String> {
-        (!self.steps.cleanup.is_empty())
-            .then(|| format!("the data of `cleanup` ({})", self.service.texts.run()))
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(self.run_cleanup())
-    }
-
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-
-    fn knows_leader(&self) -> bool {
-        false
-    }
-
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }

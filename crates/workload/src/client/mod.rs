@@ -81,6 +81,7 @@ use crate::error::{Error, MessagingError};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
+use subscriber::{History, Server, Subscriber};
 
 /// The connection of one process to the system. It handles one call at a time.
 pub trait Client: Send {
@@ -98,7 +99,7 @@ pub trait Client: Send {
 
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
-    /// Makes a new publisher connect to this one of the [servers](Driver::servers) first, if it keeps a connection.
+    /// Makes a new publisher connect to this one of the [servers](Subscriptions::servers) first, if it keeps a connection.
     fn prefer(&mut self, _server: &str) {}
     /// Declares that the next call is the last write again, with the same ID. Returns whether this client can send it.
     /// Otherwise, a new one does that after an unknown outcome.
@@ -124,30 +125,15 @@ pub trait Client: Send {
     }
 }
 
-/// The driver for one kind of system. It creates clients, finds the leader, and reads from single replicas.
+/// The driver for one kind of system. It creates clients, and prepares and removes their data. The last methods
+/// return its optional abilities.
 pub trait Driver: Send + Sync {
     /// Creates the client of a new process. The system need not be running, because connecting is part of an
     /// operation.
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError>;
-    /// Creates a subscriber of a channel, for the model `messages`. Subscribers are numbered from 0.
-    fn subscriber(
-        &self,
-        _number: u32,
-        _key: Key,
-    ) -> Result<Box<dyn subscriber::Subscriber>, Error> {
-        Err(MessagingError::Unsupported.into())
-    }
-    /// Creates a reader of the messages that the system has stored, if this client can read them.
-    fn history(&self) -> Option<Box<dyn subscriber::History>> {
+    /// A client that asks only this node, if clients are spread over several nodes without replicas to read.
+    fn client_at(&self, _node: &NodeId) -> Option<Box<dyn Client>> {
         None
-    }
-    /// Like [`Driver::history`], at each node that may have a history of its own.
-    fn histories(&self) -> Vec<(NodeId, Box<dyn subscriber::History>)> {
-        vec![]
-    }
-    /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
-    fn servers(&self) -> Vec<subscriber::Server> {
-        vec![]
     }
     /// Retires the publisher of this acknowledged message, if a new one is needed. Returns whether it did.
     fn retire_publisher(&self, _call: &Call) -> bool {
@@ -168,17 +154,91 @@ pub trait Driver: Send + Sync {
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
-    /// Returns the current leader according to a majority of the reachable nodes, or `None` if it is unknown.
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>>;
-    /// Whether this client can determine the leader. The answer is final only after the first call of
-    /// [`Driver::leader`].
-    fn knows_leader(&self) -> bool {
-        true
-    }
-    /// A client that asks only this node, if clients are spread over several nodes without replicas to read.
-    fn client_at(&self, _node: &NodeId) -> Option<Box<dyn Client>> {
+    /// Returns the delay that a client program may have added to calls since the last call of this method, apart from
+    /// waiting for the system. At least the timeout means that it may have lost calls.
+    fn take_client_delay(&self) -> Option<std::time::Duration> {
         None
     }
+    /// A text that all values of this run have, if it is not in the run's name.
+    fn mark(&self) -> Option<String> {
+        None
+    }
+    /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
+    fn data(&self) -> Option<String> {
+        None
+    }
+    /// Removes the data of this run, and no other. Safe to repeat after an error. The caller sets the time limit.
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+    /// Removes the credentials of the model `access`. `others`: the numbers of those that another process has granted.
+    fn remove_credentials(&self, _others: Option<Vec<Key>>) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Its search for the leader. `None`: this client cannot determine one. An exec client learns that only from its
+    /// first search.
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        None
+    }
+    /// Its access to single members. `None`: it has none.
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        None
+    }
+    /// Its subscribers, for the model `messages`. `None`: it has none.
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        None
+    }
+    /// What it knows about this run's data that a new driver would not. `None`: nothing.
+    fn run_state(&self) -> Option<&dyn RunState> {
+        None
+    }
+    /// The users of the system, if this client manages them itself.
+    fn accounts(&self) -> Option<Arc<dyn access::Accounts>> {
+        None
+    }
+}
+
+impl dyn Driver + '_ {
+    /// The current leader, if this client can determine one and there is one.
+    pub async fn leader(&self) -> Option<NodeId> {
+        self.leadership()?.leader().await
+    }
+
+    /// See [`Replicas::read_replica`].
+    pub async fn read_replica(&self, node: &NodeId, call: &Call) -> Option<Outcome> {
+        self.replicas()?.read_replica(node, call).await
+    }
+
+    /// See [`Replicas::member_statuses`].
+    pub async fn member_statuses(&self) -> Option<Vec<(NodeId, MemberStatus)>> {
+        self.replicas()?.member_statuses().await
+    }
+
+    /// See [`Replicas::members`].
+    pub async fn members(&self) -> Option<Members> {
+        self.replicas()?.members().await
+    }
+
+    /// See [`Subscriptions::subscriber`].
+    pub fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        self.subscriptions().ok_or(MessagingError::Unsupported)?.subscriber(number, key)
+    }
+
+    /// See [`Subscriptions::servers`].
+    pub fn servers(&self) -> Vec<Server> {
+        self.subscriptions().map(Subscriptions::servers).unwrap_or_default()
+    }
+}
+
+/// A client that finds the leader of its system.
+pub trait Leadership: Send + Sync {
+    /// Returns the current leader according to a majority of the reachable nodes, or `None` if it is unknown.
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>>;
+}
+
+/// A client that asks single members of its system.
+pub trait Replicas: Send + Sync {
     /// Reads from one node's own replica, without involving the others. `None`: this system has no such read.
     fn read_replica<'a>(
         &'a self,
@@ -194,51 +254,37 @@ pub trait Driver: Send + Sync {
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(async { None })
     }
-    /// Returns the delay that a client program may have added to calls since the last call of this method, apart from
-    /// waiting for the system. At least the timeout means that it may have lost calls.
-    fn take_client_delay(&self) -> Option<std::time::Duration> {
+}
+
+/// A client that receives messages.
+pub trait Subscriptions: Send + Sync {
+    /// Creates a subscriber of a channel. Subscribers are numbered from 0.
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error>;
+    /// The servers over which firedrill spreads the subscribers now. Empty if another load balancer does that.
+    fn servers(&self) -> Vec<Server>;
+    /// Creates a reader of the messages that the system has stored, if this client can read them.
+    fn history(&self) -> Option<Box<dyn History>> {
         None
     }
-    /// The users of the system, if this client manages them itself.
-    fn accounts(&self) -> Option<Arc<dyn access::Accounts>> {
-        None
+    /// Like [`Subscriptions::history`], at each node that may have a history of its own.
+    fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        vec![]
     }
+}
 
-    /// Removes the credentials of the model `access`. `others`: the numbers of those that another process has granted.
-    fn remove_credentials(&self, _others: Option<Vec<Key>>) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    /// A text that all values of this run have, if it is not in the run's name.
-    fn mark(&self) -> Option<String> {
-        None
-    }
-
+/// A driver's knowledge of the run's data, which load generators and the readers of a restored copy need, too.
+pub trait RunState: Send + Sync {
+    /// The knowledge as JSON. It may contain secrets.
+    fn state(&self) -> serde_json::Value;
+    /// A driver that continues from the [state](RunState::state) of one in another process, without a
+    /// [`Driver::prepare`]. `None`: this driver can do that.
+    fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>>;
+    /// Adds what such a driver has learned.
+    fn merge(&self, _state: serde_json::Value) {}
     /// A driver that reads the data of this run from other nodes, without a [`Driver::prepare`]. `None`: a new driver
     /// can do that.
     fn for_copy(&self, _book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
         None
-    }
-
-    /// What the driver knows about this run's data that a new one would not. It may contain secrets.
-    fn state(&self) -> serde_json::Value {
-        serde_json::Value::Null
-    }
-    /// A driver that continues from the [state](Driver::state) of one in another process, without a
-    /// [`Driver::prepare`]. `None`: this driver can do that.
-    fn resume(&self, _state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        None
-    }
-    /// Adds what such a driver has learned.
-    fn merge(&self, _state: serde_json::Value) {}
-
-    /// Describes where the data of this run is, for users. `None`: the client writes no data, or cannot remove it.
-    fn data(&self) -> Option<String> {
-        None
-    }
-    /// Removes the data of this run, and no other. Safe to repeat after an error. The caller sets the time limit.
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async { Ok(()) })
     }
 }
 
@@ -248,5 +294,5 @@ pub fn removal(key: Key, element: i64) -> Call {
     Call::Insert { key, element: -element }
 }
 
-/// The maximum duration of [`Driver::member_statuses`]. Callers need not wait longer.
+/// The maximum duration of [`Replicas::member_statuses`]. Callers need not wait longer.
 pub const MEMBER_STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);

@@ -4,8 +4,7 @@ use futures::future::BoxFuture;
 
 use super::{Client, ClientError, Driver};
 use crate::Error;
-use firedrill_record::history::{Call, Outcome, Process};
-use firedrill_record::inventory::NodeId;
+use firedrill_record::history::Process;
 
 /// A driver that creates no clients.
 #[derive(Debug, Clone, Copy)]
@@ -15,16 +14,8 @@ impl Driver for NoClients {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Err(ClientError { client: "none", error: Error::NoWorkload })
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
-    }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-    fn knows_leader(&self) -> bool {
-        false
-    }
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }

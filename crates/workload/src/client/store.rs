@@ -35,6 +35,7 @@ mod connection;
 mod members;
 mod subscriber;
 
+use crate::client::{Leadership, Replicas, RunState, Subscriptions};
 use backoff::Backoff;
 use connection::{Connection, Pool};
 
@@ -150,26 +151,53 @@ impl Driver for StoreDriver {
         Ok(Box::new(self.connect(process)?))
     }
 
-    fn servers(&self) -> Vec<Server> {
-        Server::all(&self.cluster.book, None)
-    }
-
-    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        let (route, client) =
-            (Route::new(&self.cluster.book, None, number), u64::from(self.run) << 32);
-        let subscription = Subscription { key, from: None };
-        Ok(Box::new(subscriber::Listener { route, client, subscription }))
-    }
-
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         self.wait_until_ready().boxed()
     }
 
+    fn data(&self) -> Option<String> {
+        Some(format!("the store's objects of drill {}", self.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        async {
+            let mut client = self.connect(REMOVER).map_err(|e| e.error)?;
+            let request = |client, seq| Request::Remove { client, seq, remove: true };
+            match client.send(false, request).await {
+                Outcome::Ok(_) => Ok(()),
+                Outcome::Fail(reason) | Outcome::Unknown(reason) => {
+                    Err(StoreError::Removal(reason).into())
+                }
+            }
+        }
+        .boxed()
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+
+    fn run_state(&self) -> Option<&dyn RunState> {
+        Some(self)
+    }
+}
+
+impl Leadership for StoreDriver {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         async { elected_leader(&self.statuses().await.into_iter().flatten().collect::<Vec<_>>()) }
             .boxed()
     }
+}
 
+impl Replicas for StoreDriver {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,
@@ -215,31 +243,28 @@ impl Driver for StoreDriver {
         }
         .boxed()
     }
+}
 
+impl Subscriptions for StoreDriver {
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.cluster.book, None)
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let (route, client) =
+            (Route::new(&self.cluster.book, None, number), u64::from(self.run) << 32);
+        let subscription = Subscription { key, from: None };
+        Ok(Box::new(subscriber::Listener { route, client, subscription }))
+    }
+}
+
+impl RunState for StoreDriver {
     fn state(&self) -> serde_json::Value {
         self.run.into()
     }
 
     fn resume(&self, run: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
         Some(Ok(Arc::new(StoreDriver { run: serde_json::from_value(run).ok()?, ..self.clone() })))
-    }
-
-    fn data(&self) -> Option<String> {
-        Some(format!("the store's objects of drill {}", self.run))
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        async {
-            let mut client = self.connect(REMOVER).map_err(|e| e.error)?;
-            let request = |client, seq| Request::Remove { client, seq, remove: true };
-            match client.send(false, request).await {
-                Outcome::Ok(_) => Ok(()),
-                Outcome::Fail(reason) | Outcome::Unknown(reason) => {
-                    Err(StoreError::Removal(reason).into())
-                }
-            }
-        }
-        .boxed()
     }
 }
 

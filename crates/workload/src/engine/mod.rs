@@ -19,6 +19,9 @@
 //!
 //! The engine does not decide when the load ends (the drill sets a time or stops it), writes no files, and does not
 //! judge results.
+//!
+//! A write that is sent again stays one operation, so no check knows of its attempts. Its `{id}` is a hash of its
+//! value, and so is the same in each load generator.
 
 mod pace;
 mod reserve;

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use futures::future::BoxFuture;
 
 use super::*;
+use crate::client::Replicas;
 use crate::client::{Client, ClientError};
 
 /// A system with a queue and a register. Its first answers can be errors or missing, and its replicas can be behind.
@@ -57,12 +58,17 @@ impl Driver for System {
         let (refusals, hangs) = (Arc::clone(&self.refusals), Arc::clone(&self.hangs));
         Ok(Box::new(FakeClient { queue: Arc::clone(&self.queue), refusals, hangs }))
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
     }
+}
+
+impl Replicas for System {
     fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async {
             if self.without_replica_read {
@@ -219,14 +225,9 @@ impl Driver for Draining {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(self.clone()))
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
-    }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }
 

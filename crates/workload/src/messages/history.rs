@@ -55,6 +55,7 @@ pub(super) fn fill_gaps(member: &mut Member, key: Key) -> Option<impl Future<Out
 
 /// Records the stored messages of all channels, if the client can read them: on the normal path, and at each node.
 pub(super) async fn record_stored(driver: &dyn Driver, keys: Key, recording: &Recording) {
+    let Some(driver) = driver.subscriptions() else { return };
     let deadline = Instant::now() + RETRY_TIME;
     let read = |key| async move {
         let at_nodes = driver.histories().into_iter();

@@ -2,6 +2,12 @@
 //!
 //! The engine starts the publications like any other calls. Subscribers are no workers: each is a task that lives for
 //! the whole load, and for the drain after it.
+//!
+//! A client's `Subscriber` handles one connection and returns; the backoff, the record and the drain are the same for
+//! all protocols. Deliveries go to their own file, in batches. Additional subscribers have a `Role`: *newcomers* test
+//! each restored or added server, *late joiners* each channel, and *offline* ones are away during faults. They follow
+//! the drill's timeline on each tick, and never delay a fault. A client's `History` reads stored messages, after a gap
+//! and at the end.
 
 mod attempt;
 mod history;

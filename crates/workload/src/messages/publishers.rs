@@ -140,6 +140,7 @@ impl Driver for Publishers {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Ok(Box::new(Worker { publishers: self.clone(), last_sender: 0, retired: None }))
     }
+
     fn retire_publisher(&self, call: &Call) -> bool {
         let Call::Append { message, .. } = call else { return false };
         let mut state = self.state.lock();
@@ -151,15 +152,11 @@ impl Driver for Publishers {
         state.vacancies.push_back(server);
         true
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         self.driver.prepare()
     }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        self.driver.leader()
-    }
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
-    }
+
     fn take_client_delay(&self) -> Option<Duration> {
         self.driver.take_client_delay()
     }

@@ -77,9 +77,21 @@ impl Driver for Server {
         self.clients.lock().push(process);
         Ok(Box::new(self.clone()))
     }
+
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn subscriptions(&self) -> Option<&dyn crate::client::Subscriptions> {
+        Some(self)
+    }
+}
+
+impl crate::client::Subscriptions for Server {
     fn subscriber(&self, _: u32, _: Key) -> Result<Box<dyn Subscriber>, Error> {
         Ok(Box::new(self.clone()))
     }
+
     fn servers(&self) -> Vec<subscriber::Server> {
         let server = |name: &&str| subscriber::Server {
             name: name.to_string(),
@@ -87,15 +99,6 @@ impl Driver for Server {
             address: name.to_string(),
         };
         self.nodes.lock().iter().map(server).collect()
-    }
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async { Ok(()) })
-    }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }
 

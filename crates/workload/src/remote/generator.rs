@@ -147,7 +147,8 @@ impl Part {
         let Start { run, now, share, book, state } = start;
         let (outbox, book) = (Arc::new(Outbox::new(now, sender)), AddressBook::from(book));
         let driver = factory(&run, &book)?;
-        let driver = driver.resume(state).unwrap_or(Ok(driver)).map_err(|e| e.to_string())?;
+        let resumed = driver.run_state().and_then(|own| own.resume(state));
+        let driver = resumed.unwrap_or(Ok(driver)).map_err(|e| e.to_string())?;
         let (reserve, stop, work) =
             (Arc::new(Reserve::new(share)), CancellationToken::new(), Mutex::default());
         Ok(Part { share, book, driver, outbox, reserve, stop, work })
@@ -195,6 +196,9 @@ impl Part {
         let summary = OptionFuture::from(load).await.and_then(Result::ok);
         self.flush();
         *self.work.lock() = Work::default();
-        Answer::Stopped(summary.map(Box::new), self.driver.state())
+        Answer::Stopped(
+            summary.map(Box::new),
+            self.driver.run_state().map(|own| own.state()).unwrap_or_default(),
+        )
     }
 }

@@ -126,8 +126,11 @@ impl RemoteLoad {
         run: &str,
         clock: Clock,
     ) -> Result<Arc<RemoteLoad>, GeneratorError> {
-        let (mut known, driver, count) =
-            (book.snapshot(), local.state(), generators.links().count());
+        let (mut known, driver, count) = (
+            book.snapshot(),
+            local.run_state().map(|own| own.state()).unwrap_or_default(),
+            generators.links().count(),
+        );
         let order = |index, id| {
             let (share, run) = (Share { index, count: count as u32 }, run.into());
             let start =
@@ -256,7 +259,9 @@ impl RemoteLoad {
             join_all(self.generators.links().map(|link| link.ask(|id| Order::Stop { id })));
         let summary = |answer| {
             let Ok(Answer::Stopped(summary, state)) = answer else { return None };
-            self.local.merge(state);
+            if let Some(own) = self.local.run_state() {
+                own.merge(state);
+            }
             summary.map(|summary| *summary)
         };
         let summaries = answers.await.into_iter().filter_map(summary).collect();

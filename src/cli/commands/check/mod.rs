@@ -3,7 +3,6 @@
 mod diagrams;
 mod hints;
 mod histories;
-pub mod limits;
 mod requirements;
 pub mod subprocess;
 
@@ -14,11 +13,11 @@ use crate::cli::args::check::CheckArgs;
 use crate::cli::display::{output, terminal};
 use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
+use crate::cli::limits::{self, LimitExceeded};
 use firedrill_judge::{Code, Finding};
 use firedrill_report::RunReport;
 use firedrill_runner::InvalidScenario;
 use firedrill_runner::judge::{CheckOptions, recorded_run};
-use limits::LimitExceeded;
 
 /// Checks all records, prints the results and writes the requested reports. An unreadable record does not stop the
 /// others.

@@ -26,7 +26,6 @@ use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_report::{RunReport, plain, wrap};
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, missing_program, notify};
-use firedrill_scenario::TargetKind;
 use firedrill_scenario::plan::Plan;
 
 /// Runs, resumes or merges a search. If it does not start, the report files say why.
@@ -178,7 +177,7 @@ fn ask(
     verbosity: Verbosity,
 ) -> Result<bool, ExploreError> {
     let asks =
-        base.scenario.target.kind() != TargetKind::Local && !args.yes && terminal::is_attended();
+        base.scenario.target.abilities().has_containers && !args.yes && terminal::is_attended();
     let guards =
         base.scenario.guards.iter().map(confirm::describe_guard).reduce(|a, b| format!("{a}; {b}"));
     let system = if base.keeps_data {

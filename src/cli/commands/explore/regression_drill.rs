@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use firedrill_explore::{Finding, Space, report};
+use firedrill_explore::{Space, Weakness, report};
 use firedrill_judge::Spec;
 use firedrill_judge::delivery::MessageCheck;
 use firedrill_judge::{RunCheck, ScopedCheck};
@@ -14,7 +14,7 @@ use firedrill_target::provider::display_path;
 
 /// The explored scenario with the faults and the seed of a finding, and without secrets. Its paths start in the current
 /// folder, so that the file works wherever it is stored.
-pub fn text(base: &Prepared, space: &Space, finding: &Finding) -> String {
+pub fn text(base: &Prepared, space: &Space, finding: &Weakness) -> String {
     let description = format!("Regression drill: {}.", space.matrix.describe(&finding.schedule));
     let own = [
         ("name", report::drill_name(&base.scenario.name, finding)),
@@ -56,7 +56,7 @@ pub fn text(base: &Prepared, space: &Space, finding: &Finding) -> String {
 fn count_from_heal(
     base: &Prepared,
     space: &Space,
-    finding: &Finding,
+    finding: &Weakness,
     trial: &[(String, String)],
 ) -> Vec<(String, String)> {
     let Ok(plan) = space.plan(&finding.schedule) else { return vec![] };

@@ -13,7 +13,7 @@ use firedrill_runner::consent::Programs;
 use firedrill_runner::shared::HandoverRules;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
 use firedrill_scenario::plan::{self, GateCondition, PlannedFault};
-use firedrill_scenario::{GuardSpec, Scenario, Target};
+use firedrill_scenario::{GuardSpec, Scenario};
 
 /// Whether to ask the user before a drill.
 fn asks(yes: bool) -> bool {
@@ -76,8 +76,7 @@ pub fn to_drill(
 ) -> Result<bool, CliError> {
     let asks = asks(yes);
     let is_shared = |Prepared { scenario, .. }: &Prepared| {
-        !matches!(scenario.target.value, Target::Local(_))
-            || !scenario.describe_outside_calls().is_empty()
+        scenario.target.abilities().has_containers || !scenario.describe_outside_calls().is_empty()
     };
     let shared: Vec<&&Prepared> = drills.iter().filter(|drill| is_shared(drill)).collect();
     if shared.is_empty() || !asks && verbosity.quiet {

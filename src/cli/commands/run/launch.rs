@@ -78,7 +78,8 @@ impl Launch<'_> {
             false => Steering::None,
         };
         let (for_display, events) = firedrill_runner::subscribe(|kind| !kind.is_measurement());
-        let display = live::spawn(events, self.show, self.logs, keys);
+        let display =
+            live::spawn(events, self.show, self.logs, keys.map(|keys| Box::new(keys) as _));
         let display =
             display.map_err(|e| CliError::of("cannot start the thread for the live view", e))?;
         subscribers.extend([for_session, for_display]);

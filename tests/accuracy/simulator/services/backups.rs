@@ -301,8 +301,8 @@ impl Simulation for Setup {
         let start = |options: &mut Options| {
             let folder = backups_in(&options.protection.as_ref().unwrap().paths.data);
             fs::create_dir_all(database.2.get_or_init(|| folder)).unwrap();
-            fs::create_dir_all(options.folder.join("nodes")).unwrap();
-            fs::write(options.folder.join("nodes/n1.log"), "ready").unwrap();
+            fs::create_dir_all(options.record.folder.join("nodes")).unwrap();
+            fs::write(options.record.folder.join("nodes/n1.log"), "ready").unwrap();
             Platform::new(options, database.clone())
         };
         let (drill, ()) = drill::run(&self.yaml(), None, start, |_| ());

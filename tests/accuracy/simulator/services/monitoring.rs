@@ -101,9 +101,9 @@ impl Setup {
     fn start(&self, options: &mut Options) -> Platform {
         let platform = Platform::new(options, Arc::new(self.clone()));
         // The metric and the state of the alert have shorter names than the diagnosis of the alert.
-        options.probes.sort_by_key(|probing| probing.name.len());
-        options.probes.truncate(2);
-        for probing in &mut options.probes {
+        options.probes.all.sort_by_key(|probing| probing.name.len());
+        options.probes.all.truncate(2);
+        for probing in &mut options.probes.all {
             let (setup, is_alert) = (self.clone(), probing.name != METRIC);
             probing.probe = Arc::new(Monitor { setup, platform: platform.clone(), is_alert });
         }

@@ -28,6 +28,8 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 use crate::simulator::{Millis, NEVER, duration};
+use firedrill_target::{Containers, Network, Versions};
+use firedrill_workload::client::{Leadership, Subscriptions};
 
 /// The time that an order needs to reach a node.
 const ORDER_DELAY: Millis = 2.0;
@@ -206,45 +208,8 @@ impl Target for Platform {
         })
     }
 
-    fn group_sizes<'a>(
-        &'a self,
-        _: &'a [String],
-    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
-        Box::pin(async { Ok(Vec::from_iter(self.behavior.size(self))) })
-    }
-
-    fn execute<'a>(
-        &'a self,
-        _: &'a NodeId,
-        argv: &'a [String],
-        _: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
-        Some(Box::pin(async {
-            let started_at = self.now();
-            self.behavior.start_command(&argv[1], started_at);
-            sleep(duration(self.behavior.command_time())).await;
-            self.behavior.finish_command(&argv[1], started_at);
-            Ok(())
-        }))
-    }
-
-    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
-        Box::pin(async { self.behavior.traffic(self.now()) })
-    }
-
-    fn calls(&self, _: bool) -> BoxFuture<'_, Vec<Report>> {
-        let facts = self.behavior.calls(self.now());
-        Box::pin(async {
-            vec![Report { node: NodeId::new("api"), origin: self.started_at, facts }]
-        })
-    }
-
     fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
         Box::pin(async { self.behavior.ready_at(node).is_none().then(|| "it ended".into()) })
-    }
-
-    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
-        Box::pin(async { self.behavior.version(node) })
     }
 
     fn storage(&self) -> Option<&dyn Storage> {
@@ -257,6 +222,61 @@ impl Target for Platform {
 
     fn stop(&self) -> BoxFuture<'_, Vec<String>> {
         Box::pin(async { vec![] })
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+}
+
+impl Network for Platform {
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        Box::pin(async { self.behavior.traffic(self.now()) })
+    }
+
+    fn calls(&self, _: bool) -> BoxFuture<'_, Vec<Report>> {
+        let facts = self.behavior.calls(self.now());
+        Box::pin(async {
+            vec![Report { node: NodeId::new("api"), origin: self.started_at, facts }]
+        })
+    }
+}
+
+impl Versions for Platform {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async { self.behavior.version(node) })
+    }
+}
+
+impl Containers for Platform {
+    fn group_sizes<'a>(
+        &'a self,
+        _: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        Box::pin(async { Ok(Vec::from_iter(self.behavior.size(self))) })
+    }
+
+    fn execute<'a>(
+        &'a self,
+        _: &'a NodeId,
+        argv: &'a [String],
+        _: Duration,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        Box::pin(async {
+            let started_at = self.now();
+            self.behavior.start_command(&argv[1], started_at);
+            sleep(duration(self.behavior.command_time())).await;
+            self.behavior.finish_command(&argv[1], started_at);
+            Ok(())
+        })
     }
 }
 
@@ -309,7 +329,7 @@ impl Storage for Platform {
         argv: &'a [String],
         limit: Duration,
     ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
-        self.execute(node, argv, limit)
+        Some(Containers::execute(self, node, argv, limit))
     }
 }
 
@@ -343,6 +363,30 @@ impl Driver for Platform {
         Ok(Box::new(self.clone()))
     }
 
+    fn mark(&self) -> Option<String> {
+        Some(MARK.into())
+    }
+
+    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+}
+
+impl Leadership for Platform {
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async { None })
+    }
+}
+
+impl Subscriptions for Platform {
     fn servers(&self) -> Vec<Server> {
         let server = |node: &NodeId| Server {
             name: node.to_string(),
@@ -356,10 +400,6 @@ impl Driver for Platform {
         Ok(self.behavior.clone().subscriber(self, key))
     }
 
-    fn mark(&self) -> Option<String> {
-        Some(MARK.into())
-    }
-
     fn history(&self) -> Option<Box<dyn History>> {
         self.behavior.clone().history(None)
     }
@@ -367,17 +407,5 @@ impl Driver for Platform {
     fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
         let at = |node: &NodeId| Some((node.clone(), self.behavior.clone().history(Some(node))?));
         self.inventory.ids().filter_map(at).collect()
-    }
-
-    fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 }

@@ -19,6 +19,7 @@ use super::defects::Defect;
 use super::draw::Setup;
 use super::system::{Gateway, System};
 use crate::simulator::duration;
+use firedrill_workload::client::{Leadership, Replicas};
 
 /// The time that an order needs to reach a node.
 const ORDER_DELAY: Millis = 2.0;
@@ -296,10 +297,22 @@ impl Driver for Platform {
         Box::pin(async { Ok(()) })
     }
 
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for Platform {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { self.cluster().leader().map(node_id) })
     }
+}
 
+impl Replicas for Platform {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,

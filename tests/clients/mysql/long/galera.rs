@@ -1,6 +1,7 @@
 //! Tests a Galera cluster of MariaDB.
 
 use super::*;
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::ports;
 
 const PROVIDER: &str = "/usr/lib/galera/libgalera_smm.so";

@@ -2,6 +2,7 @@
 
 use super::*;
 use firedrill::history::Membership;
+use firedrill::workload::client::{Leadership, Replicas};
 use firedrill_testkit::eventually;
 use firedrill_testkit::ports;
 

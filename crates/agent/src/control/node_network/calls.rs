@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::partial_cuts::resolve_host;
 use super::{NodeNetwork, Wiring};
 use crate::calls::{Route, Rules};
-use crate::control::judge::{Finding, confirmed, refuted};
+use crate::control::judge::{Measurement, confirmed, refuted};
 use crate::control::network::Agent;
 use crate::error::ControlError;
 use crate::network::protocol::Order;
@@ -68,7 +68,7 @@ impl NodeNetwork {
     }
 
     /// Whether the agent holds the requested rules. Only the node's own calls show that they match.
-    pub(super) fn prove_calls(&self) -> Option<Finding> {
+    pub(super) fn prove_calls(&self) -> Option<Measurement> {
         let names =
             Vec::from_iter(self.calls.dependencies().into_iter().map(|to| to.name.as_str()))
                 .join(", ");

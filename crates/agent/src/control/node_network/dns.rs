@@ -7,7 +7,7 @@ use futures::future::join_all;
 
 use super::NodeNetwork;
 use super::prove::NetworkNode;
-use crate::control::judge::{Finding, confirmed, ms, refuted};
+use crate::control::judge::{Measurement, confirmed, ms, refuted};
 use crate::error::ControlError;
 use crate::network::protocol::{Done, LookUp, Order};
 use firedrill_core::condition::{Dns, NamePattern, Replaced, Resolution, Revision};
@@ -31,7 +31,10 @@ pub(super) struct DnsState {
 impl NodeNetwork {
     /// Looks up the names with a requested fault and those with a replaced one. Also returns the revision
     /// of the replaced faults, unless the node cannot look up names now.
-    pub(super) async fn prove_dns(&self, node: &NetworkNode) -> (Vec<Finding>, Option<Revision>) {
+    pub(super) async fn prove_dns(
+        &self,
+        node: &NetworkNode,
+    ) -> (Vec<Measurement>, Option<Revision>) {
         let (requested, replaced) = (&self.dns, &self.names.replaced);
         let patterns: BTreeSet<&NamePattern> =
             replaced.iter().chain([requested]).flat_map(|dns| dns.names.keys()).collect();
@@ -91,7 +94,7 @@ fn describe(name: &str, how: &LookUp) -> String {
 
 /// Compares the result of a lookup with the requested fault. `is_faulted`: the agent caused the result, and not the
 /// resolver.
-fn judge(text: String, fault: Option<Resolution>, how: &LookUp, is_faulted: bool) -> Finding {
+fn judge(text: String, fault: Option<Resolution>, how: &LookUp, is_faulted: bool) -> Measurement {
     match fault {
         Some(fault) if !shows_fault(fault, how) => refuted(text),
         Some(_) if !is_faulted => refuted(format!("{text}, but not because of the fault")),

@@ -16,7 +16,7 @@ use futures::future::{FutureExt, join_all};
 use super::NodeNetwork;
 use super::prove::{NetworkNode, SILENCE, Topology, not_measured, with_retries};
 use super::wiring::numbers;
-use crate::control::judge::{Finding, confirmed, ms, refuted};
+use crate::control::judge::{Measurement, confirmed, ms, refuted};
 use crate::control::network::Agent;
 use crate::control::shaping::sent;
 use crate::error::ControlError;
@@ -133,7 +133,7 @@ impl NodeNetwork {
         topology: &dyn Topology,
         id: &NodeId,
         node: &NetworkNode,
-    ) -> (Vec<Finding>, Option<Revision>) {
+    ) -> (Vec<Measurement>, Option<Revision>) {
         if !node.place.running || node.place.paused {
             return (vec![], None);
         }
@@ -175,7 +175,7 @@ impl NodeNetwork {
     }
 
     /// An outside host echoes no datagrams. So a connect measures a delay, and the kernel's rules show the rest.
-    async fn prove_shaping(&self, label: String, agent: &Agent, name: &str) -> Finding {
+    async fn prove_shaping(&self, label: String, agent: &Agent, name: &str) -> Measurement {
         let host = self.outside.get(name).cloned().unwrap_or_default();
         let link = sent(&self.links).get(&Peer::Outside(name.into())).copied().unwrap_or_default();
         let wait = link.latency.0.saturating_sub(link.jitter.0).min(SILENCE);
@@ -208,7 +208,7 @@ impl NodeNetwork {
         peer: Peer,
         port: u16,
         cut: bool,
-    ) -> Vec<Finding> {
+    ) -> Vec<Measurement> {
         match &peer {
             Peer::Node(other) => {
                 let Some(sender) = topology.network_node(other).await else { return vec![] };
@@ -278,7 +278,7 @@ async fn measure_connect(
     to: SocketAddr,
     cut: bool,
     must_answer: bool,
-) -> Finding {
+) -> Measurement {
     let measure = || {
         let source = source.clone();
         async move {
@@ -302,7 +302,7 @@ fn check_answer(
     must_answer: bool,
     how: Connect,
     took: Duration,
-) -> Finding {
+) -> Measurement {
     if cut && how == Connect::Silent && took < SILENCE {
         // The local kernel reported an error immediately, which does not prove a cut.
         return refuted(format!("{label}: no route, with or without the fault"));

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, FutureExt, join_all};
 use super::{NetworkLocation, NodeNetwork, ProvenRevisions};
 use crate::control::client_side::ClientSide;
 use crate::control::judge::{
-    Arrivals, Finding, Series, burst, check_connect, check_rate, check_sample, confirmed,
+    Arrivals, Measurement, Series, burst, check_connect, check_rate, check_sample, confirmed,
     echo_burst, ms, refuted, sample,
 };
 use crate::control::network::Agent;
@@ -82,7 +82,7 @@ impl NodeNetwork {
         topology: &dyn Topology,
         id: &NodeId,
         place: &NetworkLocation,
-    ) -> (Vec<Finding>, ProvenRevisions) {
+    ) -> (Vec<Measurement>, ProvenRevisions) {
         let node = self.node(place.clone());
         let mut findings = self.prove_links(topology, id, &node).await;
         let (cut_findings, cuts) = self.prove_cuts(topology, id, &node).await;
@@ -99,7 +99,7 @@ impl NodeNetwork {
         topology: &dyn Topology,
         id: &NodeId,
         node: &NetworkNode,
-    ) -> Vec<Finding> {
+    ) -> Vec<Measurement> {
         let links = &self.links;
         let link =
             |map: &BTreeMap<Peer, Link>, peer: &Peer| map.get(peer).copied().unwrap_or_default();
@@ -148,7 +148,7 @@ async fn measure_link(
     (to, node): (&NodeId, &NetworkNode),
     (link, reverse): (Link, Link),
     was_refusing: bool,
-) -> Vec<Finding> {
+) -> Vec<Measurement> {
     let Some(sender) = topology.network_node(from).await else { return vec![] };
     // A node without a process has no link to measure; another finding reports the missing process.
     let source = sender.agent.filter(|_| sender.place.running);
@@ -203,7 +203,7 @@ async fn measure_client_links(
     to: Link,
     from: Link,
     was_refusing: bool,
-) -> Vec<Finding> {
+) -> Vec<Measurement> {
     let Some(address) = node.place.addresses.first().filter(|_| node.place.running) else {
         return vec![];
     };
@@ -322,12 +322,12 @@ impl Ends {
     }
 }
 
-pub(super) type Measurement<'a> = BoxFuture<'a, Result<Finding, ControlError>>;
+pub(super) type Attempt<'a> = BoxFuture<'a, Result<Measurement, ControlError>>;
 
 /// Repeats a measurement until it matches the request, at most [`TRIES`] times.
 pub(super) async fn with_retries<'a>(
-    measure: impl Fn() -> Measurement<'a> + Send,
-) -> Result<Finding, ControlError> {
+    measure: impl Fn() -> Attempt<'a> + Send,
+) -> Result<Measurement, ControlError> {
     let mut last = measure().await;
     for _ in 1..TRIES {
         if last.as_ref().is_ok_and(|findings| findings.is_confirmed) {
@@ -338,7 +338,7 @@ pub(super) async fn with_retries<'a>(
     last
 }
 
-pub(super) fn not_measured(label: &str, cause: &ControlError) -> Finding {
+pub(super) fn not_measured(label: &str, cause: &ControlError) -> Measurement {
     refuted(format!("{label}: cannot be measured: {cause}"))
 }
 
@@ -379,7 +379,7 @@ fn check_client_connect(
     was_refusing: bool,
     how: Connect,
     took: Duration,
-) -> Finding {
+) -> Measurement {
     let silent = how == Connect::Silent;
     match link.delivery {
         Delivery::Drop if silent => confirmed(format!("{label}: no answer within {}", ms(took))),

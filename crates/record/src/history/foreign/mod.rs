@@ -8,9 +8,9 @@
 
 mod calls;
 #[doc(hidden)]
-pub mod clients;
+pub use super::events::clients;
 #[doc(hidden)]
-pub mod edn;
+pub use super::events::edn;
 mod jepsen;
 mod jepsen_log;
 mod jsonl;
@@ -18,7 +18,7 @@ mod line;
 #[doc(hidden)]
 pub mod names;
 #[doc(hidden)]
-pub mod order;
+pub use super::events::order;
 
 use std::fmt;
 use std::io::{BufRead, Read};

@@ -14,8 +14,8 @@ use super::micro;
 use super::{Kind, LineError, Outcome, Step, Transaction, Transactions};
 use crate::history::error::Malformed;
 use crate::history::error::check_times;
-use crate::history::foreign::clients::Clients;
-use crate::history::foreign::order::Order;
+use crate::history::events::clients::Clients;
+use crate::history::events::order::Order;
 
 /// The maximum number of open transactions of a process. Each completion searches all of them.
 const MAX_OPEN: usize = 1000;

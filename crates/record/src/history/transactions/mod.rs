@@ -23,7 +23,7 @@ use super::error::Malformed;
 pub use super::error::Wrong;
 use super::error::unknown_format;
 pub use super::error::{LineError, Unused};
-use super::foreign::edn::is_event;
+use super::events::edn::is_event;
 
 /// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

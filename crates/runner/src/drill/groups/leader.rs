@@ -8,12 +8,13 @@ use futures::future::join_all;
 
 use super::Group;
 use super::placeholders::Placeholders;
-use crate::drill::Drill;
+use crate::drill::context::Context;
 use crate::error::GroupError;
 use firedrill_agent::command::{self, CommandEnv};
 use firedrill_http::tls::Tls;
 use firedrill_http::{DirectClient, root_cause};
 use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::shorten;
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -40,32 +41,28 @@ pub(super) enum Finder {
     Http { client: DirectClient, path: String, book: AddressBook },
 }
 
-impl Drill {
-    pub(super) fn finder(
-        &self,
+impl Finder {
+    pub fn new(
+        context: &Context,
         query: &LeaderQuery,
         group: &Group,
-        book: &AddressBook,
+        placeholders: &Placeholders,
     ) -> Result<Finder, GroupError> {
+        let book = &placeholders.book;
         Ok(match query.clone() {
-            LeaderQuery::Command(argv) => {
-                let (guard, run) = (self.safety.guard.clone(), self.options.header.run.clone());
-                Finder::Command {
-                    argv,
-                    env: CommandEnv { guard, run: Some(run), folder: None },
-                    placeholders: self.placeholders(book),
-                    book: book.view(Some(&group.nodes), &group.port),
-                }
-            }
+            LeaderQuery::Command(argv) => Finder::Command {
+                argv,
+                env: context.command_env(&context.run),
+                placeholders: placeholders.clone(),
+                book: book.view(Some(&group.nodes), &group.port),
+            },
             LeaderQuery::Http { path, port, tls } => {
                 let client = DirectClient::new(tls.as_ref(), REQUEST_TIMEOUT)?;
                 Finder::Http { client, path, book: book.view(Some(&group.nodes), &port) }
             }
         })
     }
-}
 
-impl Finder {
     /// The pause between two queries. Starting a program costs more than a request.
     pub fn period(&self) -> Duration {
         match self {
@@ -119,7 +116,7 @@ fn named_node(output: &str, book: &AddressBook) -> Result<NodeId, GroupError> {
     };
     let found = by_name.cloned().or_else(|| book.owner("client", text)).or_else(by_host);
     let found = found.filter(|_| !text.contains(char::is_whitespace));
-    found.ok_or_else(|| GroupError::Printed { output: output.chars().take(100).collect(), nodes })
+    found.ok_or_else(|| GroupError::Printed { output: shorten::text(output, 100), nodes })
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::System;
-use crate::drill::Drill;
+use crate::drill::context::Context;
+use crate::drill::nodes::NodeStates;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_record::history::file::Invocation;
@@ -39,28 +40,15 @@ async fn insert(driver: &dyn Driver, key: u32, marker: u32) -> bool {
     timeout(limit, client.invoke(&call)).await.is_ok_and(|outcome| outcome.is_ok())
 }
 
-impl System {
-    /// The key of its markers. `None`: it writes none.
-    pub fn marker_key(&self) -> Option<u32> {
-        let group = self.group.as_ref().filter(|group| group.convergence)?;
-        Some(group.client.as_ref()?.key)
-    }
-
-    /// Whether the drill writes data with its client.
-    pub fn is_written(&self) -> bool {
-        self.group.is_none() || self.marker_key().is_some()
-    }
-
-    /// Inserts markers until the result is dropped.
-    pub fn write_markers(&self) -> Option<AbortOnDropHandle<()>> {
-        let (key, driver) = (self.marker_key()?, self.driver.clone());
-        Some(AbortOnDropHandle::new(runtime::spawn(async move {
-            for marker in 0..LAST {
-                insert(driver.as_ref(), key, marker).await;
-                sleep(PERIOD).await;
-            }
-        })))
-    }
+/// Inserts markers until the result is dropped.
+pub(in crate::drill) fn write(system: &System) -> Option<AbortOnDropHandle<()>> {
+    let (key, driver) = (system.marker_key()?, system.driver.clone());
+    Some(AbortOnDropHandle::new(runtime::spawn(async move {
+        for marker in 0..LAST {
+            insert(driver.as_ref(), key, marker).await;
+            sleep(PERIOD).await;
+        }
+    })))
 }
 
 /// Keeps the last read of each replica, and prefers one that succeeded.
@@ -86,42 +74,40 @@ impl Sink for Reads {
     fn dropped(&self, _: Time) {}
 }
 
-impl Drill {
-    /// Inserts the last marker, and records what each replica holds.
-    pub(in crate::drill) async fn read_markers(&self, system: &System) {
-        let (Some(key), Some(group)) = (system.marker_key(), system.name()) else { return };
-        let last = async {
-            let mut marker = LAST;
-            while !insert(system.driver.as_ref(), key, marker).await {
-                marker += 1;
-                sleep(PERIOD).await;
-            }
-            Call::Insert { key, element: marker.into() }
-        };
-        let Ok(call) = timeout(LIMIT, last).await else {
-            return tracing::warn!("group {group} accepts no write, so its replicas are not read");
-        };
-        let record = |node, at, call, outcome| {
-            let operation = GroupOperation::new(node, at, call, outcome);
-            self.emit(EventKind::GroupOperation { group: group.into(), operation });
-        };
-        record(None, self.clock.now(), call, Outcome::Ok(Reply::Done));
-        let (dead, mut nodes) = (self.dead.lock().clone(), system.book.serving("client"));
-        nodes.retain(|node| system.roster.of(node).is_none_or(|m| m == Membership::Replica));
-        nodes.retain(|node| !dead.contains(node));
-        let (calls, deadline) = (vec![Call::Elements { key }], self.clock.now() + LIMIT);
-        let options = final_reads::Options {
-            nodes,
-            calls,
-            interval: Duration::ZERO,
-            process: 2 * LAST,
-            timeout: TIMEOUT,
-            deadline,
-        };
-        let reads = Arc::new(Reads::default());
-        final_reads::run(options, system.driver.clone(), reads.clone(), self.clock).await;
-        for (node, (at, outcome)) in std::mem::take(&mut *reads.last.lock()) {
-            record(node, at, Call::Elements { key }, outcome);
+/// Inserts the last marker, and records what each replica holds.
+pub(in crate::drill) async fn read(context: &Context, states: &NodeStates, system: &System) {
+    let (Some(key), Some(group)) = (system.marker_key(), system.name()) else { return };
+    let last = async {
+        let mut marker = LAST;
+        while !insert(system.driver.as_ref(), key, marker).await {
+            marker += 1;
+            sleep(PERIOD).await;
         }
+        Call::Insert { key, element: marker.into() }
+    };
+    let Ok(call) = timeout(LIMIT, last).await else {
+        return tracing::warn!("group {group} accepts no write, so its replicas are not read");
+    };
+    let record = |node, at, call, outcome| {
+        let operation = GroupOperation::new(node, at, call, outcome);
+        context.emit(EventKind::GroupOperation { group: group.into(), operation });
+    };
+    record(None, context.now(), call, Outcome::Ok(Reply::Done));
+    let (dead, mut nodes) = (states.dead.lock().clone(), system.book.serving("client"));
+    nodes.retain(|node| system.roster.of(node).is_none_or(|m| m == Membership::Replica));
+    nodes.retain(|node| !dead.contains(node));
+    let (calls, deadline) = (vec![Call::Elements { key }], context.now() + LIMIT);
+    let options = final_reads::Options {
+        nodes,
+        calls,
+        interval: Duration::ZERO,
+        process: 2 * LAST,
+        timeout: TIMEOUT,
+        deadline,
+    };
+    let reads = Arc::new(Reads::default());
+    final_reads::run(options, system.driver.clone(), reads.clone(), context.clock).await;
+    for (node, (at, outcome)) in std::mem::take(&mut *reads.last.lock()) {
+        record(node, at, Call::Elements { key }, outcome);
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use super::Group;
-use crate::drill::Drill;
 use crate::error::GroupError;
 use firedrill_record::inventory::{AddressBook, Inventory};
 use firedrill_scenario::fault::Leaders;
@@ -11,19 +10,12 @@ use firedrill_scenario::{NodeReference, Part, ReferencedNode};
 use firedrill_target::Target;
 
 /// The values of placeholders.
+#[derive(Clone)]
 pub(in crate::drill) struct Placeholders {
-    inventory: Inventory,
-    book: AddressBook,
-    groups: Vec<Arc<Group>>,
-    target: Arc<dyn Target>,
-}
-
-impl Drill {
-    pub(in crate::drill) fn placeholders(&self, book: &AddressBook) -> Placeholders {
-        let (inventory, groups) =
-            (self.options.plan.inventory.clone(), self.options.groups.clone());
-        Placeholders { inventory, book: book.clone(), groups, target: self.target.clone() }
-    }
+    pub inventory: Inventory,
+    pub book: AddressBook,
+    pub groups: Vec<Arc<Group>>,
+    pub target: Arc<dyn Target>,
 }
 
 impl Placeholders {
@@ -62,7 +54,8 @@ impl Placeholders {
         let mut names = groups.map(|group| &group.port).filter(|_| port == "client").chain([&port]);
         // The command may pass the address to another node, as `redis-cli replicaof` does.
         let find = |name: &String| {
-            self.target.peer_address(&node, name).or_else(|| self.book.endpoint(&node, name))
+            let peer = self.target.network().and_then(|all| all.peer_address(&node, name));
+            peer.or_else(|| self.book.endpoint(&node, name))
         };
         let Some(address) = names.find_map(find) else {
             let known = self.book.view(None, "client").endpoints(&node).into_keys().collect();

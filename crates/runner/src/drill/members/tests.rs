@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::*;
 use firedrill_record::history::file;
 use firedrill_record::history::{Call, Outcome, Process};
+use firedrill_workload::client::Replicas;
 use firedrill_workload::client::{Client, ClientError};
 
 /// The state of all members, each starting at a time in milliseconds. `None`: the client does not support the query.
@@ -23,15 +24,21 @@ impl Driver for Scripted {
     fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
         Err(ClientError { client: "scripted", error: firedrill_workload::Error::NoWorkload })
     }
+
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async { Ok(()) })
     }
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
     }
+}
+
+impl Replicas for Scripted {
     fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         Box::pin(async { None })
     }
+
     fn member_statuses(&self) -> BoxFuture<'_, Option<Vec<(NodeId, MemberStatus)>>> {
         Box::pin(async {
             *self.polls.lock().unwrap() += 1;

@@ -2,18 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::drill::Drill;
-use crate::drill::commands::Purpose;
-use crate::drill::groups::Systems;
+use super::Options;
+use super::search::Search;
+use crate::drill::commands::CommandRunner;
+use crate::drill::context::Context;
+use firedrill_core::event::EventKind;
 use firedrill_record::history::Time;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Stage;
-use firedrill_target::provider::backups_in;
 
 /// How many changed entries of the backup folder are recorded.
 const FILES_MAX: usize = 10;
@@ -21,13 +24,30 @@ const FILES_MAX: usize = 10;
 /// The size and the last change of each entry of a folder, with all that is below it.
 type Contents = BTreeMap<String, (u64, Option<SystemTime>)>;
 
-impl Drill {
-    async fn backup_folder(&self) -> Contents {
-        let Some(folder) =
-            self.options.protection.as_ref().map(|options| backups_in(&options.paths.data))
-        else {
-            return Contents::new();
-        };
+/// The backups of a drill.
+pub(in crate::drill) struct Backups<'a> {
+    context: &'a Context,
+    pub(super) options: Option<&'a Options>,
+    pub(super) commands: &'a CommandRunner<'a>,
+    pub(super) search: &'a Search,
+    /// How many disasters are active. No backup runs meanwhile.
+    pub(super) disasters: watch::Sender<u32>,
+    /// Locked by a running backup, and by the restore of a copy, which must not get a backup from after its start.
+    pub(super) turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl<'a> Backups<'a> {
+    pub fn new(
+        options: Option<&'a Options>,
+        commands: &'a CommandRunner<'a>,
+        search: &'a Search,
+    ) -> Backups<'a> {
+        let (disasters, turn) = Default::default();
+        Backups { context: commands.context, options, commands, search, disasters, turn }
+    }
+
+    async fn contents(&self) -> Contents {
+        let Some(folder) = self.commands.backups.clone() else { return Contents::new() };
         let measure = |entry: fs::DirEntry| {
             let (mut paths, mut size, mut changed) = (vec![entry.path()], 0, None);
             while let Some(path) = paths.pop() {
@@ -54,44 +74,37 @@ impl Drill {
     /// The last change of the backup folder. `None`: it is empty.
     pub(super) async fn archived_at(&self) -> Option<Time> {
         let changed =
-            self.backup_folder().await.into_values().filter_map(|(_, changed)| changed).max()?;
-        Some(self.clock.now() - changed.elapsed().unwrap_or_default())
+            self.contents().await.into_values().filter_map(|(_, changed)| changed).max()?;
+        Some(self.context.now() - changed.elapsed().unwrap_or_default())
     }
 
-    pub(super) async fn make_backups(&self, systems: &Systems, end: &CancellationToken) {
-        let Some(backup) = self.scenario().and_then(|scenario| scenario.backup.as_ref()) else {
-            return;
-        };
-        let (command, nodes) =
-            (backup.command(), Vec::from_iter(self.options.plan.inventory.ids().cloned()));
-        let purpose = Purpose {
-            stage: Stage::Backup,
-            target: self.target.as_ref(),
-            nodes: &nodes,
-            are_down: false,
-        };
+    /// Makes the backups that are due until `end`.
+    pub(super) async fn run(&self, end: &CancellationToken) {
+        let backup = self.options.and_then(|options| options.prepared.scenario.backup.as_ref());
+        let Some(backup) = backup else { return };
+        let (command, nodes) = (backup.command(), self.commands.nodes());
+        let purpose = self.commands.purpose(Stage::Backup, &nodes);
         let (mut due, mut disasters) =
-            (Some(Instant::now() + backup.first().0), self.protection.disasters.subscribe());
+            (Some(Instant::now() + backup.first().0), self.disasters.subscribe());
         while let Some(at) = due {
             let turn = async {
                 sleep_until(at).await;
-                let turn = self.protection.backups.lock().await;
+                let turn = self.turn.lock().await;
                 let _ = disasters.wait_for(|count| *count == 0).await;
                 turn
             };
             let Some(_turn) = end.run_until_cancelled(turn).await else { return };
             due = backup.every.map(|every| Instant::now() + every.0);
-            let files_before = self.backup_files().await;
-            let (before, from) = (self.backup_folder().await, self.clock.now());
+            let files_before = self.search.backup_files().await;
+            let (before, from) = (self.contents().await, self.context.now());
             let disaster = async { drop(disasters.wait_for(|count| *count > 0).await) };
-            let result = self
-                .run_command(&command, purpose, systems, end.run_until_cancelled(disaster))
-                .await;
-            let (to, after) = (self.clock.now(), self.backup_folder().await);
+            let result =
+                self.commands.run(&command, purpose, end.run_until_cancelled(disaster)).await;
+            let (to, after) = (self.context.now(), self.contents().await);
             let changed = after.into_iter().filter(|(name, state)| before.get(name) != Some(state));
             let files = changed.map(|(name, (size, _))| (name, size)).take(FILES_MAX).collect();
             let is_complete = matches!(result, Some(Ok(())));
-            self.observe(match result {
+            self.context.emit(EventKind::Protection(match result {
                 Some(result) => Observation::Backup {
                     from,
                     to,
@@ -99,9 +112,9 @@ impl Drill {
                     files,
                 },
                 None => Observation::BackupInterrupted { from, to },
-            });
-            self.search_backup_for_remains(from, files_before.filter(|_| is_complete)).await;
-            self.search_backups().await;
+            }));
+            self.search.search_backup_for_remains(from, files_before.filter(|_| is_complete)).await;
+            self.search.search_backups().await;
         }
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Invariant: neither the restore nor `cleanup` runs unless the copy was just seen to be separate from the source. The
 //! reads of a copy that is not are discarded.
+//!
+//! The copy is a second target without faults ([`crate::other_target`]).
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,19 +15,24 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Options;
+use super::backups::Backups;
+use super::reads::Reads;
+use super::steps::Steps;
 use crate::Runner;
-use crate::drill::Drill;
 use crate::drill::commands::Purpose;
+use crate::drill::context::Context;
 use crate::drill::groups::Systems;
 use crate::error::{Abort, CopyError};
 use crate::journal::Undo;
 use crate::leftovers::{self, Leftover};
 use crate::other_target::{self, OtherTarget};
+use crate::providers::Providers;
+use firedrill_core::event::EventKind;
 use firedrill_core::secret::files;
 use firedrill_judge::spec;
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Stage;
-use firedrill_record::history::{Call, Change, Evidence, Reply};
+use firedrill_record::history::{Call, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::quantity::Span;
 use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec};
@@ -42,8 +49,11 @@ const LAG: Duration = Duration::from_secs(1);
 const READY_LIMIT: Duration = Duration::from_secs(30);
 
 /// The copy of one fault.
-struct Restored<'a> {
-    drill: &'a Drill,
+pub(super) struct Restored<'a> {
+    context: &'a Context,
+    backups: &'a Backups<'a>,
+    reads: &'a Reads<'a>,
+    providers: &'a Providers,
     options: &'a Options,
     systems: &'a Systems,
     id: u32,
@@ -68,11 +78,40 @@ fn addresses(book: &AddressBook) -> impl Iterator<Item = String> + use<> {
     book.read().1.into_values().flat_map(|endpoints| endpoints.into_values()).chain(published)
 }
 
-impl Restored<'_> {
+impl<'a> Restored<'a> {
+    pub fn new(
+        backups: &'a Backups<'a>,
+        reads: &'a Reads<'a>,
+        providers: &'a Providers,
+        id: u32,
+        spec: &'a RestoreCopy,
+    ) -> Result<Restored<'a>, CopyError> {
+        let (context, systems) = (backups.commands.context, backups.commands.systems);
+        let (options, target, book) = (backups.options.ok_or(CopyError::NoWrite)?, None, None);
+        Ok(Restored {
+            context,
+            backups,
+            reads,
+            providers,
+            options,
+            systems,
+            id,
+            spec,
+            target,
+            book,
+        })
+    }
+
+    /// Examines the place of the copy before its restore.
+    pub async fn check_place(&mut self) -> Result<&'static str, CopyError> {
+        self.check().await?;
+        Ok("the place of the copy shares no node, volume or address with the source, and shows \
+             no fresh write")
+    }
+
     fn other(&self, target: firedrill_scenario::Target) -> OtherTarget {
         let Options { prepared, paths, .. } = self.options;
-        let runner =
-            Runner { binary: paths.binary.clone(), providers: self.drill.safety.providers.clone() };
+        let runner = Runner { binary: paths.binary.clone(), providers: self.providers.clone() };
         OtherTarget::new(runner, &prepared.scenario, Path::new(&prepared.file), target)
     }
 
@@ -92,7 +131,7 @@ impl Restored<'_> {
         let paths = RunPaths { run, folder: data.clone(), data, binary: own.binary.clone() };
         let target = self.other(spec).create(&paths).await?;
         if self.is_local() {
-            self.drill.journal([Undo::ReapProcesses { run: paths.run }]).await?;
+            self.context.journal([Undo::ReapProcesses { run: paths.run }]).await?;
             let created = std::fs::create_dir_all(&paths.data)
                 .and_then(|()| {
                     std::os::unix::fs::symlink(backups_in(&own.data), backups_in(&paths.data))
@@ -117,7 +156,7 @@ impl Restored<'_> {
         if let CopyTarget::Address(address) = &self.spec.into.value {
             book.write(&NodeId::new("copy"), [("client".into(), address.clone())].into());
         } else if let Some(target) = self.target.clone() {
-            self.drill.journal(target.restores_start()).await?;
+            self.context.journal(target.restores_start()).await?;
             book = other_target::start(target.as_ref()).await?;
         }
         self.book = Some(book);
@@ -149,10 +188,10 @@ impl Restored<'_> {
             return Ok(None);
         };
         let new = || (self.options.driver)(&self.options.prepared, &self.options.paths.run)(&book);
-        let driver = self.systems.workload.driver.for_copy(&book).unwrap_or_else(new);
-        Ok(Some(
-            self.drill.reader(&driver.map_err(|error| CopyError::Read(error.to_string()))?, &book),
-        ))
+        let own = self.systems.workload.driver.run_state();
+        let driver = own.and_then(|own| own.for_copy(&book)).unwrap_or_else(new);
+        let driver = driver.map_err(|error| CopyError::Read(error.to_string()))?;
+        Ok(Some(self.reads.reader_of(driver, &book)))
     }
 
     /// Fails if it shares a container, a pod or storage with the source. Returns whether it has any.
@@ -177,7 +216,7 @@ impl Restored<'_> {
         if let Some(shared) = source.intersection(&own).next() {
             return Err(CopyError::Shares(format!("the address {shared}")));
         }
-        let ledger = self.drill.protection.ledger.get().ok_or(CopyError::NoWrite)?;
+        let ledger = self.reads.ledger.as_ref().ok_or(CopyError::NoWrite)?;
         let write = timeout(WRITE_LIMIT, ledger.next_write())
             .await
             .ok()
@@ -203,20 +242,17 @@ impl Restored<'_> {
 
     /// Runs the steps, starts the copy, and returns its reads. `None`: a step has failed, and is recorded.
     async fn restore(&mut self) -> Result<Option<Vec<Observation>>, CopyError> {
-        let Restored { drill, systems, id, spec, .. } = *self;
+        let Restored { context, backups, id, spec, .. } = *self;
+        let steps = Steps { commands: backups.commands, fault: id, all: &spec.run.0 };
         let began = Instant::now();
         if self.is_local() {
             self.create().await?;
         }
-        let target = self.target.clone().unwrap_or_else(|| drill.target.clone());
+        let own = self.target.clone();
+        let target = own.as_deref().unwrap_or(backups.commands.target);
         let nodes = Vec::from_iter(target.inventory().ids().filter(|_| self.is_local()).cloned());
-        let purpose = Purpose {
-            stage: Stage::Recovery,
-            target: target.as_ref(),
-            nodes: &nodes,
-            are_down: false,
-        };
-        if !drill.run_steps(systems, id, &spec.run.0, RestorePhase::BeforeStart, purpose).await {
+        let purpose = Purpose { stage: Stage::Recovery, target, nodes: &nodes, are_down: false };
+        if !steps.run(RestorePhase::BeforeStart, purpose).await {
             return Ok(None);
         }
         let limits =
@@ -224,31 +260,30 @@ impl Restored<'_> {
                 firedrill_judge::Spec::Recovery(spec::Recovery { within, .. }) => Some(within.0),
                 _ => None,
             });
-        let (limit, from) = (limits.fold(READY_LIMIT, Duration::max), drill.clock.now());
+        let (limit, from) = (limits.fold(READY_LIMIT, Duration::max), context.now());
         self.check_resources().await?;
-        let started = drill.unless_stopped(self.start_in_time(limit)).await?;
-        if !drill.record_step(id, "start", from, started.err().map(|error| error.to_string()))
-            || !drill.run_steps(systems, id, &spec.run.0, RestorePhase::AfterStart, purpose).await
+        let started = context.unless_stopped(self.start_in_time(limit)).await?;
+        if !steps.record("start", from, started.err().map(|error| error.to_string()))
+            || !steps.run(RestorePhase::AfterStart, purpose).await
         {
             return Ok(None);
         }
-        let Some((reader, ledger)) = self.reader()?.zip(drill.protection.ledger.get()) else {
+        let Some((reader, ledger)) = self.reader()?.zip(self.reads.ledger.as_ref()) else {
             return Ok(None);
         };
-        let (reads, from) = (Mutex::new(vec![]), drill.clock.now());
+        let (reads, from) = (Mutex::new(vec![]), context.now());
         let keep = |read| reads.lock().push(read);
-        let read = drill
+        let read = context
             .unless_stopped(reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep))
             .await?;
-        let is_read = drill.record_step(
-            id,
+        let is_read = steps.record(
             "read",
             from,
             read.err().map(|why| CopyError::Read(why.to_string()).to_string()),
         );
         let calls = ledger.reads();
-        drill.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
-        if let Some(archived_at) = drill.archived_at().await {
+        context.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
+        if let Some(archived_at) = backups.archived_at().await {
             keep(Observation::Copied { fault: id, archived_at });
         }
         // The last removals before the restore are due only later.
@@ -263,10 +298,12 @@ impl Restored<'_> {
                     keep(Observation::ErasureRead { source, from, key, found });
                 }
             };
-            drill.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
+            context.unless_stopped(sleep(within.0.saturating_sub(began.elapsed()))).await?;
             let again = reader.read_all(ledger.reads(), Source::Copy(id), limit, &keep);
-            let _ = drill.unless_stopped(again).await?;
-            drill.unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep)).await?;
+            let _ = context.unless_stopped(again).await?;
+            context
+                .unless_stopped(reader.read_nodes(&calls, Some(Source::Copy(id)), &keep))
+                .await?;
         }
         Ok(is_read.then(|| reads.into_inner()))
     }
@@ -289,90 +326,32 @@ impl Restored<'_> {
         let argv = argv.iter().map(|text| replace_placeholders(text, backups)).collect();
         let entry =
             Leftover::Copy(position, argv).save(&format!("copy-{}", self.id + 1), prepared, paths);
-        Ok(self.drill.journal([entry.map_err(Abort::failed)?]).await?.pop())
+        Ok(self.context.journal([entry.map_err(Abort::failed)?]).await?.pop())
     }
 
     /// Restores it, records its reads, and removes it.
-    async fn run(&mut self) -> Result<&'static str, CopyError> {
-        let (drill, entry) = (self.drill, self.journal_cleanup().await?);
+    pub async fn run(&mut self) -> Result<&'static str, CopyError> {
+        let (context, entry) = (self.context, self.journal_cleanup().await?);
         let restored = self.restore().await;
-        let checked = self.check().await;
-        let (journal, mut cleaned) = (drill.safety.journal.as_ref().zip(entry), Ok(()));
-        if let Err(error) = checked {
-            let error = if entry.is_some() { CopyError::Kept(error.into()) } else { error };
+        if let Err(error) = self.check().await {
             // No one should be advised to run `cleanup` on the source.
-            journal.iter().for_each(|(journal, id)| drop(journal.done(*id)));
-            return Err(error);
+            context.close_entry(entry);
+            return Err(if entry.is_some() { CopyError::Kept(error.into()) } else { error });
         }
+        let mut cleaned = Ok(());
         if let Some(run) = self.spec.cleanup.clone() {
             let command =
                 Initialize { run, nodes: None, retry: false, timeout: Span(leftovers::LIMIT) };
-            let purpose = Purpose {
-                stage: Stage::Cleanup,
-                target: drill.target.as_ref(),
-                nodes: &[],
-                are_down: false,
+            let commands = self.backups.commands;
+            let (purpose, end) =
+                (commands.purpose(Stage::Cleanup, &[]), context.stop.hard.cancelled());
+            cleaned = match commands.run(&command, purpose, end).await {
+                Some(result) => result.map_err(CopyError::Cleanup),
+                None => Err(Abort::Interrupted.into()),
             };
-            let result = drill
-                .run_command(&command, purpose, self.systems, drill.stop.hard.cancelled())
-                .await;
-            cleaned = result.map_or(Err(Abort::Interrupted.into()), |result| {
-                result.map_err(CopyError::Cleanup)
-            });
         }
-        journal
-            .iter()
-            .filter(|_| cleaned.is_ok())
-            .for_each(|(journal, id)| drop(journal.done(*id)));
-        restored?.into_iter().flatten().for_each(|read| drill.observe(read));
+        context.close_entry(entry.filter(|_| cleaned.is_ok()));
+        restored?.into_iter().flatten().for_each(|read| context.emit(EventKind::Protection(read)));
         cleaned.map(|()| "the copy is still separate from the source")
-    }
-}
-
-impl Drill {
-    fn copy<'a>(
-        &'a self,
-        systems: &'a Systems,
-        id: u32,
-        spec: &'a RestoreCopy,
-    ) -> Result<Restored<'a>, CopyError> {
-        let options = self.options.protection.as_ref().ok_or(CopyError::NoWrite)?;
-        Ok(Restored { drill: self, options, systems, id, spec, target: None, book: None })
-    }
-
-    /// Examines the place of a copy before its restore.
-    pub(super) async fn check_copy_before(
-        &self,
-        systems: &Systems,
-        id: u32,
-        spec: &RestoreCopy,
-    ) -> Result<&'static str, CopyError> {
-        self.copy(systems, id, spec)?.check().await?;
-        Ok("the place of the copy shares no node, volume or address with the source, and shows \
-             no fresh write")
-    }
-
-    pub(super) async fn restore_copy(
-        &self,
-        systems: &Systems,
-        id: u32,
-        spec: &RestoreCopy,
-    ) -> Result<&'static str, CopyError> {
-        self.copy(systems, id, spec)?.run().await
-    }
-
-    /// Adds the result of examining a copy to a change.
-    pub(super) fn with_proof(
-        &self,
-        mut change: Change,
-        proof: Result<&'static str, CopyError>,
-    ) -> Change {
-        match proof {
-            Ok(measured) => change
-                .evidence
-                .push(Evidence { node: NodeId::new("copy"), measured: measured.into() }),
-            Err(error) => change.unproven = Some(error.to_string()),
-        }
-        change
     }
 }

@@ -12,11 +12,10 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::drill::Drill;
 use crate::log_excerpts::time_of;
-use firedrill_agent::plaintext::{Goal, Scan};
-use firedrill_record::history::protection::Place;
-use firedrill_record::inventory::NodeId;
+use firedrill_agent::plaintext::{Goal, Marks, Scan};
+use firedrill_record::inventory::{Inventory, NodeId};
+use firedrill_target::Storage;
 use firedrill_target::node_log::INCOMPLETE;
 
 /// How much earlier than their change the times of files may be.
@@ -26,7 +25,9 @@ const SILENT: &str = "the nodes' output did not grow under load, and they have n
     firedrill finds; let them log requests, or leave out `logs`";
 
 #[derive(Default)]
-pub(super) struct State {
+pub(super) struct Logs {
+    /// The folder in which the target saves the output.
+    folder: PathBuf,
     started_at: OnceLock<SystemTime>,
     /// The length of all output at the start and at the end of the steady load. Containers save theirs only later.
     lengths: Mutex<Vec<(Timestamp, u64)>>,
@@ -34,48 +35,43 @@ pub(super) struct State {
     has_files: AtomicBool,
 }
 
-impl State {
+impl Logs {
+    pub fn new(folder: PathBuf) -> Logs {
+        Logs { folder, ..Logs::default() }
+    }
+
     /// Notes the start of the drill, `elapsed` ago. Logs that have not changed since then are those of earlier runs.
     pub fn begin(&self, elapsed: Duration) {
         self.started_at.get_or_init(|| SystemTime::now() - elapsed - TIME_MARGIN);
     }
-}
-
-impl Drill {
-    fn output_folder(&self) -> PathBuf {
-        self.options.folder.join("nodes")
-    }
 
     /// Notes the length of the output, at the first two calls.
-    pub(in crate::drill) fn measure_output(&self) {
-        let mut lengths = self.protection.logs.lengths.lock();
-        if lengths.len() < 2 && self.searches(Place::Logs) {
-            let logs = fs::read_dir(self.output_folder()).into_iter().flatten().flatten();
+    pub fn measure_output(&self) {
+        let mut lengths = self.lengths.lock();
+        if lengths.len() < 2 {
+            let logs = fs::read_dir(&self.folder).into_iter().flatten().flatten();
             let length = logs.filter_map(|log| Some(log.metadata().ok()?.len())).sum();
             lengths.push((Timestamp::now(), length));
         }
     }
 
-    /// Searches the log files of these nodes, which should still run.
-    pub(super) async fn search_log_files(&self, nodes: impl Iterator<Item = &NodeId>) {
-        let (state, storage) = (&self.protection.logs, self.target.storage());
-        let Some((storage, since)) = storage.zip(state.started_at.get()) else { return };
-        let marks = self.marks().with_goal(Goal::LogFiles(*since));
-        for node in nodes.filter(|_| self.searches(Place::Logs)) {
-            let scan = storage.search_log_files(node, &marks).await.unwrap_or_else(Scan::failed);
-            state.has_files.fetch_or(scan.bytes > 0 || storage.sees_all_files(), Relaxed);
-            self.add_scan(Place::Logs, scan);
-        }
+    /// Searches the log files of a node, which should still run. `None`: the load has not begun.
+    pub async fn search_files(
+        &self,
+        storage: &dyn Storage,
+        node: &NodeId,
+        marks: Marks,
+    ) -> Option<Scan> {
+        let marks = marks.with_goal(Goal::LogFiles(*self.started_at.get()?));
+        let scan = storage.search_log_files(node, &marks).await.unwrap_or_else(Scan::failed);
+        self.has_files.fetch_or(scan.bytes > 0 || storage.sees_all_files(), Relaxed);
+        Some(scan)
     }
 
     /// Searches the output, which the target saves when it stops.
-    pub(in crate::drill) async fn search_output(&self) {
-        if !self.searches(Place::Logs) {
-            return;
-        }
-        let (folder, state) = (self.output_folder(), &self.protection.logs);
-        let (nodes, marks) = (self.options.plan.inventory.clone(), self.marks());
-        let (lengths, has_files) = (state.lengths.lock().clone(), state.has_files.load(Relaxed));
+    pub async fn search_output(&self, nodes: Inventory, marks: Marks) -> Scan {
+        let folder = self.folder.clone();
+        let (lengths, has_files) = (self.lengths.lock().clone(), self.has_files.load(Relaxed));
         let search = move || {
             let (mut scan, mut has_grown) = (Scan::default(), false);
             scan.search_folder(&marks, "", &folder);
@@ -93,8 +89,7 @@ impl Drill {
             }
             scan
         };
-        self.add_scan(Place::Logs, tokio::task::spawn_blocking(search).await.unwrap_or_default());
-        self.record_scans();
+        tokio::task::spawn_blocking(search).await.unwrap_or_default()
     }
 }
 

@@ -1,22 +1,21 @@
 //! Searches the data and the backups for the elements that clients have erased.
 //!
 //! Each search also counts the other elements, because one that misses those would miss erased ones, too.
+//! Clients store the elements as *labels*, texts that `firedrill_agent::plaintext` can tell apart in files.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use crate::drill::Drill;
-use firedrill_agent::plaintext::{Goal, Scan};
+use firedrill_agent::plaintext::{Label, Marks, Scan};
 use firedrill_record::history::Time;
 use firedrill_record::history::protection::{Observation, Place};
-use firedrill_target::provider::backups_in;
 
 /// The paths of each content in the backup folder. A content is a file's inode, size and time of its last change.
 pub(super) type Files = HashMap<(u64, u64, i64, i64), Vec<PathBuf>>;
 
-fn list(folder: PathBuf) -> Files {
+pub(super) fn list(folder: PathBuf) -> Files {
     let (mut paths, mut files) = (vec![folder], Files::new());
     while let Some(path) = paths.pop() {
         if fs::symlink_metadata(&path).is_ok_and(|found| found.is_dir()) {
@@ -55,66 +54,36 @@ fn new_files(before: &Files, after: Files, root: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-impl Drill {
-    fn erases_in(&self, place: Place) -> bool {
-        self.scenario().is_some_and(|scenario| scenario.erases_in(place))
+/// Searches the files that a backup has added to a folder, which had the files `before`. Blocks.
+pub(super) fn search_backup(folder: &Path, before: &Files, marks: &Marks) -> Scan {
+    let mut scan = Scan::default();
+    for path in new_files(before, list(folder.into()), folder) {
+        let name = path.strip_prefix(folder).unwrap_or(&path).display().to_string();
+        scan.search_file(marks, &name, &path);
     }
+    scan
+}
 
-    fn record_remains(&self, place: Place, from: Time, scan: Scan) {
-        let (mut found, mut others) = (BTreeMap::new(), HashSet::new());
-        let removed = self.protection.removed.lock().clone();
-        for (file, labels) in &scan.labels {
-            for label in labels {
-                match removed.contains(label) {
-                    true => _ = found.entry(*label).or_insert(file),
-                    false => _ = others.insert(label),
-                }
+/// The result of a search that began at `from`. `removed`: the elements that a client has removed, or tried to.
+pub(super) fn observation(
+    place: Place,
+    from: Time,
+    scan: Scan,
+    removed: &HashSet<Label>,
+) -> Observation {
+    let (mut found, mut others) = (BTreeMap::new(), HashSet::new());
+    for (file, labels) in &scan.labels {
+        for label in labels {
+            match removed.contains(label) {
+                true => _ = found.entry(*label).or_insert(file),
+                false => _ = others.insert(label),
             }
         }
-        let removed =
-            found.into_iter().map(|((key, element), file)| (key, element, file.clone())).collect();
-        let (others, skipped) = (others.len() as u64, Vec::from_iter(scan.skipped));
-        self.observe(Observation::Remains { place, from, removed, others, skipped });
     }
-
-    /// Searches the data of all nodes.
-    pub(super) async fn search_data_for_remains(&self) {
-        let Some(storage) = self.target.storage().filter(|_| self.erases_in(Place::Data)) else {
-            return;
-        };
-        let (from, marks, mut all) =
-            (self.clock.now(), self.marks().with_goal(Goal::Labels), Scan::default());
-        for node in self.options.plan.inventory.ids() {
-            let examined = storage.examine(node, &marks, None).await;
-            all.add(examined.map_or_else(Scan::failed, |examined| examined.scan));
-        }
-        self.record_remains(Place::Data, from, all);
-    }
-
-    /// The files in the backup folder, if a check needs them.
-    pub(super) async fn backup_files(&self) -> Option<Files> {
-        let options =
-            self.options.protection.as_ref().filter(|_| self.erases_in(Place::Backups))?;
-        let folder = backups_in(&options.paths.data);
-        tokio::task::spawn_blocking(|| list(folder)).await.ok()
-    }
-
-    /// Searches the backup that began at `from`, when the folder had the files `before`.
-    pub(super) async fn search_backup_for_remains(&self, from: Time, before: Option<Files>) {
-        let Some((before, options)) = before.zip(self.options.protection.as_ref()) else { return };
-        let (folder, marks) =
-            (backups_in(&options.paths.data), self.marks().with_goal(Goal::Labels));
-        let search = move || {
-            let mut scan = Scan::default();
-            for path in new_files(&before, list(folder.clone()), &folder) {
-                let name = path.strip_prefix(&folder).unwrap_or(&path).display().to_string();
-                scan.search_file(&marks, &name, &path);
-            }
-            scan
-        };
-        let scan = tokio::task::spawn_blocking(search).await.unwrap_or_else(Scan::failed);
-        self.record_remains(Place::Backups, from, scan);
-    }
+    let removed =
+        found.into_iter().map(|((key, element), file)| (key, element, file.clone())).collect();
+    let (others, skipped) = (others.len() as u64, Vec::from_iter(scan.skipped));
+    Observation::Remains { place, from, removed, others, skipped }
 }
 
 #[cfg(test)]

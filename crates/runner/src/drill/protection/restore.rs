@@ -1,22 +1,31 @@
 //! The injection and the heal of a fault that restores a backup, and the fault `disaster`.
 
-use futures::future::join_all;
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::drill::Drill;
+use super::backups::Backups;
+use super::copy::Restored;
+use super::reads::Reads;
+use super::search::Search;
+use super::steps::Steps;
 use crate::drill::commands::Purpose;
-use crate::drill::groups::Systems;
+use crate::drill::context::Context;
 use crate::drill::reconcile::Reconciler;
-use crate::error::Abort;
+use crate::error::{Abort, CopyError};
+use crate::providers::Providers;
 use firedrill_agent::plaintext::Scan;
+use firedrill_core::event::EventKind;
 use firedrill_record::history::protection::{Observation, Place};
 use firedrill_record::history::run::Stage;
-use firedrill_record::history::{Change, Evidence, Time};
+use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::{Disaster, Effect, RestorePhase, RestoreStep, Spec};
+use firedrill_scenario::fault::{Disaster, Effect, RestoreCopy, RestorePhase, Spec};
+use firedrill_target::Storage;
 
 /// A fault whose restore has not begun.
-pub(super) struct Pending {
+struct Pending {
     spec: Spec,
     nodes: Vec<NodeId>,
     /// Whether its injection is proven. Otherwise no command runs.
@@ -27,39 +36,65 @@ pub(super) struct Pending {
     _backups: Option<OwnedMutexGuard<()>>,
 }
 
-impl Drill {
-    pub(in crate::drill) async fn begin_restore(
-        &self,
-        reconciler: &Reconciler,
-        systems: &Systems,
-        id: u32,
-        spec: Spec,
-        effect: Effect,
-    ) -> Change {
+/// The faults of a drill that restore a backup.
+pub(in crate::drill) struct Restores<'a> {
+    context: &'a Context,
+    reconciler: &'a Reconciler,
+    storage: Option<&'a dyn Storage>,
+    backups: &'a Backups<'a>,
+    search: &'a Search,
+    reads: &'a Reads<'a>,
+    /// They find the nodes of a copy.
+    providers: &'a Providers,
+    /// The restores that the heals of active faults will run.
+    pending: Mutex<BTreeMap<u32, Pending>>,
+}
+
+impl<'a> Restores<'a> {
+    pub fn new(
+        reconciler: &'a Reconciler,
+        backups: &'a Backups<'a>,
+        reads: &'a Reads<'a>,
+        providers: &'a Providers,
+    ) -> Restores<'a> {
+        let (context, storage) = (backups.commands.context, backups.commands.target.storage());
+        let (search, pending) = (backups.search, Mutex::default());
+        Restores { context, reconciler, storage, backups, search, reads, providers, pending }
+    }
+
+    fn record(&self, observation: Observation) {
+        self.context.emit(EventKind::Protection(observation));
+    }
+
+    fn copy<'b>(&'b self, id: u32, spec: &'b RestoreCopy) -> Result<Restored<'b>, CopyError> {
+        Restored::new(self.backups, self.reads, self.providers, id, spec)
+    }
+
+    pub async fn inject(&self, id: u32, spec: Spec, effect: Effect) -> Change {
         let (nodes, mut backups) = (effect.victims.clone(), None);
         let mut had_writes = false;
         if matches!(spec, Spec::RestoreCopy(_) | Spec::Disaster(_)) {
-            self.search_backups().await;
+            self.search.search_backups().await;
         }
         let change = match &spec {
             Spec::RestoreCopy(copy) => {
                 backups =
-                    self.unless_stopped(self.protection.backups.clone().lock_owned()).await.ok();
-                let checked = self.check_copy_before(systems, id, copy).await;
-                self.with_proof(reconciler.inject(id, effect).await, checked)
+                    self.context.unless_stopped(self.backups.turn.clone().lock_owned()).await.ok();
+                let checked = async { self.copy(id, copy)?.check_place().await }.await;
+                with_proof(self.reconciler.inject(id, effect).await, checked)
             }
             Spec::Disaster(disaster) => {
-                self.protection.disasters.send_modify(|count| *count += 1);
-                let mut change = reconciler.inject(id, effect).await;
+                self.backups.disasters.send_modify(|count| *count += 1);
+                let mut change = self.reconciler.inject(id, effect).await;
                 if change.unproven.is_none() {
-                    self.search_log_files(nodes.iter()).await;
+                    self.search.search_log_files(&nodes).await;
                     had_writes = self.destroy(id, disaster, &nodes, &mut change).await;
                 }
                 change
             }
-            _ => reconciler.inject(id, effect).await,
+            _ => self.reconciler.inject(id, effect).await,
         };
-        self.protection.restores.lock().insert(
+        self.pending.lock().insert(
             id,
             Pending {
                 spec,
@@ -80,17 +115,18 @@ impl Drill {
         nodes: &[NodeId],
         change: &mut Change,
     ) -> bool {
-        let Some(storage) = self.target.storage() else {
+        let Some(storage) = self.storage else {
             change.unproven = Some("this target destroys no data".into());
             return false;
         };
-        let (marks, archived_at, mut has_writes) = (self.marks(), self.archived_at().await, false);
+        let (marks, archived_at, mut has_writes) =
+            (self.search.marks(), self.backups.archived_at().await, false);
         // One at a time, because nodes may share a volume.
         for node in nodes {
             match storage.examine(node, &marks, Some(&disaster.keep)).await {
                 Ok(examined) => {
                     has_writes |= !examined.scan.found.is_empty();
-                    self.add_scan(Place::Data, examined.scan);
+                    self.search.add(Place::Data, examined.scan);
                     change.evidence.extend(
                         examined
                             .proofs
@@ -104,8 +140,8 @@ impl Drill {
                 }
             }
         }
-        change.measured = self.clock.now();
-        self.observe(Observation::Destroyed {
+        change.measured = self.context.now();
+        self.record(Observation::Destroyed {
             fault,
             has_writes,
             archived_at,
@@ -115,9 +151,9 @@ impl Drill {
     }
 
     async fn are_empty(&self, nodes: &[NodeId]) -> bool {
-        let Some(storage) = self.target.storage() else { return false };
+        let Some(storage) = self.storage else { return false };
         for node in nodes {
-            let examined = storage.examine(node, &self.marks(), None).await;
+            let examined = storage.examine(node, &self.search.marks(), None).await;
             if !examined.is_ok_and(|examined| examined.scan == Scan::default()) {
                 return false;
             }
@@ -126,117 +162,125 @@ impl Drill {
     }
 
     /// Heals a fault. If it has a restore, the heal includes that.
-    pub(in crate::drill) async fn restore_and_heal(
-        &self,
-        reconciler: &Reconciler,
-        systems: &Systems,
-        id: u32,
-    ) -> Change {
-        let (pending, issued) = (self.protection.restores.lock().remove(&id), self.clock.now());
-        let change = match &pending {
-            Some(Pending { spec: Spec::RestoreCopy(copy), is_proven: true, .. }) => {
-                let restored = self.restore_copy(systems, id, copy).await;
-                Change { issued, ..self.with_proof(reconciler.heal(id).await, restored) }
+    pub async fn heal(&self, id: u32) -> Change {
+        let (pending, issued) = (self.pending.lock().remove(&id), self.context.now());
+        let change = match pending.as_ref().filter(|pending| pending.is_proven) {
+            Some(Pending { spec: Spec::RestoreCopy(copy), .. }) => {
+                let restored = async { self.copy(id, copy)?.run().await }.await;
+                Change { issued, ..with_proof(self.reconciler.heal(id).await, restored) }
             }
-            Some(Pending {
-                spec: Spec::Disaster(disaster),
-                nodes,
-                is_proven: true,
-                had_writes,
-                ..
-            }) => Change {
-                issued,
-                ..self
-                    .restore_nodes(reconciler, systems, id, &disaster.restore.0, nodes, *had_writes)
-                    .await
-            },
-            _ => reconciler.heal(id).await,
+            Some(Pending { spec: Spec::Disaster(disaster), nodes, had_writes, .. }) => {
+                Change { issued, ..self.restore_nodes(id, disaster, nodes, *had_writes).await }
+            }
+            _ => self.reconciler.heal(id).await,
         };
         if pending.is_some_and(|pending| matches!(pending.spec, Spec::Disaster(_))) {
-            self.protection.disasters.send_modify(|count| *count -= 1);
+            self.backups.disasters.send_modify(|count| *count -= 1);
         }
-        self.protection.healed.notify_one();
+        self.reads.healed.notify_one();
         change
     }
 
     async fn restore_nodes(
         &self,
-        reconciler: &Reconciler,
-        systems: &Systems,
-        id: u32,
-        steps: &[RestoreStep],
+        fault: u32,
+        disaster: &Disaster,
         nodes: &[NodeId],
         had_writes: bool,
     ) -> Change {
-        let purpose =
-            Purpose { stage: Stage::Recovery, target: self.target.as_ref(), nodes, are_down: true };
+        let steps = Steps { commands: self.backups.commands, fault, all: &disaster.restore.0 };
+        let (purpose, stop) = (steps.commands.purpose(Stage::Recovery, nodes), &self.context.stop);
         let mut is_restored =
-            self.run_steps(systems, id, steps, RestorePhase::BeforeStart, purpose).await;
-        let is_complete = steps.iter().all(|step| step.when == RestorePhase::BeforeStart);
+            steps.run(RestorePhase::BeforeStart, Purpose { are_down: true, ..purpose }).await;
+        let is_complete = steps.all.iter().all(|step| step.when == RestorePhase::BeforeStart);
         if is_restored && is_complete && !had_writes && self.are_empty(nodes).await {
-            self.observe(Observation::NothingLoaded { fault: id });
+            self.record(Observation::NothingLoaded { fault });
         }
-        let from = self.clock.now();
-        let mut change = reconciler.heal(id).await;
-        if is_restored && !self.stop.soft.is_cancelled() {
-            let purpose = Purpose { are_down: false, ..purpose };
-            is_restored = self.record_step(id, "start", from, change.unproven.clone())
-                && self.run_steps(systems, id, steps, RestorePhase::AfterStart, purpose).await;
+        let from = self.context.now();
+        let mut change = self.reconciler.heal(fault).await;
+        if is_restored && !stop.soft.is_cancelled() {
+            is_restored = steps.record("start", from, change.unproven.clone())
+                && steps.run(RestorePhase::AfterStart, purpose).await;
         }
-        if !is_restored && self.stop.soft.is_cancelled() {
+        if !is_restored && stop.soft.is_cancelled() {
             change.unproven = Some(Abort::Interrupted.to_string());
         }
-        Change { effective: self.clock.now(), measured: self.clock.now(), ..change }
+        Change { effective: self.context.now(), measured: self.context.now(), ..change }
     }
+}
 
-    /// Runs the steps of a phase in order. Returns whether all have succeeded.
-    pub(super) async fn run_steps(
-        &self,
-        systems: &Systems,
-        id: u32,
-        steps: &[RestoreStep],
-        phase: RestorePhase,
-        purpose: Purpose<'_>,
-    ) -> bool {
-        for step in steps.iter().filter(|step| step.when == phase) {
-            let from = self.clock.now();
-            let Some(mut result) = self
-                .run_command(&step.command(), purpose, systems, self.stop.soft.cancelled())
-                .await
-            else {
-                return false;
-            };
-            if let Some(storage) =
-                purpose.target.storage().filter(|_| purpose.are_down && result.is_ok())
-            {
-                let loaded =
-                    join_all(purpose.nodes.iter().map(|node| storage.load_data(node))).await;
-                result = loaded.into_iter().collect::<Result<(), _>>().map_err(Into::into);
-            }
-            if !self.record_step(id, &step.name, from, result.err().map(|error| error.to_string()))
-            {
-                return false;
-            }
+/// Adds the result of examining a copy to a change.
+fn with_proof(mut change: Change, proof: Result<&'static str, CopyError>) -> Change {
+    match proof {
+        Ok(measured) => {
+            change.evidence.push(Evidence { node: NodeId::new("copy"), measured: measured.into() });
         }
-        true
+        Err(error) => change.unproven = Some(error.to_string()),
+    }
+    change
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::drill::fixture::{Fixture, effect};
+    use firedrill_core::condition::Life;
+    use firedrill_record::history::WorkloadFacts;
+
+    /// Destroys node `a`, and restores it with this command. Returns the injection, and each step with its success.
+    async fn disaster(fixture: &Fixture, command: &str) -> (Change, Vec<(String, bool)>) {
+        let (systems, reconciler) = (fixture.systems(&Default::default()), fixture.reconciler());
+        let (context, commands) = (&fixture.context, fixture.commands(&systems));
+        let search = Search::new(context.clone(), fixture.target.clone(), None);
+        let (backups, facts) = (Backups::new(None, &commands, &search), WorkloadFacts::none());
+        let reads = Reads::new(context, None, (&systems.workload, &facts), &fixture.monitor);
+        let providers = Providers::default();
+        let restores = Restores::new(&reconciler, &backups, &reads, &providers);
+        let steps = json!([
+            {"name": "load", "run": [command]},
+            {"name": "replay", "run": ["true"], "when": "after-start"},
+        ]);
+        let spec = serde_json::from_value(json!({"disaster": {"nodes": "a", "restore": steps}}));
+        let killed = effect(&["a"], |condition| condition.life = Life::Killed);
+        let injected = restores.inject(0, spec.unwrap(), killed).await;
+        assert_eq!(*backups.disasters.borrow(), 1, "backups wait");
+        restores.heal(0).await;
+        assert_eq!((*backups.disasters.borrow(), Arc::strong_count(&backups.turn)), (0, 1));
+        let steps = fixture.events().into_iter().filter_map(|event| match event {
+            EventKind::Protection(Observation::RestoreStep { name, error, .. }) => {
+                Some((name, error.is_none()))
+            }
+            _ => None,
+        });
+        (injected, steps.collect())
     }
 
-    /// Records a step that has just ended, and returns whether it succeeded.
-    pub(super) fn record_step(
-        &self,
-        fault: u32,
-        name: &str,
-        from: Time,
-        error: Option<String>,
-    ) -> bool {
-        let is_ok = error.is_none();
-        self.observe(Observation::RestoreStep {
-            fault,
-            name: name.into(),
-            from,
-            to: self.clock.now(),
-            error,
-        });
-        is_ok
+    #[tokio::test]
+    async fn restore_runs_around_the_start_of_the_destroyed_node() {
+        let fixture = Fixture::new();
+        let (injected, steps) = disaster(&fixture, "true").await;
+        assert_eq!(injected.unproven, None);
+        assert_eq!(steps, ["load", "start", "replay"].map(|name| (name.into(), true)));
+        assert_eq!(fixture.target.state().destroyed, ["a".into()]);
+    }
+
+    #[tokio::test]
+    async fn failed_step_ends_the_restore_and_the_node_still_starts() {
+        let fixture = Fixture::new();
+        assert_eq!(disaster(&fixture, "false").await.1, [("load".into(), false)]);
+        assert_eq!(fixture.target.lives("a"), [Life::Killed, Life::Running]);
+    }
+
+    #[tokio::test]
+    async fn data_of_a_node_that_still_runs_is_not_touched() {
+        let fixture = Fixture::new();
+        fixture.target.state().refuses = Some(Life::Killed);
+        let (injected, steps) = disaster(&fixture, "true").await;
+        assert!(injected.unproven.is_some() && steps.is_empty());
+        assert_eq!(fixture.target.state().destroyed, []);
     }
 }

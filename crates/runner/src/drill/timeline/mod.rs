@@ -6,6 +6,9 @@ use std::time::Duration;
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_scenario::plan::{Binding, Plan, PlannedFault};
 
+/// How often the guards are checked, and by how much a fault that may not start is postponed.
+pub(super) const TICK: Duration = Duration::from_millis(100);
+
 /// The remaining part of the plan.
 pub(super) struct Timeline {
     /// The start of the plan's time. This is when the load began, plus the time that faults have waited.
@@ -23,10 +26,6 @@ pub(super) struct Timeline {
     pub faults: Vec<PlannedFault>,
     /// The number of faults in the plan. Higher IDs are those of unplanned faults.
     planned: usize,
-    /// When `preflight` last allowed the drill.
-    pub preflight_at: Time,
-    /// Whether the first fault waits for a new answer.
-    pub needs_preflight: bool,
     /// Whether any injection has started.
     pub has_injected: bool,
     /// The faults that are healed, or that could not be injected.
@@ -38,8 +37,6 @@ pub(super) struct Timeline {
     pub spans: BTreeMap<u32, FaultSpan>,
     /// Planned duration of the load after the last heal.
     pub rest: Duration,
-    /// Whether the load has continued after `end`, because the system had not recovered.
-    pub extended: bool,
     /// When the load would have ended, if it continues only for probes.
     pub end_of_plan: Option<Time>,
     /// When the faults are due that do not follow the plan's time: unplanned ones, and those that a person started.
@@ -62,12 +59,6 @@ pub(super) struct Timeline {
     pub is_finishing: bool,
     /// The planned fault that waits, why, and for how long it has waited at its gate.
     pub blocked: Option<(u32, String, Duration)>,
-    /// When the schedule last ran.
-    pub last_turn: Time,
-    /// The end of its latest stall.
-    pub stall_end: Option<Time>,
-    /// The last fault that has waited after a stall, and since when.
-    pub waits_after_stall: Option<(u32, Time)>,
 }
 
 impl Timeline {
@@ -82,15 +73,12 @@ impl Timeline {
             end: origin + plan.load,
             faults: plan.faults.clone(),
             planned: plan.faults.len(),
-            preflight_at: Time::ZERO,
-            needs_preflight: false,
             has_injected: false,
             finished: BTreeSet::new(),
             pending: plan.faults.iter().cloned().collect(),
             waiting: vec![],
             heals: BTreeSet::new(),
             rest: plan.load.saturating_sub(last),
-            extended: false,
             end_of_plan: None,
             requested: BTreeMap::new(),
             held_since: None,
@@ -102,9 +90,6 @@ impl Timeline {
             is_open_ended: false,
             is_finishing: false,
             blocked: None,
-            last_turn: origin,
-            stall_end: None,
-            waits_after_stall: None,
             spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
         }
     }
@@ -115,6 +100,16 @@ impl Timeline {
         changes.flatten().map(|change| change.effective).max()
     }
 
+    /// The records of all faults, in the order of their IDs.
+    pub fn all_spans(&self) -> Vec<&FaultSpan> {
+        self.spans.values().collect()
+    }
+
+    /// When the last heal took effect.
+    pub fn last_heal(&self) -> Option<Time> {
+        self.spans.values().filter_map(|span| Some(span.healed.as_ref()?.effective)).max()
+    }
+
     pub fn next(&self) -> Option<Time> {
         let injection = self.next_fault().map(|(at, _)| at);
         injection.into_iter().chain(self.heal_times().map(|(at, _)| at)).min()
@@ -123,6 +118,11 @@ impl Timeline {
     /// The plan's time.
     pub fn elapsed(&self, now: Time) -> Duration {
         self.held_since.unwrap_or(now).since(self.origin)
+    }
+
+    /// The faults of the plan, with their planned times.
+    pub fn planned(&self) -> &[PlannedFault] {
+        &self.faults[..self.planned]
     }
 
     pub fn is_planned(&self, id: u32) -> bool {

@@ -27,6 +27,7 @@ use super::health::Health;
 use super::tls::{self, Tls};
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::{Leadership, Replicas};
 use crate::error::{Error, EtcdError, Unready};
 use firedrill_core::secret::Secret;
 use firedrill_record::history::{self, Call, MemberStatus, Outcome, Process};
@@ -231,6 +232,39 @@ impl Driver for Etcd {
         })
     }
 
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the keys with the prefix `{}/`", self.objects.prefix))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async {
+            let mut etcd = self.gateway(0).map_err(|e| e.error)?;
+            let mut deleted = Ok(());
+            // After an error, the gateway continues with the next member.
+            for _ in &self.members.nodes {
+                deleted = etcd.delete(&self.objects.prefix, Instant::now() + REMOVAL_TIMEOUT).await;
+                if deleted.is_ok() {
+                    break;
+                }
+            }
+            deleted.map_err(|failure| failure.error)
+        })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for Etcd {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async move {
             let requests =
@@ -238,7 +272,9 @@ impl Driver for Etcd {
             self.leader_of(&join_all(requests).await).await.map(|(_, node)| node)
         })
     }
+}
 
+impl Replicas for Etcd {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,
@@ -262,29 +298,6 @@ impl Driver for Etcd {
 
     fn members(&self) -> BoxFuture<'_, Option<history::Members>> {
         Box::pin(async { Some(self.identify_members().await) })
-    }
-
-    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
-        Some(Arc::new(self.clone()))
-    }
-
-    fn data(&self) -> Option<String> {
-        Some(format!("the keys with the prefix `{}/`", self.objects.prefix))
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async {
-            let mut etcd = self.gateway(0).map_err(|e| e.error)?;
-            let mut deleted = Ok(());
-            // After an error, the gateway continues with the next member.
-            for _ in &self.members.nodes {
-                deleted = etcd.delete(&self.objects.prefix, Instant::now() + REMOVAL_TIMEOUT).await;
-                if deleted.is_ok() {
-                    break;
-                }
-            }
-            deleted.map_err(|failure| failure.error)
-        })
     }
 }
 

@@ -25,6 +25,7 @@ use super::access::Credential;
 use super::subscriber::{Route, Server, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::{Leadership, Replicas, RunState, Subscriptions};
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
 use firedrill_core::secret::Secret;
@@ -213,22 +214,6 @@ impl Driver for Exec {
         })
     }
 
-    fn servers(&self) -> Vec<Server> {
-        Server::all(&self.options.book, None)
-    }
-
-    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        let needs_version = || ExecError::NeedsVersion2(self.options.command.join(" "));
-        Ok(Box::new(subscriber::Listener {
-            multiplexer: self.multiplexer.get().cloned().ok_or_else(needs_version)?,
-            texts: self.texts.clone(),
-            route: Route::new(&self.options.book, None, number),
-            number,
-            key,
-            cursor: serde_json::Value::Null,
-        }))
-    }
-
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
             let command = self.options.command.join(" ");
@@ -264,47 +249,6 @@ impl Driver for Exec {
         })
     }
 
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async {
-            if self.lacks_leader_support.load(Ordering::Relaxed) {
-                return None;
-            }
-            let request = Request::Leader { leader: true };
-            match self.send(&request, self.options.timeout + GRACE).await.ok()? {
-                Response::Leader(leader) => leader,
-                Response::Unsupported => {
-                    self.lacks_leader_support.store(true, Ordering::Relaxed);
-                    None
-                }
-                Response::Outcome(_) | Response::Standings(_) | Response::Prepared(_) => None,
-            }
-        })
-    }
-
-    fn members(&self) -> BoxFuture<'_, Option<Members>> {
-        Box::pin(async {
-            let members = self.prepared.get()?.members.as_ref()?;
-            let membership = |node: NodeId| match members.contains(&node) {
-                true => (node, Membership::Replica),
-                false => (node, Membership::Outsider),
-            };
-            Some(self.options.book.nodes().into_iter().map(membership).collect())
-        })
-    }
-
-    fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        Some(self.copy(book, self.multiplexer.get().is_some(), self.texts.clone()))
-    }
-
-    fn state(&self) -> serde_json::Value {
-        serde_json::json!((self.multiplexer.get().is_some(), &self.texts))
-    }
-
-    fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (is_multiplexed, texts) = serde_json::from_value(state).ok()?;
-        Some(self.copy(&self.options.book, is_multiplexed, texts))
-    }
-
     fn take_client_delay(&self) -> Option<Duration> {
         self.multiplexer.get()?.take_delay()
     }
@@ -332,8 +276,52 @@ impl Driver for Exec {
         })
     }
 
-    fn knows_leader(&self) -> bool {
-        !self.lacks_leader_support.load(Ordering::Relaxed)
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        (!self.lacks_leader_support.load(Ordering::Relaxed)).then_some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+
+    fn run_state(&self) -> Option<&dyn RunState> {
+        Some(self)
+    }
+}
+
+impl Leadership for Exec {
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async {
+            if self.lacks_leader_support.load(Ordering::Relaxed) {
+                return None;
+            }
+            let request = Request::Leader { leader: true };
+            match self.send(&request, self.options.timeout + GRACE).await.ok()? {
+                Response::Leader(leader) => leader,
+                Response::Unsupported => {
+                    self.lacks_leader_support.store(true, Ordering::Relaxed);
+                    None
+                }
+                Response::Outcome(_) | Response::Standings(_) | Response::Prepared(_) => None,
+            }
+        })
+    }
+}
+
+impl Replicas for Exec {
+    fn members(&self) -> BoxFuture<'_, Option<Members>> {
+        Box::pin(async {
+            let members = self.prepared.get()?.members.as_ref()?;
+            let membership = |node: NodeId| match members.contains(&node) {
+                true => (node, Membership::Replica),
+                false => (node, Membership::Outsider),
+            };
+            Some(self.options.book.nodes().into_iter().map(membership).collect())
+        })
     }
 
     fn read_replica<'a>(
@@ -383,6 +371,39 @@ impl Driver for Exec {
                 }
             }
         })
+    }
+}
+
+impl Subscriptions for Exec {
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.options.book, None)
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        let needs_version = || ExecError::NeedsVersion2(self.options.command.join(" "));
+        Ok(Box::new(subscriber::Listener {
+            multiplexer: self.multiplexer.get().cloned().ok_or_else(needs_version)?,
+            texts: self.texts.clone(),
+            route: Route::new(&self.options.book, None, number),
+            number,
+            key,
+            cursor: serde_json::Value::Null,
+        }))
+    }
+}
+
+impl RunState for Exec {
+    fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        Some(self.copy(book, self.multiplexer.get().is_some(), self.texts.clone()))
+    }
+
+    fn state(&self) -> serde_json::Value {
+        serde_json::json!((self.multiplexer.get().is_some(), &self.texts))
+    }
+
+    fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (is_multiplexed, texts) = serde_json::from_value(state).ok()?;
+        Some(self.copy(&self.options.book, is_multiplexed, texts))
     }
 }
 

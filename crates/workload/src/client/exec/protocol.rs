@@ -12,6 +12,7 @@ use crate::error::ExecError;
 use firedrill_core::transcript;
 use firedrill_record::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_record::inventory::{Endpoints, NodeId};
+use firedrill_record::shorten;
 
 /// The version of the protocol with one child for each worker. Each driver starts with it.
 pub(super) const SEQUENTIAL: u32 = 1;
@@ -132,7 +133,7 @@ impl Event {
 
 /// The start of a line, for errors.
 fn excerpt(line: &str) -> String {
-    line.chars().take(200).collect()
+    shorten::text(line, 200)
 }
 
 /// The optional fields of each request.

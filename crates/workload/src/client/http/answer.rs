@@ -19,6 +19,7 @@ use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::secret::{REDACTED, is_secret, scrub};
 use firedrill_core::transcript;
+use firedrill_record::shorten;
 
 /// The maximum size of a body, before and after decompression.
 pub(super) const BODY_LIMIT: usize = 64 << 20;
@@ -145,9 +146,7 @@ pub(super) fn excerpt(body: &[u8], has_credentials: bool) -> String {
         Err(_) => String::from_utf8_lossy(body).into_owned(),
     };
     let text = scrub(&text);
-    let mut all = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c });
-    let start: String = all.by_ref().take(EXCERPT_LENGTH).collect();
-    if all.next().is_some() { start + "..." } else { start }
+    shorten::text(&text.trim().replace(char::is_control, " "), EXCERPT_LENGTH)
 }
 
 fn decompress(body: &[u8], limit: usize) -> Result<Vec<u8>, AnswerError> {

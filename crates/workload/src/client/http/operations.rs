@@ -20,6 +20,7 @@ use super::values::{Found, Item, Values};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
 use firedrill_record::history::{Call, Key, Outcome, Reply};
+use firedrill_record::shorten;
 
 /// During the load, an operation of several requests may take this many timeouts.
 const TIMEOUTS_PER_OPERATION: u32 = 10;
@@ -181,7 +182,7 @@ impl Data {
             let Some(found) = self.values.find(text, key, learns) else { continue };
             let is_wrong = !matches!(found, Found::Own(_));
             if is_wrong && !learns && !self.has_warned.swap(true, Ordering::Relaxed) {
-                let text: String = text.chars().take(200).collect();
+                let text = shorten::text(&text, 200);
                 tracing::warn!("key {key} has the value {text:?}, which was not written to it");
             }
             listing.found.push(found);

@@ -26,10 +26,11 @@ use super::tls::{self, Tls, Trust};
 use super::tls_stream::{Encryption, is_tls_expected};
 use super::wire::{self, Wire};
 use super::{Client, ClientError, Driver};
+use crate::client::{RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
 use firedrill_core::secret::Secret;
-use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
-use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
+use firedrill_record::inventory::AddressBook;
 use packets::{Incoming, Outgoing};
 use transport::Transport;
 
@@ -190,50 +191,15 @@ impl Driver for Mqtt {
         Some(format!("{}m", self.0.texts.run()))
     }
 
-    fn state(&self) -> serde_json::Value {
-        serde_json::json!(self.0.texts)
-    }
-
-    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
-        Some(
-            Mqtt::with_texts(&own.book, own.options.clone(), own.timeout, texts)
-                .map(|driver| Arc::new(driver) as _),
-        )
-    }
-
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let route = Route::new(&self.0.book, None, process);
         let protocol = Publishing { brokers: Arc::clone(&self.0), process };
         Ok(Box::new(Publisher::new(protocol, Some(route), self.0.timeout)))
     }
 
-    fn servers(&self) -> Vec<Server> {
-        Server::all(&self.0.book, None)
-    }
-
-    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
-        let (brokers, route) = (Arc::clone(&self.0), Route::new(&self.0.book, None, number));
-        let (has_subscribed, unreleased) = (false, HashSet::new());
-        Ok(Box::new(Session { brokers, route, number, key, has_subscribed, unreleased }))
-    }
-
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         let ready = retry(READY_TIMEOUT, Unready::Broker, || self.0.check_servers());
         Box::pin(async { ready.await.map_err(client_error) })
-    }
-
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
-    }
-
-    fn knows_leader(&self) -> bool {
-        false
-    }
-
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 
     fn data(&self) -> Option<String> {
@@ -254,6 +220,41 @@ impl Driver for Mqtt {
             }
             Ok(())
         })
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+
+    fn run_state(&self) -> Option<&dyn RunState> {
+        Some(self)
+    }
+}
+
+impl Subscriptions for Mqtt {
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.0.book, None)
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
+        let (brokers, route) = (Arc::clone(&self.0), Route::new(&self.0.book, None, number));
+        let (has_subscribed, unreleased) = (false, HashSet::new());
+        Ok(Box::new(Session { brokers, route, number, key, has_subscribed, unreleased }))
+    }
+}
+
+impl RunState for Mqtt {
+    fn state(&self) -> serde_json::Value {
+        serde_json::json!(self.0.texts)
+    }
+
+    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        Some(
+            Mqtt::with_texts(&own.book, own.options.clone(), own.timeout, texts)
+                .map(|driver| Arc::new(driver) as _),
+        )
     }
 }
 

@@ -28,6 +28,7 @@ use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use firedrill_core::secret::Secret;
 use firedrill_record::history::{Call, MemberStatus, Members, Outcome, Process};
@@ -161,10 +162,34 @@ impl Driver for Mysql {
         })
     }
 
+    fn data(&self) -> Option<String> {
+        Some(self.data.clone())
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async {
+            let found = self.servers.find_writable(0, STATUS_TIMEOUT).await;
+            let (_, mut session) = found.map_err(|(_, error)| error)?;
+            self.objects.remove(&mut session).await
+        })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for Mysql {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { self.topology().await.leader() })
     }
+}
 
+impl Replicas for Mysql {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,
@@ -199,18 +224,6 @@ impl Driver for Mysql {
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(async { Some(self.topology().await.members(&self.book)) })
-    }
-
-    fn data(&self) -> Option<String> {
-        Some(self.data.clone())
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async {
-            let found = self.servers.find_writable(0, STATUS_TIMEOUT).await;
-            let (_, mut session) = found.map_err(|(_, error)| error)?;
-            self.objects.remove(&mut session).await
-        })
     }
 }
 

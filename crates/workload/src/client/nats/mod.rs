@@ -24,10 +24,11 @@ use super::subscriber::{History, Route, Server, Subscriber, Texts};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
+use crate::client::{Leadership, RunState, Subscriptions};
 use crate::error::{Error, MessagingError, Unready};
 pub use connection::Login;
 use connection::{Connection, Incoming, new_inbox};
-use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
+use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use subscriber::Subscription;
 
@@ -233,36 +234,9 @@ impl Driver for Nats {
         Some(format!("{}m", self.0.texts.run()))
     }
 
-    fn state(&self) -> serde_json::Value {
-        serde_json::json!(self.0.texts)
-    }
-
-    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
-        Some(
-            Nats::with_texts(&own.book, own.options.clone(), own.keys, own.timeout, texts)
-                .map(|driver| Arc::new(driver) as _),
-        )
-    }
-
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let route = Route::new(&self.0.book, None, process);
         Ok(Box::new(Publisher::new(Arc::clone(&self.0), Some(route), self.0.timeout)))
-    }
-
-    fn servers(&self) -> Vec<Server> {
-        Server::all(&self.0.book, None)
-    }
-
-    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
-        self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
-        Ok(Box::new(Subscription::new(Arc::clone(&self.0), number, key)))
-    }
-
-    fn history(&self) -> Option<Box<dyn History>> {
-        let route = Route::new(&self.0.book, None, 0);
-        let since = *self.0.stores_since.get()?;
-        Some(Box::new(history::Reader { cluster: Arc::clone(&self.0), route, since }))
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -272,32 +246,6 @@ impl Driver for Nats {
 
     fn is_partly_prepared(&self) -> bool {
         self.0.may_have_stream.load(Ordering::Relaxed)
-    }
-
-    /// The leader of the stream.
-    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async {
-            self.0.options.jetstream.as_ref()?;
-            let api = format!("STREAM.INFO.{}", self.0.stream());
-            let servers = Server::all(&self.0.book.direct(), None);
-            let asked =
-                servers.iter().map(|s| timeout(LEADER_TIMEOUT, self.0.request(s, &api, "")));
-            let answers = join_all(asked).await.into_iter().zip(&servers);
-            let mut leaders = answers.filter_map(|(answer, server)| {
-                let (name, info) = answer.ok()?.ok()?;
-                (info["cluster"]["leader"] == name || servers.len() == 1).then_some(server)
-            });
-            // During a partition, two servers may each think so.
-            leaders.next().filter(|_| leaders.next().is_none())?.node.clone()
-        })
-    }
-
-    fn knows_leader(&self) -> bool {
-        self.0.options.jetstream.is_some()
-    }
-
-    fn read_replica<'a>(&'a self, _: &'a NodeId, _: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
-        Box::pin(async { None })
     }
 
     fn data(&self) -> Option<String> {
@@ -323,6 +271,69 @@ impl Driver for Nats {
             }
             Ok(())
         })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        self.0.options.jetstream.is_some().then_some(self)
+    }
+
+    fn subscriptions(&self) -> Option<&dyn Subscriptions> {
+        Some(self)
+    }
+
+    fn run_state(&self) -> Option<&dyn RunState> {
+        Some(self)
+    }
+}
+
+impl Leadership for Nats {
+    /// The leader of the stream.
+    fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
+        Box::pin(async {
+            self.0.options.jetstream.as_ref()?;
+            let api = format!("STREAM.INFO.{}", self.0.stream());
+            let servers = Server::all(&self.0.book.direct(), None);
+            let asked =
+                servers.iter().map(|s| timeout(LEADER_TIMEOUT, self.0.request(s, &api, "")));
+            let answers = join_all(asked).await.into_iter().zip(&servers);
+            let mut leaders = answers.filter_map(|(answer, server)| {
+                let (name, info) = answer.ok()?.ok()?;
+                (info["cluster"]["leader"] == name || servers.len() == 1).then_some(server)
+            });
+            // During a partition, two servers may each think so.
+            leaders.next().filter(|_| leaders.next().is_none())?.node.clone()
+        })
+    }
+}
+
+impl Subscriptions for Nats {
+    fn servers(&self) -> Vec<Server> {
+        Server::all(&self.0.book, None)
+    }
+
+    fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
+        self.0.subscribers.fetch_max(number + 1, Ordering::Relaxed);
+        Ok(Box::new(Subscription::new(Arc::clone(&self.0), number, key)))
+    }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        let route = Route::new(&self.0.book, None, 0);
+        let since = *self.0.stores_since.get()?;
+        Some(Box::new(history::Reader { cluster: Arc::clone(&self.0), route, since }))
+    }
+}
+
+impl RunState for Nats {
+    fn state(&self) -> serde_json::Value {
+        serde_json::json!(self.0.texts)
+    }
+
+    fn resume(&self, texts: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
+        let (own, texts) = (&self.0, serde_json::from_value(texts).ok()?);
+        Some(
+            Nats::with_texts(&own.book, own.options.clone(), own.keys, own.timeout, texts)
+                .map(|driver| Arc::new(driver) as _),
+        )
     }
 }
 

@@ -26,6 +26,7 @@ use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use encryption::Access;
 use firedrill_core::secret::Secret;
@@ -124,6 +125,32 @@ impl Driver for Postgres {
         })
     }
 
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the rows with the run `{}` in the schema `firedrill`", self.objects.run))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async {
+            let found = self.servers.find_writable(0, Duration::from_secs(2)).await;
+            let (_, session) = found.map_err(|(_, error)| error)?;
+            self.objects.remove(&session).await.map_err(|failure| failure.error)
+        })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for Postgres {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async {
             let requests = self.servers.all().map(|server| async {
@@ -133,7 +160,9 @@ impl Driver for Postgres {
             newest_primary(join_all(requests).await.into_iter().flatten().collect())
         })
     }
+}
 
+impl Replicas for Postgres {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,
@@ -169,22 +198,6 @@ impl Driver for Postgres {
 
     fn members(&self) -> BoxFuture<'_, Option<Members>> {
         Box::pin(self.identify_members())
-    }
-
-    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
-        Some(Arc::new(self.clone()))
-    }
-
-    fn data(&self) -> Option<String> {
-        Some(format!("the rows with the run `{}` in the schema `firedrill`", self.objects.run))
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async {
-            let found = self.servers.find_writable(0, Duration::from_secs(2)).await;
-            let (_, session) = found.map_err(|(_, error)| error)?;
-            self.objects.remove(&session).await.map_err(|failure| failure.error)
-        })
     }
 }
 

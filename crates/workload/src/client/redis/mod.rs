@@ -33,6 +33,7 @@ use super::failure::{Cause, Failure, retry};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
+use crate::client::{Leadership, Replicas};
 use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
 use connect::{Link, SERVER_LOGIN};
@@ -252,10 +253,34 @@ impl Driver for Redis {
         })
     }
 
+    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
+        Some(Arc::new(self.clone()))
+    }
+
+    fn data(&self) -> Option<String> {
+        Some(format!("the keys `{}:*`", self.objects.prefix))
+    }
+
+    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.error) })
+    }
+
+    fn leadership(&self) -> Option<&dyn Leadership> {
+        Some(self)
+    }
+
+    fn replicas(&self) -> Option<&dyn Replicas> {
+        Some(self)
+    }
+}
+
+impl Leadership for Redis {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(self.directory.leader(STATUS_TIMEOUT))
     }
+}
 
+impl Replicas for Redis {
     fn read_replica<'a>(
         &'a self,
         node: &'a NodeId,
@@ -298,18 +323,6 @@ impl Driver for Redis {
             let sentinels: Vec<_> = sentinels.filter(|node| !servers.contains(node)).collect();
             Some(self.directory.members(2 * STATUS_TIMEOUT, &sentinels).await)
         })
-    }
-
-    fn accounts(&self) -> Option<Arc<dyn super::access::Accounts>> {
-        Some(Arc::new(self.clone()))
-    }
-
-    fn data(&self) -> Option<String> {
-        Some(format!("the keys `{}:*`", self.objects.prefix))
-    }
-
-    fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async { self.delete_keys().await.map_err(|failure| failure.error) })
     }
 }
 

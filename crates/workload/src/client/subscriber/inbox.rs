@@ -16,6 +16,7 @@ use crate::{Clock, Error};
 use firedrill_core::transcript;
 use firedrill_record::history::deliveries::{Cursor, DAMAGED, Row, SubscriberEvent};
 use firedrill_record::history::{Key, Message, Time};
+use firedrill_record::shorten;
 
 /// The number of characters that an error shows of a text without a message.
 const EXCERPT_LENGTH: usize = 200;
@@ -360,5 +361,5 @@ impl Inbox {
 }
 
 fn excerpt(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(EXCERPT_LENGTH).collect()
+    shorten::text(&text.replace(char::is_control, " "), EXCERPT_LENGTH)
 }

@@ -14,7 +14,7 @@ use crate::accept;
 use crate::election_timer::ElectionTimer;
 use crate::raft::Raft;
 
-use super::wire::{self, Answer, Request};
+use crate::peer::wire::{self, Answer, Request};
 
 /// A connection without a call for this long is closed, because its other end may have disappeared without closing
 /// it.

@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::LineError;
+use crate::history::error::LineError;
 use crate::history::error::Malformed;
 use crate::history::message;
 

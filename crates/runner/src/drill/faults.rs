@@ -1,0 +1,201 @@
+//! Injects and heals one fault. Most faults are only conditions, which the reconciler applies. The others also have
+//! steps, which belong to the part for their kind.
+
+use std::time::Duration;
+
+use super::calls::Calls;
+use super::context::Context;
+use super::deploys::Deploys;
+use super::disks::DiskFaults;
+use super::groups::Systems;
+use super::load::Source;
+use super::pace::LoadRate;
+use super::probing::Probes;
+use super::protection::{Restores, Search};
+use super::reconcile::Reconciler;
+use super::subscribers::Audience;
+use super::timeline::Timeline;
+use super::traffic::TrafficRecorder;
+use crate::error::{Abort, GroupError};
+use firedrill_core::event::EventKind;
+use firedrill_record::history::Change;
+use firedrill_record::inventory::Inventory;
+use firedrill_scenario::fault::{Effect, Leaders, Spec};
+use firedrill_scenario::plan::PlannedFault;
+
+/// How long to look for the leader before giving up on a fault that targets it.
+const LEADER_LIMIT: Duration = Duration::from_secs(5);
+
+/// A completed change.
+pub(super) struct CompletedChange {
+    id: u32,
+    kind: Kind,
+    change: Change,
+}
+
+enum Kind {
+    /// A fault was injected, with this effect.
+    Injection(Effect),
+    /// The fault's target nodes could not be determined.
+    Unbound,
+    Heal,
+}
+
+/// The parts that carry faults out.
+pub(super) struct Faults<'a> {
+    pub context: &'a Context,
+    pub reconciler: &'a Reconciler,
+    pub systems: &'a Systems,
+    pub inventory: &'a Inventory,
+    pub deploys: Deploys<'a>,
+    pub disks: DiskFaults<'a>,
+    pub restores: Restores<'a>,
+    /// It carries out a `surge`.
+    pub rate: &'a LoadRate<'a>,
+    pub observers: Observers<'a>,
+}
+
+/// The parts that only need to know of faults.
+pub(super) struct Observers<'a> {
+    pub source: Source,
+    pub audience: &'a Audience<'a>,
+    pub probes: &'a Probes<'a>,
+    pub traffic: &'a TrafficRecorder<'a>,
+    pub calls: &'a Calls<'a>,
+    pub search: &'a Search,
+}
+
+impl Faults<'_> {
+    /// Notes that a fault is due, and returns its injection.
+    pub fn inject(&self, fault: PlannedFault) -> impl Future<Output = CompletedChange> + Send {
+        self.observers.probes.all().for_each(|probe| probe.mark_faults_started());
+        self.observers.search.measure_output();
+        self.observers.source.during(Box::pin(self.bind_and_inject(fault)))
+    }
+
+    async fn bind_and_inject(&self, fault: PlannedFault) -> CompletedChange {
+        let (id, reconciler) = (fault.id, self.reconciler);
+        if id == 0 {
+            self.observers.traffic.warn_of_unreached_groups().await;
+        }
+        self.disks.review_restarts().await;
+        if !matches!(fault.by_runner.as_deref(), Some(Spec::Deploy(_) | Spec::Surge(_))) {
+            self.deploys.disturb().await;
+        }
+        let issued = self.context.now();
+        let effect = match self.bind(&fault).await {
+            Ok(effect) => effect,
+            Err(reason) => {
+                let (effective, unproven) = (self.context.now(), Some(reason));
+                let change =
+                    Change { issued, effective, measured: effective, evidence: vec![], unproven };
+                return CompletedChange { id, kind: Kind::Unbound, change };
+            }
+        };
+        self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
+        self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
+        let change = match fault.by_runner.map(|spec| *spec) {
+            Some(Spec::Surge(surge)) => {
+                let change = reconciler.inject(id, effect.clone()).await;
+                self.rate.begin_surge(id, surge.factor, fault.length, change).await
+            }
+            Some(Spec::Deploy(spec)) => {
+                Box::pin(self.deploys.inject(id, spec, effect.clone())).await
+            }
+            Some(spec) if !spec.drive().is_healthy() => {
+                Box::pin(self.disks.inject((id, fault.draw), &spec, effect.clone())).await
+            }
+            Some(spec) => Box::pin(self.restores.inject(id, spec, effect.clone())).await,
+            None => reconciler.inject(id, effect.clone()).await,
+        };
+        CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect)), change }
+    }
+
+    /// Determines the nodes of a fault, which may depend on the current leaders and zones.
+    async fn bind(&self, fault: &PlannedFault) -> Result<Effect, String> {
+        let mut leaders = find_leaders(self.systems, fault).await;
+        // People who ask for a follower mean one that runs.
+        let all = leaders.iter_mut().flat_map(|all| all.values_mut());
+        for leader in all.filter(|_| fault.planned_line().is_none()) {
+            let members =
+                leader.members.get_or_insert_with(|| self.inventory.ids().cloned().collect());
+            members.retain(|node| self.reconciler.is_running(node));
+        }
+        self.systems.all().for_each(|system| system.roster.freeze());
+        let inventory = self.inventory.moved(&self.reconciler.moved_zones());
+        let leaders = leaders.map_err(|abort| abort.to_string())?;
+        fault.bind(&inventory, &leaders).map_err(|error| error.to_string())
+    }
+
+    pub async fn heal(&self, id: u32) -> CompletedChange {
+        self.context.emit(EventKind::Healing { id });
+        let healed = Box::pin(self.disks.heal(id)).await;
+        let change = match healed.or(Box::pin(self.deploys.heal(id)).await) {
+            Some(change) => change,
+            None => Box::pin(self.restores.heal(id)).await,
+        };
+        let change = self.rate.end_surge(id, change).await;
+        self.observers.probes.all().for_each(|probe| probe.mark_fault(false));
+        CompletedChange { id, kind: Kind::Heal, change }
+    }
+
+    /// Records the nodes that have failed some time after a fault restarted or replaced them. Call it after the load.
+    pub async fn review(&self) {
+        self.disks.review_restarts().await;
+        self.deploys.review(None).await;
+    }
+
+    /// Records a completed change, and schedules the heal after an injection.
+    pub fn complete(&self, timeline: &mut Timeline, done: CompletedChange) {
+        let CompletedChange { id, kind, change } = done;
+        let Some(span) = timeline.spans.get_mut(&id) else { return };
+        match kind {
+            Kind::Heal => {
+                let healed_at = change.effective;
+                span.healed = Some(change);
+                self.observers.audience.test_restored(&span.nodes);
+                self.context.emit(EventKind::Healed(Box::new(span.clone())));
+                timeline.extend_recovery(id, healed_at);
+                timeline.finished.insert(id);
+            }
+            Kind::Injection(effect) => {
+                self.observers.probes.samples.request_all();
+                timeline.failed.extend(self.deploys.has_stopped(id).then_some(id));
+                let is_released = timeline.released.contains(&id) || timeline.failed.contains(&id);
+                let length = if is_released { Duration::ZERO } else { span.planned_for };
+                let length = length.saturating_sub(self.rate.heal_lead(id));
+                timeline.heals.insert((change.effective + length, id));
+                (span.what, span.nodes) = (effect.what, effect.victims);
+                span.injected = Some(change);
+                self.observers.traffic.record_scope(id, &effect.conditions);
+                self.observers.calls.record_rule(id, &effect.conditions);
+                let (fault, conditions) = (Box::new(span.clone()), Some(effect.conditions));
+                self.context.emit(EventKind::Injected { fault, conditions });
+            }
+            Kind::Unbound => {
+                span.injected = Some(change);
+                self.context
+                    .emit(EventKind::Injected { fault: Box::new(span.clone()), conditions: None });
+                timeline.finished.insert(id);
+            }
+        }
+        timeline.release_dependents(id);
+    }
+}
+
+/// Finds the leaders that a fault depends on.
+async fn find_leaders(systems: &Systems, fault: &PlannedFault) -> Result<Leaders, Abort> {
+    let mut leaders = Leaders::new();
+    for group in fault.leaders() {
+        let found = async {
+            let system = systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
+            Ok(system.with_members(system.await_leader(LEADER_LIMIT).await?))
+        };
+        let leader = found.await.map_err(|error| match group.clone() {
+            Some(group) => Abort::Group { group, error },
+            None => Abort::failed(error),
+        })?;
+        leaders.insert(group, leader);
+    }
+    Ok(leaders)
+}

@@ -1,0 +1,119 @@
+//! Reads the workload's data after the last heal: on the normal path, and from each replica.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+
+use super::context::Context;
+use super::groups::{LEADER_PERIOD, System};
+use super::monitor::Monitor;
+use super::nodes::NodeStates;
+use super::protection::Reads;
+use crate::error::Abort;
+use firedrill_core::event::EventKind;
+use firedrill_core::wait;
+use firedrill_judge::{Budget, Code, RunCheck, judge_all};
+use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::{Membership, Time, WorkloadFacts};
+use firedrill_workload::{Sink, engine, final_reads};
+
+/// How long to wait for a leader before the final reads start without one.
+const LEADER_LIMIT: Duration = Duration::from_secs(10);
+/// Time limit for the final reads. Missing reads are recorded as unknown, and the checks report them.
+const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
+
+/// When the final reads begin and end, and what becomes of the data after them.
+#[derive(Debug, Default)]
+pub struct Options {
+    /// The pause before them, in which the healed system settles.
+    pub settle: Duration,
+    /// How long after the last heal they wait for missing writes, and the checks that count these.
+    pub late_writes: Option<(Duration, Vec<RunCheck>)>,
+    /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
+    pub cleanup: Option<Vec<RunCheck>>,
+}
+
+pub(super) struct FinalReads<'a> {
+    pub context: &'a Context,
+    pub options: &'a Options,
+    pub workload: &'a WorkloadFacts,
+    pub monitor: &'a Arc<Monitor>,
+    pub nodes: &'a NodeStates,
+    pub reads: &'a Reads<'a>,
+}
+
+impl FinalReads<'_> {
+    /// `healed`: when the last heal took effect.
+    pub async fn run(
+        &self,
+        System { driver, roster, book, .. }: &System,
+        summary: engine::Summary,
+        healed: Option<Time>,
+    ) -> Result<(), Abort> {
+        self.context.emit(EventKind::Stage(Stage::FinalReads));
+        let healed = healed.unwrap_or(self.context.now());
+        let read = async {
+            let deadline = self.context.now() + LEADER_LIMIT;
+            while driver.leader().await.is_none()
+                && driver.leadership().is_some()
+                && self.context.now() < deadline
+            {
+                tokio::time::sleep(LEADER_PERIOD / 5).await;
+            }
+            tokio::time::sleep(self.options.settle).await;
+            // Skip crashed nodes, because each read from them would time out.
+            let dead = self.nodes.dead.lock().clone();
+            let nodes = book.serving("client").into_iter();
+            let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
+            let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));
+            let options = final_reads::Options {
+                nodes: nodes.filter(|id| !dead.contains(id)).collect(),
+                calls: summary.final_calls,
+                process: summary.next_process,
+                timeout: self.workload.timeout.0,
+                interval: Duration::from_secs(1).div_f64(self.workload.rate.per_second()),
+                deadline: self.context.now()
+                    + if is_down { LEADER_LIMIT } else { FINAL_READS_LIMIT },
+            };
+            let reads = options.calls.len() * (1 + options.nodes.len());
+            self.context.emit(EventKind::FinalReads { reads });
+            let sink = self.monitor.clone() as Arc<dyn Sink>;
+            let writes = self.monitor.acknowledged();
+            let are_missing = || self.has_lost_writes().boxed();
+            let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
+                until: healed + *wait,
+                are_missing: &are_missing,
+            });
+            let read = final_reads::run_expecting(
+                options,
+                &writes,
+                late,
+                driver.clone(),
+                sink,
+                self.context.clock,
+            );
+            let flaw = read.await.flaw;
+            self.reads.read_nodes().await;
+            flaw
+        };
+        let read = wait::announce("the final reads".into(), read);
+        self.context.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
+    }
+
+    /// Whether a check of lost writes fails on the record so far.
+    async fn has_lost_writes(&self) -> bool {
+        let Some((_, checks)) = self.options.late_writes.clone() else { return false };
+        let history = self.context.history();
+        let judge = move || {
+            let cases =
+                judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases;
+            let mut codes = cases
+                .iter()
+                .filter(|case| case.name.starts_with("lost-writes"))
+                .map(|case| case.finding.code);
+            codes.find(|code| matches!(code, Code::LostWrite | Code::QueueNotDrained))
+        };
+        matches!(tokio::task::spawn_blocking(judge).await, Ok(Some(_)))
+    }
+}

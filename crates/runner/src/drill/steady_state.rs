@@ -1,0 +1,126 @@
+//! Holds faults back until the system is ready for them, and ends the drill if that takes too long.
+
+use tokio::time::sleep;
+
+use super::context::Context;
+use super::health::Health;
+use super::nodes::NodeStates;
+use super::readiness::Readiness;
+use super::subscribers::Audience;
+use super::timeline::{TICK, Timeline};
+use crate::error::Abort;
+use firedrill_core::event::EventKind;
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::plan::Plan;
+use firedrill_workload::client::Driver;
+
+pub(super) struct SteadyGate<'a> {
+    pub context: &'a Context,
+    pub readiness: &'a Readiness<'a>,
+    pub audience: &'a Audience<'a>,
+    /// The driver of the workload.
+    pub driver: &'a dyn Driver,
+    pub nodes: &'a NodeStates,
+}
+
+impl SteadyGate<'_> {
+    /// Postpones a fault and all later ones by a tick. `Err`: the fault has waited too long. It waits at least until
+    /// the `recovery` checks of earlier faults are decided.
+    pub fn postpone(&self, timeline: &mut Timeline, id: u32, why: String) -> Result<(), Abort> {
+        if timeline.waited >= self.readiness.longest_wait()
+            && self.readiness.time_to_recover(&timeline.all_spans(), self.context.now()).is_none()
+        {
+            return Err(Abort::WaitedTooLong { id, waited: timeline.waited, objection: why });
+        }
+        if timeline.postponed.replace(id) != Some(id) {
+            self.context.emit(EventKind::Postponed { id, why });
+        }
+        timeline.postpone(TICK);
+        Ok(())
+    }
+
+    /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
+    /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
+    /// time has passed.
+    pub fn check(&self, timeline: &mut Timeline, id: u32) -> Result<bool, Abort> {
+        let (now, wait) = (self.context.now(), self.readiness.options.steady.wait);
+        let mut steady = self.readiness.steady_load(now);
+        let silent = self.audience.without_messages();
+        let waiting = silent.as_ref().map(|_| "some subscribers are not ready".into());
+        let unusable = silent.or_else(|| self.driver.objection());
+        let waiting = waiting.or_else(|| unusable.as_ref().map(ToString::to_string));
+        let missed = self.readiness.unsteady_probe(None, now).or(waiting);
+        let load_held = steady.held;
+        steady.held &= missed.is_none();
+        let dead = self.nodes.dead.lock().clone();
+        if !steady.held && dead.is_empty() && timeline.waited < wait {
+            if timeline.waited.is_zero() {
+                self.context.emit(EventKind::NotSteadyYet { steady, missed, wait });
+            }
+            timeline.postpone(TICK);
+            timeline.unsteady = true;
+            return Ok(false);
+        }
+        if steady.held
+            && dead.is_empty()
+            && let Some(why) = self.readiness.guard_objection(now)
+        {
+            timeline.unsteady = true;
+            return self.postpone(timeline, id, why).map(|()| false);
+        }
+        if steady.held && std::mem::take(&mut timeline.unsteady) {
+            timeline.restart(now, self.readiness.options.steady.window);
+            return Ok(false);
+        }
+        if let Some(unusable) = unusable.filter(|_| load_held && dead.is_empty()) {
+            return Err(Abort::failed(unusable));
+        }
+        if !load_held && dead.is_empty() && firedrill_agent::open_files::has_run_out() {
+            return Err(Abort::OutOfFiles { limit: firedrill_agent::open_files::maximum() });
+        }
+        if self.readiness.has_clients || !self.readiness.options.steady_probes.is_empty() {
+            self.context.emit(EventKind::Steady(steady));
+        }
+        let why = match steady.held {
+            true if dead.is_empty() => return Ok(true),
+            true => format!("{} died", Vec::from_iter(dead.iter().map(NodeId::as_str)).join(", ")),
+            false if load_held => missed.unwrap_or_default(),
+            false => self.readiness.describe_unsteady(&steady),
+        };
+        Err(Abort::NotSteady { why, is_overdue: dead.is_empty() })
+    }
+
+    /// Waits for the planned load, and then for the steady state, unless a mistake in the scenario prevents that. This
+    /// replaces the schedule in `firedrill try`.
+    pub async fn try_out(&self, plan: &Plan, health: Health<'_>) -> Result<(), Abort> {
+        let started_at = self.context.now();
+        let mut timeline = Timeline::new(plan, started_at);
+        loop {
+            sleep(TICK).await;
+            self.readiness.check_guards(started_at, self.context.now())?;
+            health.check()?;
+            if self.context.now() < started_at + plan.load {
+                continue;
+            }
+            let has_mistake = self.has_mistake();
+            if has_mistake {
+                timeline.waited = self.readiness.options.steady.wait;
+            }
+            match self.check(&mut timeline, 0) {
+                Ok(false) => {}
+                Err(Abort::NotSteady { why, .. }) if has_mistake => {
+                    return Err(Abort::NotSteady { why, is_overdue: false });
+                }
+                result => return result.map(drop),
+            }
+        }
+    }
+
+    /// Whether a request or a subscription has never worked, so that more time will hardly help.
+    fn has_mistake(&self) -> bool {
+        let readiness = self.readiness;
+        readiness.monitor.has_failing_kind() && !readiness.steady_load(self.context.now()).held
+            || self.audience.without_messages().is_some_and(|error| !error.may_be_early())
+            || self.driver.objection().is_some()
+    }
+}

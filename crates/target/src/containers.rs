@@ -1,0 +1,26 @@
+//! A target's access to the containers or pods of its nodes.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use crate::TargetError;
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::inventory::NodeId;
+
+/// The containers or pods of the nodes, and of their groups.
+pub trait Containers: Send + Sync {
+    /// Runs a command in the container of a node, and fails unless it exits with 0 within `limit`.
+    fn execute<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<(), TargetError>>;
+    /// Counts the current pods or containers of these groups, in the same order, including those that are not nodes.
+    /// Also lets clients use them, unless they do anyway.
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>>;
+}

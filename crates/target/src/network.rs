@@ -1,0 +1,28 @@
+//! A target's view of the traffic between nodes, and of their calls to dependencies.
+//!
+//! Agents count the traffic in the kernel (`firedrill_agent::network::meter`). The local target counts it at its proxies,
+//! and lists the sockets that bypass them (`firedrill_agent::proxy::survey`).
+
+use futures::future::{BoxFuture, FutureExt};
+
+use firedrill_agent::calls::Report;
+use firedrill_record::history::traffic::Reading;
+use firedrill_record::inventory::NodeId;
+
+/// The connections of the nodes.
+pub trait Network: Send + Sync {
+    /// The traffic of the nodes since the previous call. `None`: it cannot be measured now.
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>>;
+    /// The facts about the nodes' calls to dependencies since the previous call. `is_last`: also those of the calls
+    /// that have not ended.
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<Report>>;
+    /// The address of a node's port for both this machine and the other nodes, if it differs from the clients'. Only
+    /// there do faults between nodes apply.
+    fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {
+        None
+    }
+    /// Names what the platform runs at a port of this machine, if that is not a plain process.
+    fn owner_of_port(&self, _port: u16) -> BoxFuture<'_, Option<String>> {
+        async { None }.boxed()
+    }
+}

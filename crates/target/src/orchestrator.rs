@@ -1,0 +1,48 @@
+//! A platform such as Kubernetes, whose controllers place, replace and remove nodes, and which routes the clients.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::versions::RolloutError;
+use firedrill_core::event::Event;
+use firedrill_record::inventory::NodeId;
+
+/// A fact about the path from the clients to the system.
+#[derive(Debug, Clone)]
+pub enum ClientNotice {
+    /// A part of firedrill on that path was slow or did not run.
+    Delay {
+        /// The start of the interval.
+        from: Instant,
+        /// Its end.
+        to: Instant,
+        /// How much it may have added to each operation.
+        length: Duration,
+    },
+    /// The clients do not use the address of their Service. Contains the reason.
+    ServiceImitated(String),
+    /// A remark that limits what the figures mean.
+    Note(String),
+}
+
+/// The decisions of the platform, and its own users.
+pub trait Orchestrator: Send + Sync {
+    /// Waits until the controller of a node has replaced all its nodes. [`crate::Target::apply`] only requests a
+    /// version.
+    fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>>;
+    /// The current zones of the nodes, which may have moved since [`crate::Target::start`].
+    fn zones(&self) -> BTreeMap<NodeId, String>;
+    /// The nodes that their controller has removed and not replaced.
+    fn absent_nodes(&self) -> Vec<NodeId>;
+    /// Returns the facts about the clients' path, including earlier ones. Called once, after [`crate::Target::start`].
+    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>>;
+    /// The reason to end the drill, if a user has requested that through the platform.
+    fn stop_request(&self) -> Option<String>;
+    /// Receives the drill's events, except for its measurements, to show them to users who watch the nodes on their own
+    /// platform. Never waits, and the drill does not depend on it.
+    fn observe(&self, event: &Event);
+}
