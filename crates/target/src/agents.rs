@@ -1,10 +1,10 @@
-//! The life of agents on Docker and Kubernetes. An *agent* is a copy of firedrill that shares a namespace with a node, and
-//! holds its faults. A target only knows how to start one.
+//! The life of agents on Docker and Kubernetes. An *agent* is a copy of firedrill that shares a namespace with a node,
+//! and holds its faults. A target only knows how to start one.
 //!
 //! 1. **Start.** [`Agents::adopt`] takes the connection to a new agent, which holds no faults.
 //! 2. **Loss.** The faults end with their agent, and [`Losses::watch`] names its node.
-//! 3. **Applying again.** The requested faults outlive the agent ([`NodeAgents`], [`ProcessSlot`]), so the next one gets
-//!    them. The time without them is a *lapse*.
+//! 3. **Applying again.** The requested faults outlive the agent ([`NodeAgents`], [`ProcessSlot`]), so the next one
+//!    gets them. The time without them is a *lapse*.
 //! 4. **Proof.** [`NodeAgents::conclude`] reports the measurements, and each lapse once.
 //!
 //! `firedrill_agent::control` has the orders and the measurements themselves.

@@ -1,7 +1,7 @@
 //! A target's view of the traffic between nodes, and of their calls to dependencies.
 //!
-//! Agents count the traffic in the kernel (`firedrill_agent::network::meter`). The local target counts it at its proxies,
-//! and lists the sockets that bypass them (`firedrill_agent::proxy::survey`).
+//! Agents count the traffic in the kernel (`firedrill_agent::network::meter`). The local target counts it at its
+//! proxies, and lists the sockets that bypass them (`firedrill_agent::proxy::survey`).
 
 use futures::future::{BoxFuture, FutureExt};
 

@@ -2,6 +2,9 @@
 
 use serde_json::json;
 
+use tokio::sync::mpsc;
+use tokio::time::Duration;
+
 use super::super::fake;
 use super::super::pod::read_state;
 use super::super::selection::PodSelector;

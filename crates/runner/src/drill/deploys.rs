@@ -2,8 +2,8 @@
 //! removes it in the same way.
 //!
 //! The fault counts from the start of its first step, because users feel each one. Local nodes and containers are
-//! replaced within `Target::apply`. A controller of Kubernetes gets the conditions of all nodes together, and decides on
-//! the order itself, so the drill only follows its rollout.
+//! replaced within `Target::apply`. A controller of Kubernetes gets the conditions of all nodes together, and decides
+//! on the order itself, so the drill only follows its rollout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Injects and heals the faults `power-loss`, `disk-stall` and `damage`. Their conditions stop the nodes and hold back
 //! the syncs. Losing and changing data cannot be reverted, so these are steps around the conditions.
 //!
-//! One *disk agent* owns the nodes' data, and carries the steps out (`firedrill_agent::disks`). A *cut* is the moment of a
-//! power loss: the agent stops the nodes, and copies what has reached their disks.
+//! One *disk agent* owns the nodes' data, and carries the steps out (`firedrill_agent::disks`). A *cut* is the moment
+//! of a power loss: the agent stops the nodes, and copies what has reached their disks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -4,8 +4,8 @@
 //! Invariant: every injected fault is healed before the drill ends, or listed in [`End::left_behind`]. If the runner is
 //! killed (SIGKILL), the watchdog heals instead.
 //!
-//! Start with `stages`, which has the order of a drill and connects its parts, and `schedule`, the loop that follows the
-//! plan. Each other part owns its state, and gets the `context` and the few parts that it uses.
+//! Start with `stages`, which has the order of a drill and connects its parts, and `schedule`, the loop that follows
+//! the plan. Each other part owns its state, and gets the `context` and the few parts that it uses.
 //!
 //! | concern | parts |
 //! |---|---|

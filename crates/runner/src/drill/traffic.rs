@@ -1,5 +1,5 @@
-//! Records the traffic of the nodes each second of the load, and the links of each fault. So `judge::traffic` knows what
-//! a fault has matched.
+//! Records the traffic of the nodes each second of the load, and the links of each fault. So `judge::traffic` knows
+//! what a fault has matched.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -99,7 +99,8 @@ pub trait Client: Send {
 
     /// The node to which this call would be sent first now, if the client knows it.
     fn node(&self, call: &Call) -> Option<NodeId>;
-    /// Makes a new publisher connect to this one of the [servers](Subscriptions::servers) first, if it keeps a connection.
+    /// Makes a new publisher connect to this one of the [servers](Subscriptions::servers) first, if it keeps a
+    /// connection.
     fn prefer(&mut self, _server: &str) {}
     /// Declares that the next call is the last write again, with the same ID. Returns whether this client can send it.
     /// Otherwise, a new one does that after an unknown outcome.
