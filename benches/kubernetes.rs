@@ -12,7 +12,7 @@ use firedrill::condition::{Condition, Link, Links, Peer};
 use firedrill::inventory::NodeId;
 use firedrill::target::Target;
 use firedrill::target::kubernetes::{
-    Commands, Kubernetes, Needs, Options, PodSelection, PodSelector, Which, survey,
+    Commands, Kubernetes, Needs, Options, PodSelection, PodSelector, PodSource, Which, survey,
 };
 use firedrill_testkit::Home;
 use firedrill_testkit::lab::{Cluster, cluster};
@@ -56,7 +56,7 @@ impl Namespace {
             run: format!("bench-{:08x}", rand::random::<u32>()),
             folder: self.home.path("run"),
             cluster: self.which(),
-            pods: pods(selector),
+            pods: pods(&self.name, selector),
             nodes: vec![],
             forwarded: false,
             ports: Default::default(),
@@ -67,6 +67,7 @@ impl Namespace {
             agent_image: self.cluster.image.clone(),
             pull_policy: "IfNotPresent".into(),
             upcoming: vec![],
+            loses_zones: false,
             commands: Commands::default(),
             guard: None,
             scaled_groups: vec![],
@@ -93,9 +94,9 @@ impl Drop for Namespace {
     }
 }
 
-fn pods(selector: PodSelector) -> PodSelection {
+fn pods(namespace: &str, selector: PodSelector) -> PodSelection {
     PodSelection {
-        sources: vec![selector.into()],
+        sources: vec![PodSource::new(namespace, selector)],
         zone_label: "topology.kubernetes.io/zone".into(),
         zones: BTreeMap::new(),
     }
@@ -168,7 +169,9 @@ async fn partitions(cluster: &'static Cluster) -> Outcome<()> {
         let rollout = "rollout status statefulset idle --timeout 120s";
         cluster.kubectl(&format!("--namespace {} {rollout}", namespace.name));
         let selector = PodSelector::StatefulSet("idle".into());
-        let found = survey(&namespace.which(), &pods(selector.clone()), Needs::default()).await;
+        let found =
+            survey(&namespace.which(), &pods(&namespace.name, selector.clone()), Needs::default())
+                .await;
         let nodes: Vec<(NodeId, String)> = found.map_err(|r| r.why)?.nodes().collect();
         let ids: Vec<NodeId> = nodes.iter().map(|(id, _)| id.clone()).collect();
         let target = Kubernetes::new(Options { nodes, ..namespace.options(selector) });
@@ -250,7 +253,8 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
     namespace.apply(objects);
     let (before, started_at) = (request_count(cluster), Instant::now());
     let selector = PodSelector::Labels("app=many".into());
-    let found = survey(&namespace.which(), &pods(selector), Needs::default()).await;
+    let found =
+        survey(&namespace.which(), &pods(&namespace.name, selector), Needs::default()).await;
     let found = found.map_err(|refused| refused.why)?;
     let (took, calls) = (started_at.elapsed(), request_count(cluster) - before);
     println!(

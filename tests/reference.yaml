@@ -3,7 +3,7 @@
 #   place        local (default), root (local processes, as root), docker or kubernetes
 #   images       those of scenarios/images that it needs
 #   manifests    its objects in the cluster; NAME=FOLDER is a ConfigMap
-#   tested_in    it is a search or needs a person, so this file runs it instead
+#   tested_in    it is a search, or needs a person or a cluster to itself, so this file runs it instead
 #   drills       by name; the default is one, `healthy`, which runs the file as it is
 #
 # A drill may have `set`, `target` and `in_cluster`, which are those flags, and `env`. With `fails`, its system has a
@@ -52,6 +52,7 @@ chat-api/chat-primary-lost:
   images: [etcd, patroni]
   manifests: [chat=chat-api, chat-api/kubernetes]
   drills: {healthy: {}, processes: {target: local}, pods: {target: kubernetes}}
+chat-api/chat-zone-lost: {tested_in: tests/kubernetes/exclusive/zones.rs}
 chat-api/dependencies:
   place: docker
   images: [patroni]

@@ -5,8 +5,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
-use super::display::terminal::{self, OutputError};
 use super::exit::Exit;
+use super::terminal::{self, OutputError};
 use firedrill_record::quantity::Bytes;
 use firedrill_runner::error::Cause;
 use firedrill_scenario::TargetKind;

@@ -8,6 +8,7 @@ mod error;
 pub mod exit;
 mod limits;
 mod steering;
+pub mod terminal;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -22,7 +23,7 @@ use self::commands::{
     check, compare, completions, guard, heal, history, list, new, new_from, notify, plan, prune,
     report, run, schema, store, watchdog,
 };
-pub use self::display::{live, logs, terminal};
+pub use self::display::{live, logs};
 pub use self::error::{CliError, UsageError};
 use self::exit::Exit;
 use firedrill_runner::Runner;

@@ -211,7 +211,10 @@ pub fn pod() -> Option<TestTarget> {
             namespace: members.namespace.clone(),
         },
         pods: PodSelection {
-            sources: vec![PodSelector::StatefulSet("etcd".into()).into()],
+            sources: vec![kubernetes::PodSource::new(
+                &members.namespace,
+                PodSelector::StatefulSet("etcd".into()),
+            )],
             zone_label: "topology.kubernetes.io/zone".into(),
             zones: Default::default(),
         },
@@ -232,6 +235,7 @@ pub fn pod() -> Option<TestTarget> {
         upcoming: [Life::Crashed, Life::Paused]
             .map(|life| Condition { life, ..Condition::default() })
             .into(),
+        loses_zones: false,
         commands: Commands::default(),
         guard: Some(binary()),
         scaled_groups: vec![],

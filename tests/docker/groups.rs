@@ -44,6 +44,32 @@ fn written_scenario_does_not_pass_without_its_database() {
     );
 }
 
+#[test]
+fn lost_zone_lists_the_containers_that_it_spares() {
+    if !engine() {
+        return;
+    }
+    let home = Home::new();
+    let second =
+        "  web2: {extends: web, labels: {dc: dc2}, environment: {CACHE_URL: 'redis://cache1'}}\n";
+    home.write("compose.yaml", &format!("{COMPOSE}{second}"));
+    home.write(
+        "s.yaml",
+        "name: zone
+target: {docker: {compose: compose.yaml, services: [web, web2], zone_label: dc, ports: {client: {web2: 8000}}}}
+workload: {client: http, model: requests, rate: 10/s, timeout: 5s}
+steady_state: {window: 1s, success: 60%, rate: 30%}
+faults: [{at: 1s, for: 2s, inject: {datacenter-loss: {zone: dc1}}}]
+checks: [{availability: {at_least: 30%}}]
+recover: 1s
+",
+    );
+    let spared = "service cache1 runs in dc1 (select it too, with `services: [..., cache1]`)";
+    home.run("plan s.yaml").expect(0, &[spared]);
+    let output = home.run("run s.yaml --yes").expect(0, &["spared-dependency"]);
+    assert!(output.out.contains("cache1") && !output.out.contains("cache2"), "{}", output.out);
+}
+
 mod long {
     use super::*;
 

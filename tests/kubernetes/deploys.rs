@@ -72,7 +72,7 @@ fn deployment_is_rolled_out_and_back() {
 }
 
 #[test]
-fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
+fn sigkill_restores_the_old_version_and_keeps_the_changes_of_others() {
     let Some(members) = web("deployment") else { return };
     let before = state(&members, "deployment");
     write_scenario(&members, "deployment", ("10m", "env: {NEW: secret-value}"));
@@ -88,7 +88,8 @@ fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
         wait_up_to(WAIT_TIMEOUT, "the watchdog has removed the mark", || {
             let [template, mark] = state(&members, "deployment");
             let is_expected = if is_changed {
-                template.to_string().contains("OTHER")
+                let text = template.to_string();
+                text.contains("OTHER") && !text.contains("NEW") && !text.contains("firedrill")
             } else {
                 template == before[0]
             };
@@ -98,6 +99,24 @@ fn sigkill_restores_the_old_version_unless_others_have_changed_it() {
             members.kubectl("rollout status deployment/web");
         }
     }
+}
+
+#[test]
+fn deploy_that_another_manager_reverts_is_inconclusive_and_leaves_no_field() {
+    let Some(members) = web("deployment") else { return };
+    members.kubectl("annotate deployment web argocd.argoproj.io/tracking-id=web");
+    members.kubectl("set env deployment/web MODE=old");
+    members.kubectl("rollout status deployment/web");
+    let before = state(&members, "deployment");
+    write_scenario(&members, "deployment", ("10m", "env: {MODE: new, ADDED: '1'}"));
+    let mut drill = members.home.start_command(members.command("run s.yaml"));
+    drill.wait_for("Argo CD manages Deployment web").wait_for("was replaced");
+    // Like Argo CD, it restores the fields that it has declared, and leaves the others.
+    members.kubectl("set env deployment/web MODE=old --field-manager argocd-controller");
+    drill.wait_for("argocd-controller has reverted the deploy of web");
+    let output = drill.end().expect(3, &["has reverted the deploy"]);
+    assert!(!output.out.contains("FAIL"), "{}", output.out);
+    assert_eq!(state(&members, "deployment"), before);
 }
 
 mod long {
@@ -161,7 +180,7 @@ mod long {
         members.kubectl("set env deployment/web OTHER=1");
         drill.wait_for("DIED");
         let output =
-            drill.interrupt().expect(4, &["did not roll it back", "still run the drill's version"]);
+            drill.interrupt().expect(3, &["kubectl-set has changed web", "only its own fields"]);
         assert!(!output.out.contains("FAIL"), "{}", output.out);
         assert!(state(&members, "deployment")[0].to_string().contains("OTHER"));
     }

@@ -14,6 +14,7 @@ mod generators;
 mod groups;
 mod image;
 mod killed;
+mod namespaces;
 mod ownership;
 mod permissions;
 mod portability;

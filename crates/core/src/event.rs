@@ -19,6 +19,7 @@ use firedrill_record::history::file::Invocation;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_record::history::scaling::SizeSample;
+use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::TrafficObservation;
 use firedrill_record::history::{
     End, FaultSpan, Header, LoadSpan, NodeEvent, Outcome, Sample, SampleValue, Steady, Time,
@@ -206,6 +207,8 @@ pub enum EventKind {
     Note(String),
     /// The clients do not use the address of their Kubernetes Service. Contains the reason.
     ServiceImitated(String),
+    /// The loss of a zone leaves something running there.
+    Spared(Spared),
     /// The longest stall of the runner that the user accepts in a pass.
     ToleratedStall(Duration),
     /// The size of a group.

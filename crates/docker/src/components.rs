@@ -14,10 +14,15 @@ use firedrill_scenario::draft::Component;
 /// Returns the services that would be nodes.
 pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
     let compose = Compose::new(files, None, true)?;
-    let (model, nodes) = (compose.model()?, compose.node_services()?);
-    let services = compose.services()?.into_iter();
-    let services =
-        services.filter(|service| service.containers > 0 && nodes.contains(&service.name));
+    let (mut all, nodes) = (all_services(&compose)?, compose.node_services()?);
+    all.retain(|service| nodes.contains(&service.name));
+    Ok(all)
+}
+
+/// Returns the services that have containers.
+pub(super) fn all_services(compose: &Compose) -> Result<Vec<Component>, Error> {
+    let model = compose.model()?;
+    let services = compose.services()?.into_iter().filter(|service| service.containers > 0);
     let components = services.map(|service| {
         let raw = &model["services"][&service.name];
         let items = |field: &str| raw[field].as_array().into_iter().flatten();
@@ -38,7 +43,6 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
             depends_on: keys.chain(links.map(|link| link.split(':').take(1).collect())).collect(),
             mounts: items("volumes").filter_map(Mount::parse).map(|mount| mount.target).collect(),
             configuration: texts(raw, model).into_iter().map(|(_, text)| text).collect(),
-            kind: "",
             image: raw["image"].as_str().unwrap_or_default().into(),
             command: words.collect::<Vec<_>>().join(" ").replace("$$", "$"),
             replicas: service.containers,
@@ -50,9 +54,9 @@ pub fn components(files: &[PathBuf]) -> Result<Vec<Component>, Error> {
                 Value::Array(words) => Vec::from_iter(words.iter().map(as_text)).join(" "),
                 other => other.as_str().unwrap_or_default().into(),
             },
-            services: vec![],
             labels: service.labels,
             name: service.name,
+            ..Component::default()
         }
     });
     Ok(components.collect())

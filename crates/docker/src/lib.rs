@@ -71,6 +71,7 @@ pub mod restore;
 mod route;
 mod running;
 mod scaling;
+mod spared;
 mod ssh;
 mod state_store;
 mod storage;

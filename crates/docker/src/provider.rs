@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 
 use crate::address_changes::AddressChanges;
+use crate::spared;
 use crate::state_store::EngineStore;
 use crate::survey::{self, Survey};
 use crate::{
@@ -21,6 +22,7 @@ use crate::{
 use firedrill_agent::control;
 use firedrill_agent::disks::protocol::Missing;
 use firedrill_core::condition::{Condition, Drive};
+use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
@@ -30,7 +32,7 @@ use firedrill_target::provider::{
     undefined_port,
 };
 use firedrill_target::state_store::{Scope, StateStore};
-use firedrill_target::{PlatformChange, Refused, Target, TargetError, api};
+use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
 
 /// Provides the target `docker`.
 #[derive(Debug, Clone, Copy)]
@@ -75,7 +77,7 @@ impl Provider for DockerProvider {
         }
         let selector = selector(spec, None, request.run)?;
         let names = block_on(|| crate::discover::names(spec.engine.as_deref(), &selector))??;
-        Ok(Some(Selection { scope: Scope::Engine(spec.engine.clone()), names }))
+        Ok(Some(Selection { scopes: vec![Scope::Engine(spec.engine.clone())], names }))
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -138,6 +140,7 @@ async fn inspect(
         shaping: OnceLock::new(),
         has_old_kernel: OnceLock::new(),
         containers: OnceLock::new(),
+        neighbours: OnceLock::new(),
         address_changes: Mutex::default(),
         names,
         services,
@@ -271,6 +274,8 @@ struct DockerPlatform {
     /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
     /// containers.
     containers: OnceLock<Option<Survey>>,
+    /// The nodes and the containers next to them.
+    neighbours: OnceLock<Vec<spared::Container>>,
     /// How the addresses of the drill's copy differ from those of its Compose file, once a scenario has needed that.
     address_changes: Mutex<Option<AddressChanges>>,
     /// The names of the running containers.
@@ -350,8 +355,27 @@ impl Platform for DockerPlatform {
             .or_else(|| self.cannot_mount(&condition.drive))
     }
 
-    fn scope(&self) -> Option<Scope> {
-        Some(Scope::Engine(self.spec.engine.clone()))
+    fn scopes(&self) -> Vec<Scope> {
+        vec![Scope::Engine(self.spec.engine.clone())]
+    }
+
+    fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
+        let (Some(label), Ok(compose)) = (&self.spec.zone_label, compose(&self.spec, &self.file))
+        else {
+            return vec![];
+        };
+        let of_engine = || async {
+            let api = crate::engine::connect(self.spec.engine.as_deref()).await?;
+            spared::of_engine(&api, &self.names.values().cloned().collect::<Vec<_>>(), None).await
+        };
+        let all = self.neighbours.get_or_init(|| {
+            let all = match &compose {
+                Some(compose) => spared::of_compose(compose, &self.service_of),
+                None => block_on(of_engine).flatten(),
+            };
+            all.unwrap_or_default() // the drill reports an engine that does not answer
+        });
+        spared::find(all, label, loss)
     }
 
     fn exited(&self) -> Vec<NodeId> {
@@ -362,7 +386,7 @@ impl Platform for DockerPlatform {
         self.survey()?.discarded_storage(node, condition)
     }
 
-    fn lock_name(&self, node: &NodeId) -> Option<String> {
+    fn lock_name(&self, _: &Scope, node: &NodeId) -> Option<String> {
         self.names.get(node).cloned()
     }
 

@@ -29,8 +29,10 @@ use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::wait;
 use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_target::ZoneLoss;
 use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::RunningVersion;
@@ -440,6 +442,25 @@ impl Versions for Docker {
 }
 
 impl Containers for Docker {
+    fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let options = &target.context.options;
+            let Some(label) = &options.zones.label else { return vec![] };
+            let nodes = Vec::from_iter(target.members.values().map(|member| member.container()));
+            let compose = options.compose.as_ref().map(|(compose, _)| compose);
+            match crate::spared::of_engine(&target.context.api, &nodes, compose).await {
+                Ok(all) => crate::spared::find(&all, label, loss),
+                Err(error) => vec![Spared::new(
+                    loss.zone,
+                    "another container".into(),
+                    false,
+                    error.to_string(),
+                )],
+            }
+        })
+    }
+
     fn group_sizes<'a>(
         &'a self,
         groups: &'a [String],

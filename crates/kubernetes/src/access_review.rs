@@ -40,7 +40,8 @@ async fn is_allowed(
     permission: &Permission,
     name: Option<&str>,
 ) -> Result<bool, SetupError> {
-    let namespace = if permission.cluster_wide { "" } else { cluster.namespace() };
+    let namespace = permission.namespace.as_deref().unwrap_or(cluster.namespace());
+    let namespace = if permission.cluster_wide { "" } else { namespace };
     let attributes = Attributes {
         group: permission.group.into(),
         name: name.unwrap_or_default().into(),

@@ -57,9 +57,9 @@ impl AddedPodFaults {
         };
         tracing::info!("pod {} appears in {zone}, with the faults of that zone", current.pod);
         let uid = current.uid.clone();
+        let name = current.site.qualify(&current.pod, &self.context.cluster.site());
         let added_pod = Arc::new(
-            Member::new(NodeId::new(current.pod.clone()), zone, current)
-                .with_clients(&self.context.options),
+            Member::new(NodeId::new(name), zone, current).with_clients(&self.context.options),
         );
         self.context.added_pods.add(uid, added_pod.clone());
         self.spawn_zone_faults(added_pod);

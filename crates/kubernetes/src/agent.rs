@@ -21,6 +21,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::io::ReaderStream;
 
+use super::cluster::Cluster;
 use super::container_status::StatusReason;
 use super::error::AgentError;
 use super::objects::{Event, Pod};
@@ -102,12 +103,11 @@ impl AgentSpec {
 
 /// Starts an agent. `pod` is the watched state of its pod.
 pub(super) async fn start<S: Protocol>(
-    pods: &Api<Pod>,
-    events: &Api<Event>,
+    cluster: &Cluster,
     pod: watch::Receiver<PodState>,
     spec: &AgentSpec,
 ) -> Result<AgentConnection<S>, AgentError> {
-    let started = add_and_attach(pods, events, pod.clone(), spec).await;
+    let started = add_and_attach(&cluster.pods(), &cluster.events(), pod.clone(), spec).await;
     started.map_err(|error| match other_drill(&pod.borrow(), &spec.run) {
         Some(other) => AgentError::OtherDrill { cause: Box::new(error), run: other.into() },
         None => error,

@@ -6,9 +6,9 @@ use kube::api::ListParams;
 use serde_json::Value;
 
 use super::cluster::{Cluster, is_forbidden};
-use super::controller::Kind;
 use super::objects::Workload;
 use super::permissions::Permission;
+use super::site::ControllerId;
 use firedrill_record::history::scaling::Obstacle;
 
 fn plural((kind, _): &Workload) -> Option<&'static str> {
@@ -75,20 +75,19 @@ pub(super) async fn creation_failure(
 /// Notes for those controllers that an autoscaler owns, as far as the drill may know.
 pub(super) async fn notes(
     cluster: &Cluster,
-    controllers: &BTreeSet<(Kind, String)>,
-) -> BTreeMap<(Kind, String), String> {
-    let listed =
-        if controllers.is_empty() { None } else { Autoscalers::list(cluster).await.ok().flatten() };
-    let note = |(kind, name): &(Kind, String)| {
-        let (autoscaler, _) = listed.as_ref()?.of(kind.name(), name)?;
+    controllers: &BTreeSet<ControllerId>,
+) -> BTreeMap<ControllerId, String> {
+    let mut notes = BTreeMap::new();
+    for id in controllers {
+        let Ok(Some(listed)) = Autoscalers::list(&cluster.at(&id.site)).await else { continue };
+        let Some((autoscaler, _)) = listed.of(id.kind.name(), &id.name) else { continue };
         let note = format!(
-            "HorizontalPodAutoscaler {autoscaler} owns the replicas of {} {name}, and may undo \
-             `scale`; the drill is then inconclusive",
-            kind.name()
+            "HorizontalPodAutoscaler {autoscaler} owns the replicas of {id}, and may undo \
+             `scale`; the drill is then inconclusive"
         );
-        Some(((*kind, name.clone()), note))
-    };
-    controllers.iter().filter_map(note).collect()
+        notes.insert(id.clone(), note);
+    }
+    notes
 }
 
 /// The HorizontalPodAutoscalers of a namespace, each with its name.

@@ -20,8 +20,9 @@ use kube::runtime::{WatchStreamExt, watcher};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
-use super::cluster::WatchBackoff;
+use super::cluster::{Cluster, WatchBackoff};
 use super::context::Context;
+use super::discover::aliases;
 use super::entry_point::{EntryPoint, list_slices, slice_labels};
 use super::error::{Lookup, NodeError, RelayError, SetupError};
 use super::forward::Forwards;
@@ -30,6 +31,7 @@ use super::pod::PodState;
 use super::ports::PortNumbers;
 use super::routing::{Candidate, Route, Routing};
 use super::service_endpoints::{ServiceEndpoint, ServiceEndpoints, endpoints};
+use super::site::Site;
 use firedrill_core::condition::Power;
 use firedrill_record::inventory::{
     AddressBook, Backend, Endpoints, Inventory, Location, Node, NodeId,
@@ -120,7 +122,11 @@ impl Backends {
             return pod_endpoints(&candidate.state, &candidate.ports);
         }
         if candidate.forwards.is_none() {
-            let forwards = Forwards::open(&self.context.pods, &candidate.ports, &candidate.current);
+            let forwards = Forwards::open(
+                &self.context.pods_at(&candidate.state.site),
+                &candidate.ports,
+                &candidate.current,
+            );
             let pod = &candidate.state.pod;
             let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
             candidate.forwards = forwards.inspect_err(warn).ok();
@@ -132,7 +138,8 @@ impl Backends {
         let mut nodes = vec![];
         for member in self.context.members.values().filter(|_| self.context.options.forwarded) {
             let ports = self.context.options.ports.of_node(&member.id);
-            let open = Forwards::open(&self.context.pods, &ports, &member.current);
+            let open =
+                Forwards::open(&self.context.cluster_of(member).pods(), &ports, &member.current);
             let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
             let mut forwards = self.forwards.lock();
             forwards.insert(member.id.clone(), open);
@@ -146,7 +153,10 @@ impl Backends {
             nodes.push(Node { id, zone, endpoints });
         }
         self.publish_backends();
-        Ok(Inventory::new(nodes))
+        let pods = Vec::from_iter(
+            self.context.members.values().map(|m| (&m.id, m.current.borrow().clone())),
+        );
+        Ok(Inventory::new(nodes).with_aliases(aliases(pods.iter().map(|(id, pod)| (*id, pod)))))
     }
 
     /// Updates the node's addresses for clients, or withdraws them.
@@ -220,24 +230,25 @@ impl Backends {
 
     /// Reads the endpoints of the scenario's Service, if it names one, and follows them until the drill ends.
     pub async fn follow_service(self: &Arc<Self>) -> Result<(), SetupError> {
-        let Some(EntryPoint::Service { name, port, .. }) = self.context.options.entry_point.clone()
+        let Some(EntryPoint::Service { namespace, name, port, .. }) =
+            self.context.options.entry_point.clone()
         else {
             return Ok(());
         };
-        let slices =
-            list_slices(&self.context.cluster, &name).await.map_err(|e| SetupError::Lookup {
-                lookup: Lookup::EntryPoint("Service", name.clone()),
-                cause: e.into(),
-                roles: None,
-            })?;
+        let cluster = self.context.cluster.at(&Site::new(&namespace));
+        let slices = list_slices(&cluster, &name).await.map_err(|e| SetupError::Lookup {
+            lookup: Lookup::EntryPoint("Service", name.clone()),
+            cause: e.into(),
+            roles: None,
+        })?;
         self.routing.service.lock().endpoints = endpoints(&slices, &port);
-        self.context.spawn_watch(self.clone().watch_service(name, port));
+        self.context.spawn_watch(self.clone().watch_service(cluster, name, port));
         Ok(())
     }
 
-    async fn watch_service(self: Arc<Self>, name: String, port: String) {
+    async fn watch_service(self: Arc<Self>, cluster: Cluster, name: String, port: String) {
         let config = watcher::Config::default().labels(&slice_labels(&name));
-        let events = watcher::watcher(self.context.cluster.endpoint_slices(), config);
+        let events = watcher::watcher(cluster.endpoint_slices(), config);
         let mut events = std::pin::pin!(events.backoff(WatchBackoff::default()));
         let mut slices = BTreeMap::new();
         while let Some(event) = events.next().await {
@@ -271,11 +282,14 @@ impl Backends {
         let options = &self.context.options;
         let port = options.ports.workload.clone().unwrap_or_default();
         let at = |address: String| Endpoints::from([(port.clone(), address)]);
-        if let EntryPoint::Ingress { addresses, .. } = entry_point {
-            let backend =
-                |address: &String| Backend::new(address.clone(), None, at(address.clone()));
-            return self.book.route(addresses.iter().map(backend).collect());
-        }
+        let site = match entry_point {
+            EntryPoint::Service { namespace, .. } => Site::new(namespace),
+            EntryPoint::Ingress { addresses, .. } => {
+                let backend =
+                    |address: &String| Backend::new(address.clone(), None, at(address.clone()));
+                return self.book.route(addresses.iter().map(backend).collect());
+            }
+        };
         let entrances = self.service_entrances();
         let ServiceEndpoints { endpoints, forwards } = &mut *self.routing.service.lock();
         let routed = endpoints.iter().filter(|endpoint| endpoint.is_routed);
@@ -290,8 +304,9 @@ impl Backends {
             let mut addresses = at(endpoint.address.to_string());
             if options.forwarded && endpoint.pod != endpoint.uid {
                 if !forwards.contains_key(&endpoint.uid) {
-                    forwards
-                        .extend(self.forward(endpoint, &port).map(|f| (endpoint.uid.clone(), f)));
+                    forwards.extend(
+                        self.forward(endpoint, &site, &port).map(|f| (endpoint.uid.clone(), f)),
+                    );
                 }
                 let local = forwards.get(&endpoint.uid).map(|(forwards, _)| forwards.endpoints());
                 addresses = local.unwrap_or_default();
@@ -316,12 +331,13 @@ impl Backends {
     fn forward(
         &self,
         ServiceEndpoint { pod, uid, address, .. }: &ServiceEndpoint,
+        site: &Site,
         port: &str,
     ) -> Option<(Forwards, watch::Sender<PodState>)> {
         let mut state = PodState { pod: pod.clone(), uid: uid.clone(), ..PodState::default() };
         state.container.running = true;
         let (state, ports) = (watch::Sender::new(state), [(port.into(), address.port())].into());
-        let forwards = Forwards::open(&self.context.pods, &ports, &state);
+        let forwards = Forwards::open(&self.context.pods_at(site), &ports, &state);
         let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
         Some((forwards.inspect_err(warn).ok()?, state))
     }

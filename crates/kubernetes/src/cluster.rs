@@ -10,17 +10,19 @@ use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use kube::core::ApiResource;
 use kube::runtime::utils::Backoff;
 
-use kube::{Api, Client, Config};
+use kube::{Api, Client, Config, Resource};
 
 use super::error::{ConnectError, SetupError};
 use super::kubeconfig::named_context;
 use super::login;
 use super::objects::{
-    Deployment, EndpointSlice, Event, Ingress, Node, Pod, SelfSubjectAccessReview, Service,
-    ServiceAccount, StatefulSet,
+    Controller, EndpointSlice, Event, Ingress, Node, Pod, SelfSubjectAccessReview, Service,
+    ServiceAccount,
 };
 use super::request_timeout::{self, REQUEST_TIMEOUT};
+use super::site::Site;
 use firedrill_http::proxy;
+use firedrill_target::restore_kubernetes::Kind;
 pub use firedrill_target::restore_kubernetes::Which;
 
 /// Identifies the same cluster for another process or a later time, when the environment variable or the file's
@@ -65,6 +67,28 @@ impl Cluster {
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
+    pub fn site(&self) -> Site {
+        Site::new(&self.namespace)
+    }
+    /// The same connection, for the objects of a site.
+    pub fn at(&self, site: &Site) -> Cluster {
+        Cluster { namespace: site.namespace.clone(), ..self.clone() }
+    }
+    /// For the objects of all namespaces.
+    pub fn everywhere<K: Resource<DynamicType = ()>>(&self) -> Api<K> {
+        Api::all(self.client.clone())
+    }
+    pub fn controllers(&self, kind: Kind) -> Api<DynamicObject> {
+        self.dynamic_api("apps/v1", kind.name(), kind.plural())
+    }
+    pub fn leases(&self) -> Api<DynamicObject> {
+        self.dynamic_api("coordination.k8s.io/v1", "Lease", "leases")
+    }
+    /// Reads a controller.
+    pub async fn controller(&self, kind: Kind, name: &str) -> Result<Controller, kube::Error> {
+        let found = serde_json::to_value(self.controllers(kind).get(name).await?);
+        found.and_then(serde_json::from_value).map_err(kube::Error::SerdeError)
+    }
     pub fn pods(&self) -> Api<Pod> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
@@ -84,9 +108,6 @@ impl Cluster {
     pub fn ingresses(&self) -> Api<Ingress> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
-    pub fn stateful_sets(&self) -> Api<StatefulSet> {
-        Api::namespaced(self.client.clone(), &self.namespace)
-    }
     pub fn jobs(&self) -> Api<DynamicObject> {
         self.dynamic_api("batch/v1", "Job", "jobs")
     }
@@ -104,9 +125,6 @@ impl Cluster {
         Api::namespaced_with(self.client.clone(), &self.namespace, &resource(version, kind, plural))
     }
     pub fn accounts(&self) -> Api<ServiceAccount> {
-        Api::namespaced(self.client.clone(), &self.namespace)
-    }
-    pub fn deployments(&self) -> Api<Deployment> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
     pub fn reviews(&self) -> Api<SelfSubjectAccessReview> {

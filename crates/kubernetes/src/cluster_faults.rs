@@ -4,9 +4,11 @@
 //! started, even if the pod moves.
 //!
 //! The loss of a zone cordons all its Kubernetes nodes before it deletes any pod. Otherwise a pod could return on a
-//! spare one.
+//! spare one. The pods of a DaemonSet tolerate a cordon, so their zone also gets a taint, which evicts nothing. If a
+//! replacement starts there all the same, the fault has ended early. Rejected: deleting each replacement, which the
+//! controller would create again at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -20,20 +22,29 @@ use super::machines::MachineFaults;
 use super::machines::MachineRequest;
 use super::member::{Member, NodeState};
 use super::ownership;
+use super::pod::{PodState, Tolerance};
 use super::restore::{Restore, What};
 use super::runner_pod::RunnerPod;
 use super::shared_change::Turn;
-use super::versions::{Controllers, Rollouts};
+use super::site::ControllerId;
+use super::versions::{Controllers, Deploys, Rollouts};
 use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
-use firedrill_core::condition::{Closed, Condition, Controller, Life, Machine, Power};
+use firedrill_core::condition::{
+    Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
+};
 use firedrill_target::{self as target, TargetError};
 
 /// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.
 const TAINT_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The key of the taint that keeps pods out of a lost zone if a cordon does not.
+const LOST_ZONE_TAINT: &str = "firedrill.zone-lost";
 /// Pause between checks for deleted pods.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause between checks whether the Kubernetes nodes and the controller still have their faults.
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
+
+/// How to keep a pod out of a lost zone if no taint can.
+pub(super) const SWITCH_OFF_HELP: &str = "use `how: cut`, or `how: nodes` with `node_commands`";
 
 /// The requested changes of Kubernetes nodes and of controllers.
 #[derive(Debug)]
@@ -45,6 +56,7 @@ pub(super) struct ClusterFaults {
     runner: RunnerPod,
     machine_faults: MachineFaults,
     controller_changes: Controllers,
+    deploys: Deploys,
 }
 
 impl ClusterFaults {
@@ -56,20 +68,29 @@ impl ClusterFaults {
             runner,
             machine_faults: MachineFaults::new(options.guard.clone(), options.ready_timeout),
             controller_changes: controllers.map(|key| (key, Default::default())).collect(),
+            deploys: Deploys::default(),
             context,
         }
     }
 
     pub fn rollouts(&self) -> Rollouts<'_> {
         let (context, lapses) = (&*self.context, &self.machine_faults.lapses);
-        Rollouts { context, controller_changes: &self.controller_changes, lapses }
+        Rollouts {
+            context,
+            controller_changes: &self.controller_changes,
+            deploys: &self.deploys,
+            lapses,
+        }
     }
 
     /// The changes of Kubernetes nodes and controllers that a crashed runner would leave, for the journal.
     pub async fn restores(&self, member: &Member, requested: &Condition) -> Vec<target::Restore> {
         let restore = |what| {
-            let (cluster, run) = (self.pinned.clone(), self.context.options.run.clone());
-            let runner = std::process::id();
+            let cluster = match what {
+                What::Machine(_) => self.pinned.clone(),
+                _ => self.pinned.with_namespace(&member.origin.site.namespace),
+            };
+            let (run, runner) = (self.context.options.run.clone(), std::process::id());
             target::Restore::from(Restore { cluster, run, runner, what })
         };
         let mut all = vec![];
@@ -80,7 +101,7 @@ impl ClusterFaults {
             all.extend(request.command.map(|pair| target::Restore::Command(pair.heal)));
             all.push(restore(What::Machine(machine)));
         }
-        if let (Some(_), Some((kind, name))) =
+        if let (Some(_), Some(ControllerId { kind, name, .. })) =
             (requested.controller.replicas, member.origin.controller.as_ref().cloned())
         {
             all.push(restore(What::Replicas { kind, name }));
@@ -122,6 +143,16 @@ impl ClusterFaults {
             Closed::Open | Closed::Machine => BTreeMap::new(),
         };
         requests.insert(faulted_machine, MachineRequest::new(requested, true, command));
+        if requested.closed == Closed::Zone && member.origin.tolerance == Tolerance::Cordon {
+            let taint = Taint {
+                key: LOST_ZONE_TAINT.into(),
+                value: String::new(),
+                effect: TaintEffect::NoSchedule,
+            };
+            requests
+                .values_mut()
+                .for_each(|request| _ = request.settings.taints.insert(taint.clone()));
+        }
         Ok(requests)
     }
 
@@ -161,21 +192,48 @@ impl ClusterFaults {
 
     /// Looks for faults of Kubernetes nodes and of the controller that end early. Never returns.
     pub async fn check_settings(self: Arc<Self>) {
+        let mut reported = BTreeSet::new();
         loop {
             sleep(CHECK_PERIOD).await;
             self.machine_faults.check(&self.context.cluster.machines()).await;
-            for ((kind, name), shared) in &self.controller_changes {
+            for (id @ ControllerId { site, kind, name }, shared) in &self.controller_changes {
+                let mut members = self.context.members.values();
+                if let Some(member) = members.find(|one| one.origin.controller.as_ref() == Some(id))
+                {
+                    self.rollouts().reversion(member).await;
+                }
                 if !shared.changes().await.is_scaled() {
                     continue;
                 }
-                let read_at = Instant::now();
-                if let Ok(current) =
-                    controller::read_status(&self.context.cluster, *kind, name).await
-                {
+                let (read_at, cluster) = (Instant::now(), self.context.cluster.at(site));
+                if let Ok(current) = controller::read_status(&cluster, *kind, name).await {
                     shared.changes().await.observe(read_at, name, &current);
                 }
             }
+            let returned = self.context.members.values().filter_map(|m| self.pod_in_lost_zone(m));
+            for PodState { pod, machine, .. } in
+                returned.filter(|pod| reported.insert(pod.uid.clone()))
+            {
+                let lapse = format!(
+                    "the fault ended early: pod {pod} has started on {machine}, in the lost zone, because it \
+                     tolerates each taint or names its Kubernetes node; {SWITCH_OFF_HELP}"
+                );
+                tracing::warn!("{lapse}");
+                self.machine_faults.lapses.add(lapse);
+            }
         }
+    }
+
+    /// The replacement of a node's pod, if it runs in the zone that the node has lost.
+    fn pod_in_lost_zone(&self, member: &Member) -> Option<PodState> {
+        let state = member.state.try_lock().ok()?;
+        let pod = member.current.borrow().clone();
+        let requests = self.machine_faults.requests_of(&member.id);
+        let is_closed =
+            requests.iter().any(|(name, request)| *name == pod.machine && request.settings.closed);
+        let is_lost =
+            state.machine.closed == Closed::Zone && state.life == Life::Killed && is_closed;
+        (is_lost && pod.container.running && pod.uid != state.affected_pod.uid).then_some(pod)
     }
 
     /// Scales or restarts the controller.
@@ -187,7 +245,7 @@ impl ClusterFaults {
     ) -> Result<(), ChangeError> {
         let found = member.origin.controller.as_ref();
         let found = found.and_then(|key| self.controller_changes.get_key_value(key));
-        let Some((&(kind, ref name), shared)) = found else { return Ok(()) };
+        let Some((&ControllerId { kind, ref name, .. }, shared)) = found else { return Ok(()) };
         if requested.is_healthy() && shared.request_of(&member.id).is_none() {
             return Ok(());
         }
@@ -196,7 +254,7 @@ impl ClusterFaults {
             Turn::Acquired(mut guard) => {
                 let (requests, changes) = guard.requests();
                 let all = requests.into_iter().fold(Controller::default(), Controller::join);
-                let (cluster, run) = (&self.context.cluster, &self.context.options.run);
+                let (cluster, run) = (&self.context.cluster_of(member), &self.context.options.run);
                 let outcome = changes
                     .apply(cluster, kind, name, run, &all, &self.machine_faults.lapses)
                     .await;
@@ -211,7 +269,8 @@ impl ClusterFaults {
             let time_limit = (self.context.options.ready_timeout
                 + self.context.pod_termination_timeout())
             .saturating_mul(nodes);
-            controller::wait_for_rollout(&self.context.cluster, kind, name, time_limit).await?;
+            controller::wait_for_rollout(&self.context.cluster_of(member), kind, name, time_limit)
+                .await?;
         }
         Ok(())
     }
@@ -343,12 +402,13 @@ impl ClusterFaults {
         member: &Member,
         requested: &Controller,
     ) -> Option<Measurement> {
-        let (kind, name) =
+        let ControllerId { kind, name, .. } =
             member.origin.controller.as_ref().filter(|_| !requested.is_healthy())?.clone();
-        let current = match controller::read_status(&self.context.cluster, kind, &name).await {
-            Ok(current) => current,
-            Err(e) => return Some(refuted(format!("{name}: {}", describe_error(&e)))),
-        };
+        let current =
+            match controller::read_status(&self.context.cluster_of(member), kind, &name).await {
+                Ok(current) => current,
+                Err(e) => return Some(refuted(format!("{name}: {}", describe_error(&e)))),
+            };
         let (replicas, updated, ready) = (current.replicas, current.updated, current.ready);
         let requested_replicas = requested.replicas.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
         Some(match requested_replicas {

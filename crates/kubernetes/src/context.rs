@@ -12,9 +12,10 @@ use super::Options;
 use super::added_pods::AddedPods;
 use super::cluster::Cluster;
 use super::member::{Member, SETTLE_TIMEOUT};
-use super::objects::{Event, Pod};
+use super::objects::Pod;
 use super::pod::DEFAULT_GRACE_PERIOD;
 use super::pod_identity::label;
+use super::site::Site;
 use super::zones::MachineZones;
 use firedrill_agent::control::{NetworkNode, Topology};
 use firedrill_agent::network::probe::Prober;
@@ -26,10 +27,8 @@ use firedrill_target::{Notice, TargetError};
 /// Invariant: no task holds the lock of one member's state while it waits for the lock of another.
 #[derive(Debug)]
 pub(super) struct Context {
+    /// The cluster, at the drill's own site.
     pub cluster: Cluster,
-    pub pods: Api<Pod>,
-    pub evictions: Api<Pod>,
-    pub events: Api<Event>,
     pub options: Options,
     pub members: BTreeMap<NodeId, Member>,
     /// Pods that were added next to the nodes during the drill.
@@ -49,6 +48,15 @@ pub(super) struct Context {
 impl Context {
     pub fn member(&self, id: &NodeId) -> Result<&Member, TargetError> {
         firedrill_target::node(&self.members, id)
+    }
+
+    /// The cluster, at the site of a node.
+    pub fn cluster_of(&self, member: &Member) -> Cluster {
+        self.cluster.at(&member.origin.site)
+    }
+
+    pub fn pods_at(&self, site: &Site) -> Api<Pod> {
+        self.cluster.at(site).pods()
     }
 
     /// The nodes that have the same controller as this one.

@@ -1,17 +1,17 @@
-//! Scales and restarts the StatefulSet or Deployment that owns the nodes' pods.
+//! Scales and restarts the controller that owns the nodes' pods.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::Api;
-use kube::api::{Patch, PatchParams};
+use kube::api::Patch;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, is_missing, is_missing_or_conflict};
 use super::error::{ChangeError, Subject};
-use super::objects::{ControllerSpec, Deployment, StatefulSet};
+use super::managers;
+use super::objects::Controller as Object;
 use super::ownership;
 use super::setting::{Lapses, Setting};
 use firedrill_core::condition::{Controller, Version};
@@ -67,8 +67,8 @@ pub(super) struct ControllerChanges {
     pub version: Version,
     /// Whether the last request to change that has failed.
     pub is_version_unknown: bool,
-    /// The containers of its template before the deploy.
-    pub containers: Option<Value>,
+    /// The containers of its template before the deploy, and with it.
+    pub containers: Option<[Value; 2]>,
 }
 
 impl ControllerChanges {
@@ -106,9 +106,11 @@ impl ControllerChanges {
     /// Records whether the controller still had that number at `read_at`.
     pub fn observe(&mut self, read_at: Instant, name: &str, current: &ControllerStatus) {
         self.replicas.observe(read_at, |to| {
+            let manager = managers::last_manager(&current.metadata, "replicas");
+            let manager = manager.map(|name| format!(" ({name})")).unwrap_or_default();
             let (to, current) = ((*to)?, current.replicas);
             (i64::from(current) != i64::from(to)).then(|| {
-                format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas")
+                format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas{manager}")
             })
         });
     }
@@ -120,74 +122,32 @@ pub(super) async fn read_status(
     kind: Kind,
     name: &str,
 ) -> Result<ControllerStatus, kube::Error> {
-    Ok(match kind {
-        Kind::StatefulSet => from_stateful_set(cluster.stateful_sets().get(name).await?),
-        Kind::Deployment => from_deployment(cluster.deployments().get(name).await?),
-    })
-}
-
-fn min_ready(spec: Option<&ControllerSpec>) -> Duration {
-    Duration::from_secs(spec.map_or(0, |spec| spec.min_ready_seconds))
-}
-
-fn from_stateful_set(set: StatefulSet) -> ControllerStatus {
-    let status = set.status.unwrap_or_default();
-    let min_ready = min_ready(set.spec.as_ref());
-    let replicas = set.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let is_observed = status.observed_generation >= set.metadata.generation;
-    let (updated, ready) =
-        (status.updated_replicas.unwrap_or_default(), status.ready_replicas.unwrap_or_default());
-    let has_one_revision = status.current_revision == status.update_revision;
-    let is_complete =
-        is_observed && has_one_revision && ready >= replicas && status.replicas == Some(replicas);
-    ControllerStatus {
-        replicas,
-        updated,
-        ready,
-        is_observed,
-        is_complete,
-        min_ready,
-        metadata: set.metadata,
-    }
-}
-
-fn from_deployment(deployment: Deployment) -> ControllerStatus {
-    let status = deployment.status.unwrap_or_default();
-    let min_ready = min_ready(deployment.spec.as_ref());
-    let replicas = deployment.spec.and_then(|spec| spec.replicas).unwrap_or(1);
-    let is_observed = status.observed_generation >= deployment.metadata.generation;
-    let count = |n: Option<i32>| n.unwrap_or_default();
-    let (updated, ready) = (count(status.updated_replicas), count(status.ready_replicas));
-    let all = count(status.replicas);
-    let is_complete = is_observed && updated >= replicas && ready >= replicas && all == replicas;
-    ControllerStatus {
-        replicas,
-        updated,
-        ready,
-        is_observed,
-        is_complete,
-        min_ready,
-        metadata: deployment.metadata,
-    }
+    let Object { metadata, spec, status } = cluster.controller(kind, name).await?;
+    let is_observed = status.observed_generation >= metadata.generation;
+    let [all, updated, ready] = [status.replicas, status.updated_replicas, status.ready_replicas]
+        .map(Option::unwrap_or_default);
+    let [replicas, all, updated, ready] = match kind {
+        Kind::DaemonSet => {
+            let wanted = status.desired_number_scheduled;
+            [wanted, wanted, status.updated_number_scheduled, status.number_ready]
+        }
+        Kind::StatefulSet | Kind::Deployment => [spec.replicas.unwrap_or(1), all, updated, ready],
+    };
+    let is_updated = match kind {
+        Kind::StatefulSet => status.current_revision == status.update_revision,
+        Kind::Deployment | Kind::DaemonSet => updated >= replicas,
+    };
+    let is_complete = is_observed && is_updated && ready >= replicas && all == replicas;
+    let min_ready = Duration::from_secs(spec.min_ready_seconds);
+    Ok(ControllerStatus { replicas, updated, ready, is_observed, is_complete, min_ready, metadata })
 }
 
 async fn patch(cluster: &Cluster, kind: Kind, name: &str, patch: Value) -> Result<(), kube::Error> {
-    let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
-    async fn put<K>(
-        api: Api<K>,
-        name: &str,
-        params: &PatchParams,
-        patch: &Patch<Value>,
-    ) -> Result<(), kube::Error>
-    where
-        K: Clone + std::fmt::Debug + serde::de::DeserializeOwned,
-    {
-        api.patch(name, params, patch).await.map(drop)
-    }
-    match kind {
-        Kind::StatefulSet => put(cluster.stateful_sets(), name, &params, &patch).await,
-        Kind::Deployment => put(cluster.deployments(), name, &params, &patch).await,
-    }
+    cluster
+        .controllers(kind)
+        .patch(name, &managers::patch_params(), &Patch::Merge(patch))
+        .await
+        .map(drop)
 }
 
 /// Sets the number of pods; `None` restores the original one. Returns whether a change was necessary. Ignores a

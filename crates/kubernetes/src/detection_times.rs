@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::StreamExt;
+use futures::stream::select_all;
 use kube::Api;
 use kube::runtime::{WatchStreamExt, watcher};
 
@@ -14,10 +15,11 @@ use super::cluster::{WatchBackoff, is_forbidden};
 use super::error::describe_watch_error;
 use super::machines::ready_status;
 use super::member::Member;
-use super::objects::{EndpointSlice, Node};
+use super::objects::Node;
 use super::pod::PodState;
 use super::routing::Slice;
 use super::running_target::RunningTarget;
+use super::site::Site;
 use firedrill_record::history::{NodeEventKind, Noticed};
 
 /// The changes between two states of a node's pod.
@@ -57,32 +59,34 @@ fn is_watch_forbidden(what: &str, error: &watcher::Error) -> bool {
 }
 
 /// Records when Services remove nodes from their ready endpoints, and when they add them again.
-pub(super) async fn watch_endpoints(target: Arc<RunningTarget>, slices: Api<EndpointSlice>) {
-    let events =
-        watcher::watcher(slices, watcher::Config::default()).backoff(WatchBackoff::default());
-    let mut events = std::pin::pin!(events);
-    let mut listed: BTreeMap<String, Slice> = BTreeMap::new();
+pub(super) async fn watch_endpoints(target: Arc<RunningTarget>) {
+    let (cluster, sites) = (&target.context.cluster, target.context.options.pods.sites());
+    let mut events = select_all(sites.iter().map(|&site| {
+        let events =
+            watcher::watcher(cluster.at(site).endpoint_slices(), watcher::Config::default());
+        events.backoff(WatchBackoff::default()).map(move |event| (site, event)).boxed()
+    }));
+    let mut listed: BTreeMap<(&Site, Option<String>), Slice> = BTreeMap::new();
     let mut services_by_node: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    let mut complete = false;
-    while let Some(event) = events.next().await {
+    let mut incomplete = sites.clone();
+    while let Some((site, event)) = events.next().await {
         match event {
             Ok(watcher::Event::Init) => {
                 // Clients keep the last endpoints until the new list is complete.
-                complete = false;
-                listed.clear();
+                incomplete.insert(site);
+                listed.retain(|(other, _), _| *other != site);
             }
             Ok(watcher::Event::InitApply(slice) | watcher::Event::Apply(slice)) => {
-                let name = slice.metadata.name.clone().unwrap_or_default();
-                listed.insert(name, Slice::new(&slice));
+                let mut read = Slice::new(&slice);
+                read.service = site.qualify(&read.service, &cluster.site());
+                listed.insert((site, slice.metadata.name), read);
             }
-            Ok(watcher::Event::Delete(slice)) => {
-                listed.remove(&slice.metadata.name.unwrap_or_default());
-            }
-            Ok(watcher::Event::InitDone) => complete = true,
+            Ok(watcher::Event::Delete(slice)) => drop(listed.remove(&(site, slice.metadata.name))),
+            Ok(watcher::Event::InitDone) => drop(incomplete.remove(site)),
             Err(error) if is_watch_forbidden("endpoints", &error) => break,
             Err(_) => {}
         }
-        if !complete {
+        if !incomplete.is_empty() {
             continue;
         }
         target.backends.routing.update(listed.values(), &target.context.options.ports.routed());

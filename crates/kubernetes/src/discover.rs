@@ -9,11 +9,13 @@ use kube::core::Selector;
 
 use super::cluster::{Cluster, is_forbidden};
 use super::error::{Lookup, RolloutBlocker, SetupError};
-use super::objects::{Node, Pod};
+use super::managers;
+use super::objects::{Controller, ControllerSpec, Node, Pod};
 use super::permissions;
 use super::pod::{PodState, is_terminating, pending_reason};
 use super::pod_identity::{deployment, is_firedrill_pod, label, runner_pod_name};
-use super::selection::{Origin, PodSelection, PodSelector, PodSource};
+use super::selection::{Origin, PodSelection, PodSelector, PodSource, renames_pods, workload};
+use super::site::{ControllerId, Site};
 use super::zones::{self, MachineZones, ZoneLabels};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::restore_kubernetes::Kind;
@@ -35,7 +37,7 @@ pub(super) const DISCOVERY_ROLE: &str = "firedrill-discovery";
 pub(super) struct FoundNode {
     pub node: NodeId,
     pub zone: String,
-    /// Whether a replacement of the pod has another name.
+    /// Whether a replacement of the pod certainly has another name.
     pub has_generated_name: bool,
     /// Why the pod cannot start, and its age. `None` if it can.
     pub pending_reason: Option<(String, Duration)>,
@@ -50,63 +52,88 @@ pub(super) struct Discovered {
     pub nodes: Vec<FoundNode>,
     /// The zones of Kubernetes nodes, if they were needed.
     pub machines: Option<MachineZones>,
+    /// Whether the account may not read those zones. The nodes without another one then have the default zone.
+    pub are_zones_hidden: bool,
     /// A label selector that matches all nodes and their replacements. Empty if it has to match all pods of the
     /// namespace.
     pub label_selector: String,
     /// The controllers whose rollout would not replace their pods.
-    pub rollout_blockers: BTreeMap<(Kind, String), RolloutBlocker>,
+    pub rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
+    /// The controllers that a GitOps tool or an operator manages, each with its name.
+    pub managers: BTreeMap<ControllerId, String>,
     /// Pods that match but are not nodes, because they have ended or are being deleted.
     pub terminating_pods: Vec<String>,
 }
 
-/// Finds the nodes with lists of pods. Also lists the Kubernetes nodes if a node's zone is otherwise unknown, or if
-/// a fault cordons a whole zone (`cordons_zone`).
+/// What a drill needs to know about zones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ZoneNeed {
+    /// Nothing. It only shows them.
+    None,
+    /// The zone of each node.
+    OfNodes,
+    /// The zone of each Kubernetes node, because a fault cordons a whole zone.
+    OfMachines,
+}
+
+/// Finds the nodes with lists of pods. Also lists the Kubernetes nodes if they know a zone that is otherwise unknown.
 pub(super) async fn find(
     cluster: &Cluster,
     selection: &PodSelection,
-    cordons_zone: bool,
+    zone_need: ZoneNeed,
 ) -> Result<Discovered, SetupError> {
-    let namespace = cluster.namespace();
-    if namespace == SYSTEM_NAMESPACE {
+    if selection.sites().contains(&Site::new(SYSTEM_NAMESPACE)) {
         return Err(SetupError::SystemNamespace(SYSTEM_NAMESPACE));
     }
-    let lookup_failed = |lookup, e| lookup_error(selection, namespace, lookup, e);
-    let runner_pod = runner_pod_name(namespace);
     let (mut pods, mut terminating_pods) = (BTreeMap::new(), BTreeSet::new());
     let (mut label_selector, mut rollout_blockers) = (String::new(), BTreeMap::new());
-    for PodSource { selector, .. } in &selection.sources {
-        let (labels, rollout_blocker) = read_label_selector(cluster, selector)
-            .await
-            .map_err(|(lookup, e)| lookup_failed(lookup, e))?;
-        let listed = list_pods(cluster, &labels, |pod| {
+    let mut managers = BTreeMap::new();
+    for source @ PodSource { site, selector, .. } in &selection.sources {
+        let (cluster, runner_pod) = (cluster.at(site), runner_pod_name(&site.namespace));
+        let lookup_failed = |lookup, e| lookup_error(selection, site, lookup, e);
+        let mut labels =
+            if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
+        if let Some(id) = source.controller() {
+            let found = cluster.controller(id.kind, &id.name).await;
+            let Controller { metadata, spec, .. } = found
+                .map_err(|e| lookup_failed(Lookup::Controller(id.kind, id.name.clone()), e))?;
+            rollout_blockers.extend(rollout_blocker(&spec).map(|blocker| (id.clone(), blocker)));
+            managers.extend(managers::reconciler(&metadata).map(|name| (id, name)));
+            // The API server accepts only valid selectors.
+            labels = Selector::try_from(spec.selector).unwrap_or_default().to_string();
+        }
+        let listed = list_pods(&cluster, &labels, |pod| {
             !is_firedrill_pod(pod, runner_pod.as_deref()) && selector.selects_listed(pod)
         });
         let listed = listed.await.map_err(|e| lookup_failed(Lookup::Pods, e))?;
         let (ended, live): (Vec<Pod>, Vec<Pod>) = listed.into_iter().partition(is_terminating);
-        if let Some(error) = missing_pods_error(selector, &live, namespace, runner_pod.as_deref()) {
+        if let Some(error) =
+            missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
+        {
             return Err(error);
         }
         terminating_pods.extend(ended.into_iter().filter_map(|pod| pod.metadata.name));
-        pods.extend(live.into_iter().map(|pod| (pod.metadata.name.clone(), pod)));
-        rollout_blockers.extend(selector.controller().zip(rollout_blocker));
+        pods.extend(live.into_iter().map(|pod| ((site, pod.metadata.name.clone()), pod)));
         if !selection.is_union() {
             label_selector = labels;
         }
     }
     let (pods, terminating_pods) =
         (Vec::from_iter(pods.into_values()), Vec::from_iter(terminating_pods));
-    let named = name_nodes(&pods, selection);
+    let named = keep_apart(name_nodes(&pods, selection), &cluster.site());
     if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         return Err(SetupError::DuplicateNode(node.clone()));
     }
     let lacks_zone = |(name, pod): &(String, &Pod)| {
-        !selection.zones.contains_key(name) && label(pod, &selection.zone_label).is_none()
+        listed_zone(selection, name, pod).is_none() && label(pod, &selection.zone_label).is_none()
     };
-    let machine_list = match cordons_zone || named.iter().any(lacks_zone) {
-        true => {
-            let machine_list = cluster.machines().list(&ListParams::default()).await;
-            Some(machine_list.map_err(|e| lookup_failed(Lookup::Zones, e))?.items)
-        }
+    let needs_machines = zone_need == ZoneNeed::OfMachines || named.iter().any(lacks_zone);
+    let machine_list = match needs_machines {
+        true => match cluster.machines().list(&ListParams::default()).await {
+            Ok(all) => Some(all.items),
+            Err(e) if is_forbidden(&e) && zone_need == ZoneNeed::None => None,
+            Err(e) => return Err(lookup_error(selection, &cluster.site(), Lookup::Zones, e)),
+        },
         false => None,
     };
     let labels = |keys: &[&str]| zone_labels(machine_list.as_deref().unwrap_or_default(), keys);
@@ -115,7 +142,34 @@ pub(super) async fn find(
     let machines =
         zones::map_machines(&labels(&[&selection.zone_label, TOPOLOGY_LABEL]), placements);
     let machines = machine_list.is_some().then_some(machines);
-    Ok(Discovered { nodes, machines, label_selector, rollout_blockers, terminating_pods })
+    let are_zones_hidden = needs_machines && machines.is_none();
+    Ok(Discovered {
+        nodes,
+        machines,
+        are_zones_hidden,
+        label_selector,
+        rollout_blockers,
+        managers,
+        terminating_pods,
+    })
+}
+
+/// The zone that the scenario gives a node, by its name or that of its pod.
+fn listed_zone<'a>(selection: &'a PodSelection, node: &str, pod: &Pod) -> Option<&'a String> {
+    selection.zones.get(node).or_else(|| selection.zones.get(pod.metadata.name.as_ref()?))
+}
+
+/// The names of the nodes' pods, each also as NAME.NAMESPACE. Leaves out a name that two of them have.
+pub(super) fn aliases<'a>(
+    nodes: impl Iterator<Item = (&'a NodeId, &'a PodState)>,
+) -> BTreeMap<String, NodeId> {
+    let mut all = BTreeMap::new();
+    for (node, PodState { pod, site, .. }) in nodes {
+        for name in [pod.clone(), format!("{pod}.{site}")] {
+            all.entry(name).and_modify(|known| *known = None).or_insert(Some(node.clone()));
+        }
+    }
+    all.into_iter().filter_map(|(name, node)| Some((name, node?))).collect()
 }
 
 /// The nodes with their zones.
@@ -124,9 +178,10 @@ fn assign_zones(
     named: Vec<(String, &Pod)>,
     labels: &ZoneLabels,
 ) -> Result<Vec<FoundNode>, SetupError> {
-    if let Some(unknown) =
-        selection.zones.keys().find(|listed_node| !named.iter().any(|n| n.0 == **listed_node))
-    {
+    let is_known = |listed: &String| {
+        named.iter().any(|(name, pod)| name == listed || pod.metadata.name.as_ref() == Some(listed))
+    };
+    if let Some(unknown) = selection.zones.keys().find(|listed| !is_known(listed)) {
         let nodes = named.iter().map(|(name, _)| name.clone()).collect();
         return Err(SetupError::UnknownNodeInZones { node: unknown.clone(), nodes });
     }
@@ -137,12 +192,14 @@ fn assign_zones(
         }
         let state = selection.state(pod);
         let machine_zone = || labels.get(&state.machine).cloned().flatten();
-        let zone = selection.zones.get(&name).cloned();
+        let zone = listed_zone(selection, &name, pod).cloned();
+        let origin = Origin { has_fixed_zone: zone.is_some(), ..selection.origin(pod) };
         let zone = zone.or_else(|| label(pod, &selection.zone_label)).or_else(machine_zone);
         let zone = zone.unwrap_or_else(|| DEFAULT_ZONE.into());
         let pending_reason = pending_reason(pod).map(|reason| (reason, age(pod)));
-        let has_generated_name = deployment(pod).is_some();
-        let (node, origin) = (NodeId::new(name), selection.origin(pod));
+        let has_generated_name =
+            origin.workload.as_ref().is_some_and(|(kind, _)| renames_pods(kind));
+        let node = NodeId::new(name);
         Ok(FoundNode { node, zone, has_generated_name, pending_reason, state, origin })
     });
     found.collect()
@@ -154,48 +211,16 @@ fn age(pod: &Pod) -> Duration {
     age.and_then(|age| Duration::try_from(age).ok()).unwrap_or_default()
 }
 
-/// The label selector of the chosen pods, and why a rollout would not replace them, if so. Reads both from the
-/// controller. An error has the controller and the cause.
-async fn read_label_selector(
-    cluster: &Cluster,
-    selector: &PodSelector,
-) -> Result<(String, Option<RolloutBlocker>), (Lookup, kube::Error)> {
-    let (label_selector, rollout_blocker) = match selector {
-        PodSelector::Labels(label_selector) => return Ok((label_selector.clone(), None)),
-        PodSelector::Names(_) => return Ok((String::new(), None)),
-        PodSelector::StatefulSet(name) => {
-            let found = cluster.stateful_sets().get(name).await;
-            let spec =
-                found.map_err(|e| (Lookup::Controller(Kind::StatefulSet, name.clone()), e))?.spec;
-            let strategy =
-                spec.as_ref().and_then(|spec| spec.update_strategy.as_ref()?.type_.clone());
-            let partition = spec
-                .iter()
-                .flat_map(|spec| &spec.update_strategy)
-                .any(|update| update.rolling_update.partition > 0);
-            let rollout_blocker = (strategy.as_deref() == Some("OnDelete"))
-                .then_some(RolloutBlocker::OnDelete)
-                .or(partition.then_some(RolloutBlocker::Partition))
-                .or(no_history(spec.as_ref()));
-            (spec.map(|spec| spec.selector), rollout_blocker)
-        }
-        PodSelector::Deployment(name) => {
-            let found = cluster.deployments().get(name).await;
-            let spec =
-                found.map_err(|e| (Lookup::Controller(Kind::Deployment, name.clone()), e))?.spec;
-            let paused = spec.as_ref().is_some_and(|spec| spec.paused == Some(true));
-            let rollout_blocker =
-                paused.then_some(RolloutBlocker::Paused).or(no_history(spec.as_ref()));
-            (spec.map(|spec| spec.selector), rollout_blocker)
-        }
-    };
-    // The API server accepts only valid selectors.
-    let label_selector = Selector::try_from(label_selector.unwrap_or_default()).unwrap_or_default();
-    Ok((label_selector.to_string(), rollout_blocker))
-}
-
-fn no_history(spec: Option<&super::objects::ControllerSpec>) -> Option<RolloutBlocker> {
-    (spec?.revision_history_limit? == 0).then_some(RolloutBlocker::NoHistory)
+/// Why a rollout would not replace the pods of a controller.
+fn rollout_blocker(spec: &ControllerSpec) -> Option<RolloutBlocker> {
+    let update = spec.update_strategy.clone().unwrap_or_default();
+    let all = [
+        (update.type_.as_deref() == Some("OnDelete"), RolloutBlocker::OnDelete),
+        (update.rolling_update.partition > 0, RolloutBlocker::Partition),
+        (spec.paused == Some(true), RolloutBlocker::Paused),
+        (spec.revision_history_limit == Some(0), RolloutBlocker::NoHistory),
+    ];
+    all.into_iter().find_map(|(applies, blocker)| applies.then_some(blocker))
 }
 
 pub(super) async fn list_pods(
@@ -249,38 +274,59 @@ fn zone_labels(machines: &[Node], keys: &[&str]) -> ZoneLabels {
 /// The error if an object cannot be found. For a missing permission it includes the necessary role.
 fn lookup_error(
     selection: &PodSelection,
-    namespace: &str,
+    site: &Site,
     lookup: Lookup,
     e: kube::Error,
 ) -> SetupError {
-    let selectors: Vec<_> = selection.sources.iter().map(|source| &source.selector).collect();
-    let permissions = permissions::discovery(&selectors, lookup == Lookup::Zones);
+    let permissions =
+        permissions::discovery(&selection.selectors_at(site), lookup == Lookup::Zones);
     let roles =
-        is_forbidden(&e).then(|| permissions::roles(&permissions, DISCOVERY_ROLE, namespace));
+        is_forbidden(&e).then(|| permissions::roles(&permissions, DISCOVERY_ROLE, &site.namespace));
     SetupError::Lookup { lookup, cause: e.into(), roles }
 }
 
-/// The nodes with their names, sorted by name. A node has the name of its pod, unless it belongs to a Deployment:
-/// those pods get new names, so the node has the Deployment's name and a number. Pods that the scenario lists by name
-/// keep their names.
+/// The nodes with their names, sorted by name. A node has the name of its pod, unless it belongs to a Deployment or a
+/// DaemonSet: those pods get new names, so the node has the controller's name and a number. Pods that the scenario
+/// lists by name keep their names.
 fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a Pod)> {
-    let mut counts: BTreeMap<String, u32> = BTreeMap::new();
+    let mut counts: BTreeMap<(Site, String), u32> = BTreeMap::new();
     let name = |pod: &Pod| pod.metadata.name.clone().unwrap_or_default();
+    let daemon_set = |pod: &Pod| workload(pod).filter(|(kind, _)| kind == Kind::DaemonSet.name());
     let mut sorted: Vec<&Pod> = pods.iter().collect();
-    sorted.sort_by_key(|pod| name(pod));
+    // A node of a DaemonSet has the same number in each drill.
+    sorted.sort_by_key(|pod| {
+        (daemon_set(pod).and_then(|_| pod.spec.as_ref()?.node_name.clone()), name(pod))
+    });
     let mut named: Vec<(String, &Pod)> = sorted
         .into_iter()
-        .map(|pod| match deployment(pod).filter(|_| !selection.origin(pod).is_by_name) {
-            Some(deployment) => {
-                let count = counts.entry(deployment.clone()).or_default();
-                *count += 1;
-                (format!("{deployment}-{count}"), pod)
+        .map(|pod| {
+            let controller = deployment(pod).or_else(|| Some(daemon_set(pod)?.1));
+            match controller.filter(|_| !selection.origin(pod).is_by_name) {
+                Some(controller) => {
+                    let count =
+                        counts.entry((Site::of(&pod.metadata), controller.clone())).or_default();
+                    *count += 1;
+                    (format!("{controller}-{count}"), pod)
+                }
+                None => (name(pod), pod),
             }
-            None => (name(pod), pod),
         })
         .collect();
     named.sort_by(|(a, _), (b, _)| a.cmp(b));
     named
+}
+
+/// Adds the namespace to each name that several namespaces have, except in the drill's own.
+fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &Site) -> Vec<(String, &'a Pod)> {
+    let mut all = vec![];
+    for same in named.chunk_by(|a, b| a.0 == b.0) {
+        all.extend(same.iter().map(|(name, pod)| match same.len() {
+            1 => (name.clone(), *pod),
+            _ => (Site::of(&pod.metadata).qualify(name, own), *pod),
+        }));
+    }
+    all.sort_by(|(a, _), (b, _)| a.cmp(b));
+    all
 }
 
 #[cfg(test)]
@@ -330,6 +376,26 @@ mod tests {
                 ("web-2", "web-7d9f-zz")
             ]
         );
+    }
+
+    #[test]
+    fn equal_names_of_two_namespaces_stay_apart() {
+        let pods = [("chat", "proxy-x1"), ("edge", "proxy-x1"), ("edge", "proxy-x2")].map(
+            |(namespace, name)| {
+                let mut pod = pod(name, Some(("DaemonSet", "proxy")));
+                pod.metadata.namespace = Some(namespace.into());
+                pod
+            },
+        );
+        let selection = only(PodSelector::Labels(String::new()));
+        let named = keep_apart(name_nodes(&pods, &selection), &Site::new("chat"));
+        let nodes = Vec::from_iter(
+            named.iter().map(|(name, pod)| (NodeId::new(name), selection.state(pod))),
+        );
+        let aliases = aliases(nodes.iter().map(|(node, state)| (node, state)));
+        let aliases = Vec::from_iter(aliases.iter().map(|(pod, node)| format!("{pod}={node}")));
+        let expected = "proxy-x1.chat=proxy-1 proxy-x1.edge=proxy-1.edge proxy-x2=proxy-2 proxy-x2.edge=proxy-2";
+        assert_eq!(aliases.join(" "), expected);
     }
 
     #[test]

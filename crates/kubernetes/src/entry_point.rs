@@ -12,12 +12,15 @@ use super::objects::{EndpointSlice, Ingress, Service, ServicePort};
 use super::permissions::{Permission, roles};
 use super::routing::SERVICE_LABEL;
 use super::service_endpoints::{ServiceEndpoint, endpoints};
+use super::site::Site;
 
 /// The Service or Ingress that the workload uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EntryPoint {
     /// Clients connect to the address of a Service, or else to its endpoints, as kube-proxy would route them.
     Service {
+        /// Its namespace.
+        namespace: String,
         /// Its name.
         name: String,
         /// The name of its port, which is empty for an unnamed one. Its EndpointSlices have the pods' numbers for it.
@@ -42,6 +45,7 @@ pub enum EntryPoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct EntryRequest {
     pub is_ingress: bool,
+    pub site: Site,
     pub name: String,
     pub port: Option<String>,
     /// The client's own `Host` header. It is empty if it is a secret.
@@ -69,6 +73,7 @@ impl EntryRequest {
         &self,
         cluster: &Cluster,
     ) -> Result<(EntryPoint, Vec<SocketAddr>), SetupError> {
+        let (cluster, namespace) = (&cluster.at(&self.site), self.site.namespace.clone());
         let (name, kind) = (self.name.clone(), if self.is_ingress { "Ingress" } else { "Service" });
         let unreadable = |e: kube::Error| {
             let roles = is_forbidden(&e)
@@ -91,7 +96,7 @@ impl EntryRequest {
         let address = address.map(|(ip, number)| SocketAddr::new(ip, number));
         match addresses.is_empty() {
             true => Err(unusable(EntryPointError::NoEndpoints)),
-            false => Ok((EntryPoint::Service { name, port, address }, addresses)),
+            false => Ok((EntryPoint::Service { namespace, name, port, address }, addresses)),
         }
     }
 

@@ -26,7 +26,7 @@ pub(super) fn announce(target: &RunningTarget, event: &Event) {
         } else {
             pod_at_injection
         };
-        Object::Pod(pod.pod, pod.uid)
+        Object::Pod(pod.site, pod.pod, pod.uid)
     });
     event_queue.push(fault, pods.collect(), || affected_objects(target, conditions));
 }
@@ -52,7 +52,7 @@ fn affected_objects(
         }
         if super::changes_controller(condition) {
             let controller = member.origin.controller.clone();
-            objects.extend(controller.map(|(kind, name)| Object::Controller(kind, name)));
+            objects.extend(controller.map(Object::Controller));
         }
     }
     objects

@@ -16,9 +16,10 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::cluster::Cluster;
-use super::controller::{self, Kind};
+use super::controller;
 use super::error::ApiError;
 use super::objects::Event;
+use super::site::{ControllerId, Site};
 use firedrill_core::runtime;
 use firedrill_record::history::FaultSpan;
 
@@ -34,12 +35,12 @@ const MESSAGE_MAX: usize = 1024;
 /// An object that a fault affects.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Object {
-    /// A pod, with its uid.
-    Pod(String, String),
+    /// A pod, with its name and its uid.
+    Pod(Site, String, String),
     /// A Kubernetes node.
     Machine(String),
     /// The controller of the nodes' pods.
-    Controller(Kind, String),
+    Controller(ControllerId),
 }
 
 /// An Event in the queue.
@@ -127,16 +128,17 @@ impl EventQueue {
 }
 
 async fn write(cluster: &Cluster, queued: &QueuedEvent, run: &str) -> Result<(), kube::Error> {
-    let drill_namespace = Some(cluster.namespace());
     let (version, kind, namespace, name, uid) = match &queued.object {
         // The node had no pod.
-        Object::Pod(_, uid) if uid.is_empty() => return Ok(()),
-        Object::Pod(name, uid) => ("v1", "Pod", drill_namespace, name, uid.clone()),
+        Object::Pod(_, _, uid) if uid.is_empty() => return Ok(()),
+        Object::Pod(site, name, uid) => {
+            ("v1", "Pod", Some(site.namespace.as_str()), name, uid.clone())
+        }
         // Kubelets use the node's name as its uid in Events. This needs no permission to read the node.
         Object::Machine(name) => ("v1", "Node", None, name, name.clone()),
-        Object::Controller(kind, name) => {
-            let status = controller::read_status(cluster, *kind, name).await?;
-            ("apps/v1", kind.name(), drill_namespace, name, status.uid().to_string())
+        Object::Controller(ControllerId { site, kind, name }) => {
+            let status = controller::read_status(&cluster.at(site), *kind, name).await?;
+            ("apps/v1", kind.name(), Some(site.namespace.as_str()), name, status.uid().to_string())
         }
     };
     let reference = json!({

@@ -118,7 +118,9 @@ fn target_of(
 ) -> Arc<RunningTarget> {
     let cluster = server.cluster();
     let member = |(name, state): &(&str, PodState)| {
-        ((*name).into(), Member::new((*name).into(), "dc1".into(), state.clone()))
+        let mut member = Member::new((*name).into(), "dc1".into(), state.clone());
+        member.origin.workload = Some(("Deployment".into(), "web".into()));
+        ((*name).into(), member)
     };
     let options = Options {
         run: "drill-1".into(),
@@ -138,6 +140,7 @@ fn target_of(
         agent_image: String::new(),
         pull_policy: String::new(),
         upcoming: vec![],
+        loses_zones: false,
         commands: Commands::default(),
         guard: None,
         scaled_groups: vec![],
@@ -145,9 +148,6 @@ fn target_of(
         client_timeout: Duration::ZERO,
     };
     let mut context = Context {
-        pods: cluster.pods(),
-        evictions: cluster.evictions(),
-        events: cluster.events(),
         cluster,
         options,
         members: nodes.iter().map(member).collect(),

@@ -8,6 +8,7 @@ use super::context::Context;
 use super::error::ApiError;
 use super::objects::Workload;
 use super::pod_counts::{CountedPod, PodCounts};
+use super::site::Site;
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
@@ -17,6 +18,7 @@ use firedrill_target::{Notice, TargetError};
 /// than it had left then.
 pub(super) fn notify(
     context: &Arc<Context>,
+    site: &Site,
     mut notices: Vec<Notice>,
     removal: Option<(Workload, usize)>,
 ) {
@@ -27,7 +29,7 @@ pub(super) fn notify(
     };
     let death = notices.iter().position(|notice| matches!(notice.kind, NodeEventKind::Died(_)));
     let Some((death, (workload, remaining))) = death.zip(removal) else { return send(notices) };
-    let cluster = context.cluster.clone();
+    let cluster = context.cluster.at(site);
     runtime::spawn(async move {
         let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
         if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
@@ -88,18 +90,20 @@ async fn group_size(
         let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
         Some((obstacle, pod.pending_reason.clone()?))
     }));
-    let workloads: BTreeMap<_, _> = pods.iter().map(|pod| (&pod.workload, &pod.owner)).collect();
-    let (autoscalers, mut desired) = (Autoscalers::list(&context.cluster).await?, vec![]);
-    for (workload, owner) in workloads {
-        let created = count(&|pod| pod.workload == *workload);
+    let workloads = pods.iter().map(|pod| ((&pod.site, &pod.workload), &pod.owner));
+    let mut desired = vec![];
+    for ((site, workload), owner) in BTreeMap::from_iter(workloads) {
+        let created = count(&|pod| pod.site == *site && pod.workload == *workload);
         let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
             desired.push(Some(created));
             continue;
         };
-        let replicas = autoscalers::replicas(&context.cluster, workload).await?;
+        let cluster = context.cluster.at(site);
+        let autoscalers = Autoscalers::list(&cluster).await?;
+        let replicas = autoscalers::replicas(&cluster, workload).await?;
         size.obstacles.extend(autoscalers.iter().flat_map(|all| all.obstacles(workload, replicas)));
         if replicas > Some(created) {
-            size.obstacles.extend(autoscalers::creation_failure(&context.cluster, owner).await?);
+            size.obstacles.extend(autoscalers::creation_failure(&cluster, owner).await?);
         }
         desired.push(replicas);
     }

@@ -1,26 +1,25 @@
 //! Evaluates label selectors as the API server does (Kubernetes documentation, "Labels and Selectors").
 //! The server has accepted each selector before, so this module reports no errors. Pure.
 
-use super::objects::Pod;
-use super::pod_identity::label;
+use std::collections::BTreeMap;
 
-/// Whether a pod meets all requirements of a selector.
-pub(super) fn matches(selector: &str, pod: &Pod) -> bool {
+/// Whether labels meet all requirements of a selector.
+pub(super) fn matches(selector: &str, labels: &BTreeMap<String, String>) -> bool {
     let mut is_in_set = false;
     let is_separator = |c: char| {
         is_in_set = c == '(' || is_in_set && c != ')';
         c == ',' && !is_in_set
     };
-    selector.split(is_separator).all(|requirement| meets(requirement.trim(), pod))
+    selector.split(is_separator).all(|requirement| meets(requirement.trim(), labels))
 }
 
-fn meets(requirement: &str, pod: &Pod) -> bool {
+fn meets(requirement: &str, labels: &BTreeMap<String, String>) -> bool {
     if let Some(key) = requirement.strip_prefix('!') {
-        return label(pod, key.trim()).is_none();
+        return !labels.contains_key(key.trim());
     }
     let key_end = requirement.find(|c: char| c.is_whitespace() || "=!<>".contains(c));
     let (key, rest) = requirement.split_at(key_end.unwrap_or(requirement.len()));
-    let (found, rest) = (label(pod, key), rest.trim());
+    let (found, rest) = (labels.get(key).cloned(), rest.trim());
     let is_among = |values: &str| {
         let mut values = values.trim().trim_matches(['(', ')']).split(',');
         values.any(|value| Some(value.trim()) == found.as_deref())
@@ -43,8 +42,8 @@ mod tests {
 
     #[test]
     fn all_operators_are_evaluated() {
-        let labels = serde_json::json!({"metadata": {"labels": {"app": "web", "a.io/n": "3"}}});
-        let pod = serde_json::from_value(labels).unwrap();
+        let labels = serde_json::json!({"app": "web", "a.io/n": "3"});
+        let labels = serde_json::from_value(labels).unwrap();
         for selector in [
             "app=web",
             "app == web, a.io/n",
@@ -52,7 +51,7 @@ mod tests {
             "tier!=db,tier notin (a,b)",
             "a.io/n>2,a.io/n < 4",
         ] {
-            assert!(matches(selector, &pod), "{selector}");
+            assert!(matches(selector, &labels), "{selector}");
         }
         for selector in [
             "app=db",
@@ -63,7 +62,7 @@ mod tests {
             "tier=",
             "a.io/n>3",
         ] {
-            assert!(!matches(selector, &pod), "{selector}");
+            assert!(!matches(selector, &labels), "{selector}");
         }
     }
 }

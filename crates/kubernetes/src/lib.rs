@@ -14,7 +14,7 @@
 //! | concern | modules |
 //! |---|---|
 //! | from a scenario to a target | [`provider`], `components`, `target`, `running_target`, `context` |
-//! | the API server | `cluster`, `connection`, `request_timeout`, `kubeconfig`, `login`, `objects` |
+//! | the API server | `cluster`, `site`, `connection`, `request_timeout`, `kubeconfig`, `login`, `objects` |
 //! | planning | `selection`, `pod_identity`, `labels`, `discover`, `zones`, `survey` |
 //! | what the cluster allows | `permissions`, `access_review`, `admission`, `shaping_probe` |
 //! | a node's pod | `member`, `member_zone`, `pod`, `container_status`, `pod_watch`, `surge_pods`, `exit_cause` |
@@ -22,7 +22,9 @@
 //! | faults of pods | `lifecycle`, `termination`, `resource_faults`, `confinement`, `added_pods`, `added_pod_faults` |
 //! | faults of traffic through Services | `service_traffic`, `node_services`, `masquerade` |
 //! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
-//! | changes that others share | `shared_change`, `setting`, `ownership` |
+//! | changes that others share | `shared_change`, `setting`, `ownership`, `managers` |
+//! | deploys | `versions`, `revisions`, `release_fields`, `pod_version`, `image_probe` |
+//! | what the loss of a zone leaves running | `spared`, `host_names` |
 //! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `forward` |
 //! | clients at the address of a Service | `relays`, `relay_pod`, `relay_state`, `client_notices` |
 //! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
@@ -62,6 +64,7 @@ mod fake;
 mod forward;
 mod group_sizes;
 mod heartbeat;
+mod host_names;
 mod image_probe;
 mod job;
 mod kubeconfig;
@@ -70,6 +73,7 @@ mod lifecycle;
 mod login;
 mod logs;
 mod machines;
+mod managers;
 mod manifest;
 mod masquerade;
 mod member;
@@ -93,6 +97,7 @@ pub mod provider;
 mod relay_pod;
 mod relay_state;
 mod relays;
+mod release_fields;
 mod request_timeout;
 mod resource_faults;
 mod restore;
@@ -108,6 +113,8 @@ mod service_traffic;
 mod setting;
 mod shaping_probe;
 mod shared_change;
+mod site;
+mod spared;
 mod state_store;
 mod surge_pods;
 mod survey;
@@ -145,7 +152,7 @@ pub use restore::revert_all;
 pub use restore::{Restore, What};
 pub use running_drills::running_drills;
 pub use selection::{PodSelection, PodSelector, PodSource};
-pub use survey::{Needs, Survey, survey};
+pub use survey::{FaultNeeds, Needs, Survey, survey};
 pub use sweep::{Swept, sweep};
 pub use target::Kubernetes;
 
@@ -159,7 +166,7 @@ pub struct Options {
     pub run: String,
     /// The run's folder. The nodes' logs go to `nodes/NAME.log` in it at the end.
     pub folder: PathBuf,
-    /// The cluster and its namespace.
+    /// The cluster, and the drill's own namespace.
     pub cluster: Which,
     /// Selects the pods that are the nodes, and their zones.
     pub pods: PodSelection,
@@ -182,6 +189,8 @@ pub struct Options {
     /// The condition that each fault may cause. They are not joined, because a joined condition hides capabilities
     /// that the weaker fault needs.
     pub upcoming: Vec<Condition>,
+    /// Whether a fault may take a whole zone down.
+    pub loses_zones: bool,
     /// The user's commands for Kubernetes nodes, for faults that the Kubernetes API cannot inject.
     pub commands: Commands,
     /// The addresses of clients other than this process.

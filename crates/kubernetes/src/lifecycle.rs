@@ -164,7 +164,7 @@ impl Member {
     pub async fn accepts(&self, context: &Context, current: &PodState) -> bool {
         let port = context.options.ports.ready.get(&self.id).copied();
         if let (true, Some(port)) = (context.options.forwarded, port) {
-            return forward::accepts(&context.pods, &current.pod, port).await;
+            return forward::accepts(&context.cluster_of(self).pods(), &current.pod, port).await;
         }
         let Some(port) = port else { return current.ready };
         let Some(address) = Member::endpoint(current, port) else { return current.ready };

@@ -29,18 +29,17 @@ pub(super) async fn save(target: &RunningTarget) {
             tail_lines: Some(LINES.into()),
             ..LogParams::default()
         };
-        let saved =
-            match timeout_at(deadline, target.context.pods.log_stream(&current.pod, &params)).await
-            {
-                Ok(Ok(stream)) => match NodeLog::create(&folder, member.id.as_str()) {
-                    Ok(log) => read(stream, log, deadline).await,
-                    Err(e) => Err(e),
-                },
-                Ok(Err(e)) => {
-                    return tracing::info!("no log of {}: {}", member.id, describe_error(&e));
-                }
-                Err(_) => return tracing::info!("no log of {} within {READ_TIMEOUT:?}", member.id),
-            };
+        let pods = target.context.cluster_of(member).pods();
+        let saved = match timeout_at(deadline, pods.log_stream(&current.pod, &params)).await {
+            Ok(Ok(stream)) => match NodeLog::create(&folder, member.id.as_str()) {
+                Ok(log) => read(stream, log, deadline).await,
+                Err(e) => Err(e),
+            },
+            Ok(Err(e)) => {
+                return tracing::info!("no log of {}: {}", member.id, describe_error(&e));
+            }
+            Err(_) => return tracing::info!("no log of {} within {READ_TIMEOUT:?}", member.id),
+        };
         if let Err(e) = saved {
             tracing::warn!("{}, log of {}: {e}", folder.display(), member.id);
         }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::permissions::{Permission, cluster_role, quoted, roles, scalar};
+use super::permissions::{Permission, cluster_role, namespace_roles, quoted, roles, scalar};
 use super::pod::JOB_LABEL;
 use super::pod_resources::PodResources;
 use firedrill_agent::control::RUN_LABEL;
@@ -34,7 +34,7 @@ const RESTRICTED: &str = "{allowPrivilegeEscalation: false, readOnlyRootFilesyst
 pub struct DrillManifest {
     /// The name of all its objects.
     pub name: String,
-    /// The namespace of the nodes and of the drill.
+    /// The drill's own namespace.
     pub namespace: String,
     /// The schedule in cron syntax. Empty for a single Job.
     pub schedule: String,
@@ -85,11 +85,17 @@ pub fn rbac(permissions: &[Permission], name: &str, namespace: &str) -> String {
         format!("roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: {kind}, name: {name}}}\n")
     };
     let mut text = format!(
-        "apiVersion: v1\nkind: ServiceAccount\nmetadata: {metadata}\n---\n{}---\n{head}\
-         kind: RoleBinding\nmetadata: {metadata}\n{}subjects: [{subject}]\n",
-        roles(permissions, name, namespace),
-        role("Role", name)
+        "apiVersion: v1\nkind: ServiceAccount\nmetadata: {metadata}\n---\n{}",
+        roles(permissions, name, namespace)
     );
+    for (namespace, name) in namespace_roles(permissions, name, namespace) {
+        text += &format!(
+            "---\n{head}kind: RoleBinding\nmetadata: {{name: {name}, namespace: {}}}\n{}\
+             subjects: [{subject}]\n",
+            scalar(namespace),
+            role("Role", &name)
+        );
+    }
     if permissions.iter().any(|permission| permission.cluster_wide) {
         let role_name = cluster_role(name, namespace);
         text += &format!(

@@ -46,6 +46,8 @@ pub(super) struct Member {
     pub pod_at_injection: Mutex<PodState>,
     /// The node's current pod, as reported by the cluster.
     pub current: watch::Sender<PodState>,
+    /// The name and the Kubernetes node of its current pod, or else of its last one.
+    pub last_pod: Mutex<(String, String)>,
     /// Reasons for which its process may end.
     causes: Mutex<ExitCauses>,
     /// The node's requested link faults. Pods that are added to its zone get those that all nodes there have.
@@ -170,7 +172,8 @@ impl Member {
         let state = tokio::sync::Mutex::new(initial);
         Member {
             id,
-            origin: Origin::default(),
+            origin: Origin { site: current.site.clone(), ..Origin::default() },
+            last_pod: Mutex::new((current.pod.clone(), current.machine.clone())),
             zones: Mutex::new((zone.clone(), zone)),
             state,
             pod_at_injection: Mutex::default(),

@@ -64,8 +64,6 @@ resource!(Event, "", "events", NamespaceResourceScope);
 resource!(ServiceAccount, "", "serviceaccounts", NamespaceResourceScope);
 resource!(Service, "", "services", NamespaceResourceScope);
 resource!(Ingress, "networking.k8s.io", "ingresses", NamespaceResourceScope);
-resource!(StatefulSet, "apps", "statefulsets", NamespaceResourceScope);
-resource!(Deployment, "apps", "deployments", NamespaceResourceScope);
 resource!(EndpointSlice, "discovery.k8s.io", "endpointslices", NamespaceResourceScope);
 resource!(
     SelfSubjectAccessReview,
@@ -95,6 +93,8 @@ objects! {
         host_network: Option<bool>,
         host_users: Option<bool>,
         image_pull_secrets: Option<Vec<Reference>>,
+        #[serde(skip_serializing)]
+        init_containers: Vec<Container>,
         node_name: Option<String>,
         runtime_class_name: Option<String>,
         share_process_namespace: Option<bool>,
@@ -105,6 +105,7 @@ objects! {
     }
     Volume {
         name: String,
+        config_map: Option<Reference>,
         empty_dir: Option<serde_json::Value>,
         ephemeral: Option<serde_json::Value>,
     }
@@ -127,6 +128,8 @@ objects! {
         args: serde_json::Value,
         #[serde(skip_serializing)]
         env: serde_json::Value,
+        #[serde(skip_serializing)]
+        env_from: serde_json::Value,
         liveness_probe: Option<Probe>,
         readiness_probe: Option<Probe>,
         ports: Option<Vec<ContainerPort>>,
@@ -234,17 +237,12 @@ objects! {
         metadata: ObjectMeta,
     }
 
-    StatefulSet {
+    /// A StatefulSet, a Deployment or a DaemonSet.
+    Controller {
         metadata: ObjectMeta,
-        spec: Option<ControllerSpec>,
-        status: Option<RolloutStatus>,
+        spec: ControllerSpec,
+        status: RolloutStatus,
     }
-    Deployment {
-        metadata: ObjectMeta,
-        spec: Option<ControllerSpec>,
-        status: Option<RolloutStatus>,
-    }
-    /// The specification of a StatefulSet or Deployment.
     ControllerSpec {
         replicas: Option<i32>,
         selector: LabelSelector,
@@ -253,7 +251,7 @@ objects! {
         revision_history_limit: Option<i32>,
         update_strategy: Option<UpdateStrategy>,
     }
-    /// When a StatefulSet replaces its pods.
+    /// When a StatefulSet or a DaemonSet replaces its pods.
     UpdateStrategy {
         #[serde(rename = "type")]
         type_: Option<String>,
@@ -271,6 +269,10 @@ objects! {
         replicas: Option<i32>,
         update_revision: Option<String>,
         updated_replicas: Option<i32>,
+        /// A DaemonSet has these three instead of the numbers of replicas.
+        desired_number_scheduled: i32,
+        number_ready: i32,
+        updated_number_scheduled: i32,
     }
 
     Service {
@@ -331,6 +333,7 @@ objects! {
         addresses: Vec<String>,
         conditions: Option<EndpointConditions>,
         target_ref: Option<Reference>,
+        zone: Option<String>,
     }
     EndpointConditions {
         ready: Option<bool>,

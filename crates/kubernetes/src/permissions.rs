@@ -38,6 +38,8 @@ pub struct Permission {
     pub subresource: &'static str,
     /// The names of the objects. Empty for all.
     pub names: Vec<String>,
+    /// Its namespace, unless that is the drill's own.
+    pub namespace: Option<String>,
     /// Whether the permission is cluster-wide, not for a namespace.
     pub cluster_wide: bool,
     /// The purpose, such as the fault that needs it.
@@ -63,6 +65,7 @@ impl Permission {
             resource,
             subresource,
             names: vec![],
+            namespace: None,
             cluster_wide: false,
             purpose: purpose.to_string(),
             optional: false,
@@ -75,8 +78,14 @@ impl Permission {
         self
     }
 
-    /// Describes the permission and its purpose.
-    pub(super) fn describe(&self, namespace: &str) -> String {
+    /// An optional permission that the printed roles grant.
+    pub(super) fn advised(self) -> Permission {
+        Permission { optional: true, advised: true, ..self }
+    }
+
+    /// Describes the permission and its purpose. `own` is the drill's own namespace.
+    pub(super) fn describe(&self, own: &str) -> String {
+        let namespace = self.namespace.as_deref().unwrap_or(own);
         let names_text = match &self.names[..] {
             [] => String::new(),
             [name] => format!(" {name}"),
@@ -145,7 +154,18 @@ pub(super) fn discovery(selectors: &[&PodSelector], machines: bool) -> Vec<Permi
     permissions
 }
 
-/// All permissions that a drill needs.
+/// The permissions for a stream into these pods, in a cluster of this release.
+fn stream(release: u32, path: &'static str, purpose: &str, names: &[String]) -> Vec<Permission> {
+    let verbs = ["get"].into_iter().chain((release >= STREAM_CREATE_RELEASE).then_some("create"));
+    verbs.map(|verb| Permission::new(verb, "", path, purpose).named(names)).collect()
+}
+
+/// The permissions for clients that reach these pods through the API server.
+pub(super) fn port_forward(release: u32, names: &[String]) -> Vec<Permission> {
+    stream(release, "pods/portforward", "for clients, who reach the pods by port-forward", names)
+}
+
+/// All permissions that a drill needs in one namespace, and in the cluster.
 pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let machines =
         facts.machines || facts.faults.iter().any(|(_, condition)| cordons_zone(condition));
@@ -178,20 +198,13 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
             add("create", "pods/attach");
         }
     }
-    let verbs: &[&str] =
-        if facts.release >= STREAM_CREATE_RELEASE { &["get", "create"] } else { &["get"] };
-    let mut stream = |path, purpose, names| {
-        permissions
-            .extend(verbs.iter().map(|v| Permission::new(v, "", path, purpose).named(names)));
-    };
     // The pods of a Service need not be nodes.
     let has_service = facts.entry_point.iter().any(|needed| needed.resource == "services");
     if facts.forwarded {
-        let purpose = "for clients, who reach the pods by port-forward";
-        stream("pods/portforward", purpose, if has_service { &[] } else { names });
+        permissions.extend(port_forward(facts.release, if has_service { &[] } else { names }));
     }
     if facts.executes {
-        stream("pods/exec", "for commands with `in`", names);
+        permissions.extend(stream(facts.release, "pods/exec", "for commands with `in`", names));
     }
     permissions.extend(facts.entry_point.iter().cloned());
     if let Some(purpose) = purpose_of(&deletes_pod) {
@@ -269,7 +282,7 @@ pub(super) fn required_permissions(facts: &DrillFacts) -> Vec<Permission> {
     optional("create", "events", &[], "to tell on the pods that they are drilled");
     optional("get", "pods/log", names, "to keep the nodes' logs");
     permissions.extend(mark_permissions(facts));
-    with_advised(permissions, deploy_permissions(facts))
+    merged(permissions, deploy_permissions(facts))
 }
 
 /// Without these, a deploy notices a missing image only in the rollout, and may not know why a pod does not start.
@@ -288,11 +301,15 @@ fn deploy_permissions(facts: &DrillFacts) -> Vec<Permission> {
         .collect()
 }
 
-/// Adds optional permissions that the printed roles grant.
-pub(super) fn with_advised(mut all: Vec<Permission>, advised: Vec<Permission>) -> Vec<Permission> {
-    for new in advised {
-        match all.iter_mut().find(|old| old.action() == new.action() && old.names == new.names) {
-            Some(old) => old.advised |= old.optional,
+/// Adds permissions. Of two equal ones, the more important one stays.
+pub(super) fn merged(mut all: Vec<Permission>, more: Vec<Permission>) -> Vec<Permission> {
+    let key = |one: &Permission| {
+        (one.action(), one.names.clone(), one.namespace.clone(), one.cluster_wide)
+    };
+    for new in more {
+        match all.iter_mut().find(|old| key(old) == key(&new)) {
+            Some(old) if old.optional && !new.optional => *old = new,
+            Some(old) => old.advised |= old.optional && new.advised,
             None => all.push(new),
         }
     }
@@ -322,24 +339,43 @@ fn mark_permissions(facts: &DrillFacts) -> Vec<Permission> {
     let mut permissions = vec![];
     permissions.extend(machines.then(|| optional(for_cluster("create", "events", events_purpose))));
     permissions.extend((!facts.machines).then(|| optional(for_cluster("list", "nodes", heal))));
-    for kind in [Kind::StatefulSet, Kind::Deployment] {
+    let changed = facts.changed_controllers.iter().map(|(kind, _)| *kind);
+    for kind in BTreeSet::from_iter(changed.chain([Kind::StatefulSet, Kind::Deployment])) {
         permissions.push(optional(Permission::new("list", "apps", kind.plural(), heal)));
     }
     permissions
 }
 
-/// The roles that grant exactly these permissions, as YAML: one for the namespace and, if necessary, one for the
-/// cluster. Optional permissions are comments, unless they are advised.
+/// The namespaces of these permissions, each with the name of its role. The drill's own comes first.
+pub(super) fn namespace_roles<'a>(
+    permissions: &'a [Permission],
+    name: &str,
+    own: &'a str,
+) -> Vec<(&'a str, String)> {
+    let others = BTreeSet::from_iter(permissions.iter().filter_map(|one| one.namespace.as_deref()));
+    let others = others.into_iter().map(|namespace| (namespace, cluster_role(name, own)));
+    [(own, name.into())].into_iter().chain(others).collect()
+}
+
+/// The roles that grant exactly these permissions, as YAML: one for each namespace and, if necessary, one for the
+/// cluster. `namespace` is the drill's own. Optional permissions are comments, unless they are advised.
 pub(super) fn roles(permissions: &[Permission], name: &str, namespace: &str) -> String {
     let in_scope = |cluster: bool| {
         permissions.iter().filter(move |permission| permission.cluster_wide == cluster)
     };
     let head = "apiVersion: rbac.authorization.k8s.io/v1\n";
-    let mut text = format!(
-        "{head}kind: Role\nmetadata: {{name: {name}, namespace: {}}}\nrules:\n{}",
-        scalar(namespace),
-        rules(in_scope(false))
-    );
+    let role = |(place, name): (&str, String)| {
+        let rules = rules(
+            in_scope(false).filter(|one| one.namespace.as_deref().unwrap_or(namespace) == place),
+        );
+        format!(
+            "{head}kind: Role\nmetadata: {{name: {name}, namespace: {}}}\nrules:\n{rules}",
+            scalar(place)
+        )
+    };
+    let mut text =
+        Vec::from_iter(namespace_roles(permissions, name, namespace).into_iter().map(role))
+            .join("---\n");
     if in_scope(true).next().is_some() {
         text += &format!(
             "---\n{head}kind: ClusterRole\nmetadata: {{name: {}}}\nrules:\n{}",
@@ -350,8 +386,8 @@ pub(super) fn roles(permissions: &[Permission], name: &str, namespace: &str) -> 
     text
 }
 
-/// The name of the cluster role. It contains the namespace, because cluster roles of all namespaces share their
-/// names.
+/// The name of a role outside the drill's own namespace. It contains that namespace, because drills of other namespaces
+/// may have the same name.
 pub(super) fn cluster_role(name: &str, namespace: &str) -> String {
     format!("{name}-of-{namespace}")
 }

@@ -1,12 +1,13 @@
 //! The parts of a pod's status that a drill needs. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
 use super::container_status::StatusReason;
 use super::objects::{ContainerState, ContainerStatus, EphemeralContainer, Pod};
 use super::pod_version::PodVersion;
+use super::site::Site;
 use firedrill_target::Exit;
 
 /// The API's default grace period, for a pod that does not set one.
@@ -23,6 +24,8 @@ pub(super) struct PodState {
     /// The pod's name and uid. A replacement may have the same name, but has another uid.
     pub pod: String,
     pub uid: String,
+    pub site: Site,
+    pub labels: BTreeMap<String, String>,
     /// Whether the pod is being deleted or has ended for good. No agent can join it, and another pod may replace it.
     pub terminating: bool,
     /// Whether it is being deleted with a grace period.
@@ -55,6 +58,31 @@ pub(super) struct PodState {
     pub restarted: Option<Container>,
     /// The agents in the pod, by container name.
     pub agents: Vec<(String, AgentContainer)>,
+}
+
+/// What does not keep a pod off a Kubernetes node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tolerance {
+    /// A cordon does.
+    #[default]
+    None,
+    /// A cordon, as for each pod of a DaemonSet.
+    Cordon,
+    /// A cordon, and any taint.
+    Everything,
+}
+
+impl Tolerance {
+    pub fn of(pod: &Pod) -> Tolerance {
+        let all = pod.spec.iter().flat_map(|spec| spec.tolerations.iter().flatten());
+        let all = all.filter(|one| ["", "NoSchedule"].contains(&one.effect.as_str()));
+        let found = all.map(|one| match one.key.as_str() {
+            "" => Tolerance::Everything,
+            "node.kubernetes.io/unschedulable" => Tolerance::Cordon,
+            _ => Tolerance::None,
+        });
+        found.max().unwrap_or_default()
+    }
 }
 
 /// How a pod's containers are isolated from the Kubernetes node's kernel.
@@ -235,6 +263,8 @@ pub(super) fn read_state(pod: &Pod, container: Option<&str>) -> PodState {
         is_draining: pod.metadata.deletion_grace_period_seconds > Some(0),
         pod: pod.metadata.name.clone().unwrap_or_default(),
         uid: pod.metadata.uid.clone().unwrap_or_default(),
+        site: Site::of(&pod.metadata),
+        labels: pod.metadata.labels.clone().unwrap_or_default(),
         terminating: is_terminating(pod),
         removal: None,
         grace: spec

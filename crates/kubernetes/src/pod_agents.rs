@@ -58,7 +58,7 @@ impl Member {
         let spec =
             self.agent_spec(context, state, "agent-within", state.capabilities, target_container);
         let process_agent =
-            agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
+            agent::start(&context.cluster_of(self), self.current.subscribe(), &spec).await;
         let process_agent = context.agents.adopt(&self.id, process_agent?);
         self.refresh(state); // the processes that the old agent joined may be gone, too
         // Pauses the processes again if the old agent had paused them. The first caller to notice the gap records it.
@@ -101,7 +101,7 @@ impl Member {
             );
             async move {
                 let current = self.current.subscribe();
-                (sidecar, agent::start(&context.pods, &context.events, current, &spec).await)
+                (sidecar, agent::start(&context.cluster_of(self), current, &spec).await)
             }
         });
         let started: Vec<_> = started.collect();
@@ -165,8 +165,7 @@ impl Member {
         }
         self.check_accepts_agents(state).map_err(|e| self.failed(e))?;
         let spec = self.agent_spec(context, state, "agent", NETWORK_CAPABILITIES, None);
-        let agent =
-            agent::start(&context.pods, &context.events, self.current.subscribe(), &spec).await;
+        let agent = agent::start(&context.cluster_of(self), self.current.subscribe(), &spec).await;
         let agent = context.agents.adopt(&self.id, agent.map_err(|error| self.failed(error))?);
         state.agents.network.set_agent(agent.clone());
         Ok(agent)

@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use super::objects::{Pod, Workload};
 use super::pod::{PodState, has_ended, pending_reason};
 use super::selection::{PodSelection, workload};
+use super::site::Site;
 
 /// The selected pods, by uid, as the watch reports them.
 #[derive(Debug, Default)]
@@ -19,6 +20,7 @@ pub(super) struct PodCounts {
 
 #[derive(Debug, Clone)]
 pub(super) struct CountedPod {
+    pub site: Site,
     pub groups: BTreeSet<String>,
     pub workload: Option<Workload>,
     /// The name of its ReplicaSet or StatefulSet.
@@ -44,7 +46,9 @@ impl PodCounts {
         let owner =
             owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.name.clone());
         let siblings = || {
-            all.values().filter(|other| other.owner == owner && other.remaining.is_none()).count()
+            let same =
+                all.values().filter(|other| other.site == state.site && other.owner == owner);
+            same.filter(|other| other.remaining.is_none()).count()
         };
         let remaining =
             before.and_then(|before| before.remaining).or_else(|| state.terminating.then(siblings));
@@ -56,6 +60,7 @@ impl PodCounts {
             all.insert(
                 state.uid.clone(),
                 CountedPod {
+                    site: state.site.clone(),
                     groups,
                     workload,
                     owner,

@@ -15,6 +15,8 @@ pub(super) struct PodVersion {
     pub digest: String,
     /// A hash of its command and its environment.
     pub settings: String,
+    /// Its image, command and environment, as in its specification.
+    pub fields: serde_json::Value,
     /// See [`DEPLOYED_BY`].
     pub deployed_by: String,
 }
@@ -39,6 +41,7 @@ impl PodVersion {
             settings: fingerprint(
                 format!("{} {} {}", spec.command, spec.args, spec.env).as_bytes(),
             ),
+            fields: serde_json::json!({"image": spec.image, "command": spec.command, "env": spec.env}),
             deployed_by: deployed_by.cloned().unwrap_or_default(),
         }
     }

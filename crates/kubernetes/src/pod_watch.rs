@@ -1,14 +1,16 @@
 //! Watches the nodes' pods: reports the end of processes, and starts agents in replacement pods, which inject the
 //! requested faults again.
 //!
-//! One watch observes all pods, without polling. A pod with a node's name, or a pod of the same Deployment while a node
-//! has none, becomes that node. It gets its agent as soon as it is scheduled, possibly before its own containers run.
+//! One watch for each site observes its pods, without polling. A pod with the name of a node's last pod becomes that
+//! node, and so does a pod of the same owner while a node has none. It gets its agent as soon as it is scheduled,
+//! possibly before its own containers run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::StreamExt;
+use futures::stream::select_all;
 use kube::runtime::{WatchStreamExt, watcher};
 use tokio::time::{Instant, sleep};
 
@@ -20,11 +22,11 @@ use super::error::describe_watch_error;
 use super::member::Member;
 use super::objects::Pod;
 use super::pod::{PodState, read_state};
-use super::pod_identity::deployment;
 use super::retries::Retries;
 use super::running_drills::has_stop_request;
 use super::running_target::RunningTarget;
-use super::selection::workload;
+use super::selection::{may_be_renamed, workload};
+use super::site::Site;
 use super::surge_pods::{StartupTimes, SurgePod};
 use firedrill_core::runtime;
 use firedrill_record::history::NodeEventKind;
@@ -51,47 +53,48 @@ pub(super) fn watch(target: Arc<RunningTarget>, agents: Losses) {
 }
 
 async fn watch_pods(target: Arc<RunningTarget>) {
-    let config = watcher::Config::default().labels(&target.context.label_selector);
-    let events =
-        watcher::watcher(target.context.pods.clone(), config).backoff(WatchBackoff::default());
-    let (mut events, mut warned) = (std::pin::pin!(events), false);
-    let mut pod_watch =
-        PodWatch { target, listed: BTreeSet::new(), surge_pods: BTreeMap::new(), vacant: false };
-    while let Some(event) = events.next().await {
-        let is_interrupted = match &event {
-            // After an interruption, the watch lists all pods.
-            Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => {
-                *pod_watch.target.context.watch_interrupted.borrow()
-            }
-            Ok(_) => false,
-            Err(_) => true,
-        };
-        let target = pod_watch.target.clone();
+    let context = &target.context;
+    let config = watcher::Config::default().labels(&context.label_selector);
+    let sites = context.options.pods.sites();
+    let mut watches = Vec::from_iter(sites.iter().map(|site| PodWatch::new(target.clone(), site)));
+    let mut events = select_all(sites.iter().enumerate().map(|(at, site)| {
+        let events = watcher::watcher(context.pods_at(site), config.clone());
+        events.backoff(WatchBackoff::default()).map(move |event| (at, event)).boxed()
+    }));
+    let (mut interrupted, mut unlisted) = (BTreeSet::new(), BTreeSet::from_iter(0..sites.len()));
+    while let Some((at, event)) = events.next().await {
         match event {
             Ok(event) => {
-                warned &= !matches!(event, watcher::Event::InitDone);
-                pod_watch.handle(event);
+                // After an interruption, the watch lists all pods.
+                if !matches!(event, watcher::Event::Init | watcher::Event::InitApply(_)) {
+                    interrupted.remove(&at);
+                    unlisted.remove(&at);
+                }
+                watches[at].handle(event);
             }
             // Log only the first failure of a series.
-            Err(error) if !warned => {
-                warned = true;
-                tracing::warn!(
-                    "the cluster's pods are not watched: {}; trying again",
-                    describe_watch_error(&error)
-                );
+            Err(error) if interrupted.is_empty() => {
+                interrupted.insert(at);
+                let error = describe_watch_error(&error);
+                tracing::warn!("the cluster's pods are not watched: {error}; trying again");
             }
-            Err(_) => {}
+            Err(_) => drop(interrupted.insert(at)),
         }
-        target
-            .context
+        if unlisted.is_empty() {
+            target.pod_counts.is_listed.cancel();
+        }
+        let is_interrupted = !interrupted.is_empty();
+        context
             .watch_interrupted
             .send_if_modified(|old| std::mem::replace(old, is_interrupted) != is_interrupted);
     }
 }
 
-/// The state of the watch.
+/// The state of the watch of one site.
 struct PodWatch {
     target: Arc<RunningTarget>,
+    /// The uids of the pods that exist, as far as it knows.
+    known: BTreeSet<String>,
     /// Pods of a list that is not complete yet.
     listed: BTreeSet<String>,
     /// Pods that could still become a node: during a rollout, a Deployment creates a new pod before it deletes the
@@ -103,6 +106,31 @@ struct PodWatch {
 }
 
 impl PodWatch {
+    fn new(target: Arc<RunningTarget>, site: &Site) -> PodWatch {
+        let members = target.context.members.values().filter(|member| member.origin.site == *site);
+        let known = members.map(|member| member.current.borrow().uid.clone()).collect();
+        PodWatch {
+            target,
+            known,
+            listed: BTreeSet::new(),
+            surge_pods: BTreeMap::new(),
+            vacant: false,
+        }
+    }
+
+    fn remove_pod(&mut self, uid: &str) {
+        let target = self.target.clone();
+        self.known.remove(uid);
+        self.surge_pods.remove(uid);
+        target.added.remove_added_pod(uid);
+        target.backends.remove_backends(|other| other == uid);
+        target.pod_counts.remove(|other| other == uid);
+        let has_uid = |member: &&Member| member.current.borrow().uid == uid;
+        if let Some(member) = target.context.members.values().find(has_uid) {
+            self.update_member(member, PodState::default());
+        }
+    }
+
     fn handle(&mut self, event: watcher::Event<Pod>) {
         match event {
             watcher::Event::Init => self.listed.clear(),
@@ -110,40 +138,12 @@ impl PodWatch {
                 self.listed.extend(pod.metadata.uid.clone());
                 self.update_pod(pod);
             }
+            // Forget pods that were deleted while the watch was interrupted.
             watcher::Event::InitDone => {
-                // Forget pods that were deleted while the watch was interrupted.
-                self.surge_pods.retain(|uid, _| self.listed.contains(uid));
-                let target = self.target.clone();
-                target.backends.remove_backends(|uid| !self.listed.contains(uid));
-                target.pod_counts.remove(|uid| !self.listed.contains(uid));
-                target.pod_counts.is_listed.cancel();
-                let is_gone = |added_pod: &Arc<Member>| {
-                    !self.listed.contains(&added_pod.current.borrow().uid)
-                };
-                for added_pod in target.context.added_pods.all().into_iter().filter(is_gone) {
-                    let uid = added_pod.current.borrow().uid.clone();
-                    target.added.remove_added_pod(&uid);
-                }
-                for member in target.context.members.values() {
-                    let uid = member.current.borrow().uid.clone();
-                    if !uid.is_empty() && !self.listed.contains(&uid) {
-                        self.update_member(member, PodState::default());
-                    }
-                }
+                (&self.known - &self.listed).iter().for_each(|uid| self.remove_pod(uid))
             }
             watcher::Event::Apply(pod) => self.update_pod(pod),
-            watcher::Event::Delete(pod) => {
-                let uid = pod.metadata.uid.unwrap_or_default();
-                self.surge_pods.remove(&uid);
-                self.target.added.remove_added_pod(&uid);
-                self.target.backends.remove_backends(|other| other == uid);
-                self.target.pod_counts.remove(|other| other == uid);
-                let (target, has_uid) =
-                    (self.target.clone(), |member: &&Member| member.current.borrow().uid == uid);
-                if let Some(member) = target.context.members.values().find(has_uid) {
-                    self.update_member(member, PodState::default());
-                }
-            }
+            watcher::Event::Delete(pod) => self.remove_pod(&pod.metadata.uid.unwrap_or_default()),
         }
         if std::mem::take(&mut self.vacant) {
             let surge_pods: Vec<Pod> =
@@ -160,11 +160,11 @@ impl PodWatch {
         update_member(&self.target, member, current, startup.unwrap_or_default());
     }
 
-    /// Replaces a node's pod that begins to end by a ready one of the same Deployment, as in a rollout. The node is
+    /// Replaces a node's pod that begins to end by a ready one of the same owner, as in a rollout. The node is
     /// never without a ready pod then. Returns whether there was such a pod.
     fn hand_over(&mut self, member: &Member, old: &Pod) -> bool {
         let is_next = |surge: &&SurgePod| {
-            surge.startup.ready_at.is_some() && deployment(&surge.pod) == deployment(old)
+            surge.startup.ready_at.is_some() && workload(&surge.pod) == workload(old)
         };
         let is_expected = member.may_move() && !member.origin.is_by_name;
         let Some(next) = self.surge_pods.values().find(is_next).filter(|_| is_expected) else {
@@ -180,6 +180,7 @@ impl PodWatch {
         let target = self.target.clone();
         let Options { pods, ports, .. } = &target.context.options;
         let (mut current, is_member) = (pods.state(&pod), pods.is_member(&pod));
+        self.known.insert(current.uid.clone());
         if has_stop_request(&pod, &target.context.options.run) {
             target.stop_requested.store(true, Ordering::Release);
         }
@@ -208,8 +209,7 @@ impl PodWatch {
             Some(member) if current.terminating && self.hand_over(member, &pod) => {}
             Some(member) => {
                 target.context.added_pods.update(&current);
-                // A zone from the scenario's `zones` map does not depend on where the pod runs.
-                if !target.context.options.pods.zones.contains_key(member.id.as_str())
+                if !member.origin.has_fixed_zone
                     && let Some(zone) = target.context.zone_of(&pod, &current.machine)
                 {
                     member.set_pod_zone(zone);
@@ -217,7 +217,7 @@ impl PodWatch {
                 self.update_member(member, current);
             }
             None if current.terminating
-                || deployment(&pod).is_none()
+                || !may_be_renamed(&pod)
                 || pods.is_union() && !is_member =>
             {
                 self.surge_pods.remove(&current.uid);
@@ -234,7 +234,7 @@ impl PodWatch {
     }
 }
 
-/// The node that a new pod replaces: the one with the pod's name, else a node of the same Deployment without a pod.
+/// The node that a new pod replaces: the one whose last pod had its name, else a node of the same owner without a pod.
 fn replaced_member<'a>(
     target: &'a RunningTarget,
     pod: &Pod,
@@ -243,33 +243,35 @@ fn replaced_member<'a>(
     if current.terminating {
         return None;
     }
+    let Options { pods, ports, .. } = &target.context.options;
+    let members =
+        target.context.members.values().filter(|member| member.origin.site == current.site);
+    let owner = workload(pod);
     // With several selections, the watch also reports pods of other workloads, whose names may be those of nodes.
-    let pods = &target.context.options.pods;
-    let is_of_workload =
-        |member: &&Member| !pods.is_union() || member.origin.workload == workload(pod);
-    if let Some(member) = target.context.members.get(current.pod.as_str()).filter(is_of_workload) {
+    let has_name = |member: &&Member| {
+        member.last_pod.lock().0 == current.pod
+            && (!pods.is_union() || member.origin.workload == owner)
+    };
+    if let Some(member) = members.clone().find(has_name) {
         return Some(member);
     }
-    if pods.is_union() && !pods.is_member(pod) {
+    if !may_be_renamed(pod) || pods.is_union() && !pods.is_member(pod) {
         return None;
     }
     if current.machine.is_empty() {
         return None; // its zone decides which node it replaces, and is not known yet
     }
-    let prefix = format!("{}-", deployment(pod)?);
-    let vacant = |member: &&Member| {
-        let current = member.current.borrow();
-        let number = member.id.as_str().strip_prefix(&prefix);
-        let is_of_deployment =
-            number.is_some_and(|number| number.bytes().all(|b| b.is_ascii_digit()));
-        is_of_deployment && (current.uid.is_empty() || current.terminating)
+    let is_vacant = |member: &&Member| {
+        let last = member.current.borrow();
+        member.origin.workload == owner
+            && !member.origin.is_by_name
+            && (last.uid.is_empty() || last.terminating)
     };
-    let zone = target.context.zone_of(pod, &current.machine);
-    let mut vacant: Vec<_> =
-        target.context.members.values().filter(vacant).filter(is_of_workload).collect();
-    let (groups, ports) = (pods.groups_of(pod), &target.context.options.ports);
-    vacant.sort_by_key(|m| (ports.groups_of(&m.id) != groups, Some(m.zone()) != zone));
-    vacant.first().copied()
+    let (zone, groups) = (target.context.zone_of(pod, &current.machine), pods.groups_of(pod));
+    members.filter(is_vacant).min_by_key(|member| {
+        let has_moved = member.last_pod.lock().1 != current.machine;
+        (ports.groups_of(&member.id) != groups, Some(member.zone()) != zone, has_moved)
+    })
 }
 
 /// Updates a node's pod. Never waits for the node's lock, which is held during a change of the node.
@@ -280,6 +282,9 @@ fn update_member(
     startup: StartupTimes,
 ) {
     let before = member.current.send_replace(current.clone());
+    if !current.uid.is_empty() {
+        *member.last_pod.lock() = (current.pod.clone(), current.machine.clone());
+    }
     target.backends.publish(member);
     let noticed = detection_times::changes_between(&before, &current).into_iter();
     let mut events: Vec<NodeEventKind> = noticed.map(NodeEventKind::Noticed).collect();
@@ -321,6 +326,7 @@ fn update_member(
     });
     super::group_sizes::notify(
         &target.context,
+        &member.origin.site,
         notices.collect(),
         if same_pod { current.removal.clone() } else { before.removal.clone() },
     );

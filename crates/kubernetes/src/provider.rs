@@ -12,15 +12,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::{SetupError, UnsupportedFault};
+use crate::site::Site;
 use crate::state_store::NamespaceStore;
 use crate::{
     self as kubernetes, AgentImage, CommandPair, Commands, EntryPoint, Kubernetes, Ports, Survey,
     Which, cordons_zone, needs_process_agent, resource_faults,
 };
+use crate::{FaultNeeds, Kind};
 use firedrill_agent::control::{self, is_networked, is_shaped};
 use firedrill_core::condition::{Closed, Condition, Power};
 use firedrill_core::runtime::Runtime;
-use firedrill_record::inventory::{Inventory, Node, NodeId};
+use firedrill_record::history::spared::Spared;
+use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Argv;
 use firedrill_scenario::{self as scenario, Diagnostic, PullPolicy, Scenario, TargetKind, plan};
 use firedrill_target::managed::{ShapingSupport, describe_shaping};
@@ -30,7 +33,7 @@ use firedrill_target::provider::{
 };
 use firedrill_target::restore_kubernetes::RunningDrills;
 use firedrill_target::state_store::{Scope, StateStore};
-use firedrill_target::{PlatformChange, Refused, Target, TargetError};
+use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
 const OBJECT_NAME_MAX: usize = 42;
@@ -53,7 +56,7 @@ impl Provider for KubernetesProvider {
             (may_log_in(spec, &file, request.login)?, ports::read(scenario, spec));
         let (pods, needs) = (settings::pods(spec, &ports), settings::needs(scenario, spec, &ports));
         let survey = runtime()?.block_on(crate::survey::survey(&which, &pods, needs))?;
-        let (inventory, groups) = (inventory(&survey), survey.groups());
+        let (inventory, groups) = (survey.inventory(), survey.groups());
         ports::assign(&mut ports, scenario, spec, &inventory, groups.clone())?;
         let (spec, shaping) = (spec.clone(), BTreeMap::new());
         let platform = Arc::new(KubernetesPlatform { spec, file, survey, ports, shaping });
@@ -73,8 +76,8 @@ impl Provider for KubernetesProvider {
         let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
             return Ok(None);
         };
-        let scope = Scope::Namespace(may_log_in(spec, request.file, request.login)?);
-        Ok(Some(Selection { scope, names: BTreeSet::new() }))
+        let scopes = scopes(spec, &may_log_in(spec, request.file, request.login)?);
+        Ok(Some(Selection { scopes, names: BTreeSet::new() }))
     }
 
     fn await_nodes(&self, change: &PlatformChange) -> Result<(), TargetError> {
@@ -162,12 +165,6 @@ fn dry_run(platform: &KubernetesPlatform, prepared: &mut Prepared) -> Result<(),
     Ok(())
 }
 
-/// The nodes, without endpoints.
-fn inventory(survey: &Survey) -> Inventory {
-    let node = |(id, zone): (NodeId, String)| Node { id, zone, endpoints: Default::default() };
-    Inventory::new(survey.nodes().map(node).collect())
-}
-
 /// Checks the permissions for all faults that any seed could draw. Returns remarks for the plan.
 fn check_permissions(
     scenario: &Scenario,
@@ -202,10 +199,19 @@ fn image(scenario: &Scenario, spec: &scenario::Kubernetes) -> Option<AgentImage>
     })
 }
 
-/// The conditions that the scenario's faults can cause, each with a description.
-pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<(String, Condition)> {
-    let conceivable = plan::possible_faults(scenario, &inventory(survey)).into_iter();
-    conceivable.map(|c| (format!("{} (line {})", c.fault, c.line), c.condition)).collect()
+/// What the scenario's faults may do.
+pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<FaultNeeds> {
+    let needs = |plan::PossibleFault { fault, line, condition, nodes }| FaultNeeds {
+        description: format!("{fault} (line {line})"),
+        condition,
+        nodes,
+    };
+    plan::possible_faults(scenario, &survey.inventory()).into_iter().map(needs).collect()
+}
+
+/// The namespaces that a drill may change, in this cluster.
+fn scopes(spec: &scenario::Kubernetes, which: &Which) -> Vec<Scope> {
+    spec.namespaces().iter().map(|name| Scope::Namespace(which.with_namespace(name))).collect()
 }
 
 /// Restores what runs changed in a cluster; see [`kubernetes::sweep`]. Blocks.
@@ -259,13 +265,13 @@ pub fn object_name(scenario: &str) -> String {
     format!("firedrill-{}", name.trim_matches('-'))
 }
 
-/// The scenario's cluster and namespace.
+/// The scenario's cluster, and the drill's own namespace.
 pub fn which(spec: &scenario::Kubernetes, file: &Path) -> Which {
     let scenario_folder = file.parent().unwrap_or(Path::new(""));
     Which {
         kubeconfig: spec.kubeconfig.as_ref().map(|path| scenario_folder.join(path)),
         context: spec.context.clone(),
-        namespace: spec.namespace.clone(),
+        namespace: spec.own_namespace(),
     }
 }
 
@@ -293,6 +299,7 @@ fn target(
             .into_iter()
             .map(|conceivable| conceivable.condition)
             .collect(),
+        loses_zones: settings::loses_zones(&prepared.scenario),
         commands: Commands {
             off: spec.node_commands.off.as_ref().map(pair),
             cut: spec.node_commands.cut.as_ref().map(pair),
@@ -324,6 +331,11 @@ impl Platform for KubernetesPlatform {
         let (spec, has_controller) = (&self.spec, self.survey.controller_of(node).is_some());
         undefined_port(spec.ports.keys(), condition)
             .or_else(|| Some(unsupported_fault(spec, has_controller, condition)?.to_string()))
+            .or_else(|| {
+                let is_daemon_set = self.survey.controller_of(node)?.kind == Kind::DaemonSet;
+                condition.controller.replicas.filter(|_| is_daemon_set)?;
+                Some(UnsupportedFault::ScaledDaemonSet.to_string())
+            })
             .or_else(|| Some(ports::ambiguous(&self.ports, condition)?.to_string()))
             .or_else(|| {
                 let support = self.shaping.get(node)?.as_ref().ok()?;
@@ -331,8 +343,19 @@ impl Platform for KubernetesPlatform {
             })
     }
 
-    fn scope(&self) -> Option<Scope> {
-        Some(Scope::Namespace(which(&self.spec, &self.file)))
+    fn scopes(&self) -> Vec<Scope> {
+        scopes(&self.spec, &which(&self.spec, &self.file))
+    }
+
+    fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
+        self.survey.spared(loss, self.spec.node_commands.off.is_some())
+    }
+
+    fn warnings(&self, plan: &plan::Plan) -> Vec<String> {
+        let effects = plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory));
+        let has_commands = self.spec.node_commands.off.is_some();
+        let warning = |(node, condition)| self.survey.warning(&node, &condition, has_commands);
+        effects.flat_map(|effect| effect.conditions).filter_map(warning).collect()
     }
 
     fn notes(&self, plan: &plan::Plan) -> Vec<String> {
@@ -353,12 +376,14 @@ impl Platform for KubernetesPlatform {
         self.survey.discarded_storage(node, condition)
     }
 
-    fn lock_name(&self, node: &NodeId) -> Option<String> {
-        self.survey.lock_name(node)
+    fn lock_name(&self, scope: &Scope, node: &NodeId) -> Option<String> {
+        self.survey.lock_name(&Site::new(scope.namespace()?), node)
     }
 
     fn describe(&self) -> String {
-        format!("Kubernetes {}", kubernetes::describe_cluster(&which(&self.spec, &self.file)))
+        let all =
+            which(&self.spec, &self.file).with_namespace(&self.spec.namespaces().join(" and "));
+        format!("Kubernetes {}", kubernetes::describe_cluster(&all))
     }
 
     fn create(
@@ -387,7 +412,7 @@ impl Platform for KubernetesPlatform {
         survey.unsupported_fault(conditions).map_or(Ok(()), Err)?;
         // Spare Kubernetes nodes are listed at the start, and an agent cannot get further capabilities.
         let known = faults(scenario, survey);
-        let known = || known.iter().map(|(_, condition)| condition);
+        let known = || known.iter().map(|fault| &fault.condition);
         let capabilities = |condition| resource_faults::capabilities(condition).len();
         let granted = known().filter(|c| needs_process_agent(c)).map(capabilities).max();
         if conditions.values().any(cordons_zone) && !known().any(cordons_zone)
@@ -402,8 +427,12 @@ impl Platform for KubernetesPlatform {
         if survey.changed_controllers.len() > 1 {
             return Err(Refused::because(UnsupportedFault::SeveralControllers.to_string()));
         }
-        let fault = |condition: &Condition| ("this fault".to_string(), condition.clone());
-        let faults: Vec<_> = conditions.values().map(fault).collect();
+        let fault = |(node, condition): (&NodeId, &Condition)| FaultNeeds {
+            description: "this fault".into(),
+            condition: condition.clone(),
+            nodes: Some([node.clone()].into()),
+        };
+        let faults: Vec<_> = conditions.iter().map(fault).collect();
         let (name, image) = (object_name(&scenario.name), image(scenario, spec));
         runtime()?.block_on(survey.check_permissions(&faults, &name, image.as_ref())).map(drop)
     }

@@ -81,7 +81,7 @@ pub(super) async fn start_relay(
     let (mut addresses, mut forwards) = (pod_endpoints(&pod, &ports), None);
     if context.options.forwarded {
         let state = watch::Sender::new(pod.clone());
-        let open = Forwards::open(&context.pods, &ports, &state);
+        let open = Forwards::open(&context.cluster.pods(), &ports, &state);
         let open = open.map_err(|_| RelayError::Unreachable)?;
         (addresses, forwards) = (open.endpoints(), Some((open, state)));
     }
@@ -110,7 +110,13 @@ fn relay_job(
     let lease = format!("--lease={}ms", relay_lease(context).as_millis());
     let mut command = vec!["/firedrill".into(), "agent-relay".into(), lease];
     command.extend([service].iter().chain(endpoints).map(SocketAddr::to_string));
-    let secrets = neighbour.sandbox.pull_secrets.iter().map(|name| json!({"name": name}));
+    // A pod can use only the Secrets of its own namespace.
+    let own = context.members.values().find(|member| member.origin.site == context.cluster.site());
+    let secrets = own.map(|member| member.current.borrow().sandbox.pull_secrets.clone());
+    let is_own = neighbour.site == context.cluster.site();
+    let secrets =
+        if is_own { neighbour.sandbox.pull_secrets.clone() } else { secrets.unwrap_or_default() };
+    let secrets = secrets.iter().map(|name| json!({"name": name}));
     let container = json!({
         "name": "relay",
         "image": options.agent_image,
@@ -155,7 +161,7 @@ async fn wait_for_relay(context: &Context, job: &str) -> Result<PodState, RelayE
     let (params, started_at) =
         (ListParams::default().labels(&format!("{RELAY_LABEL}={job}")), Instant::now());
     loop {
-        let pods = context.pods.list(&params).await.map_err(ApiError::from)?;
+        let pods = context.cluster.pods().list(&params).await.map_err(ApiError::from)?;
         if let Some(pod) = pods.items.first() {
             let state = read_state(pod, None);
             if state.ready && !state.addresses.is_empty() {

@@ -48,8 +48,7 @@ const REPLACE_DELAY: Duration = Duration::from_secs(2);
 pub fn permissions() -> Vec<Permission> {
     let purpose = "for relay pods, through which clients reach the Service's address";
     let permission = |verb| Permission::new(verb, "batch", "jobs", purpose);
-    let advised = |permission| Permission { optional: true, advised: true, ..permission };
-    ["create", "delete", "patch"].map(permission).map(advised).into()
+    ["create", "delete", "patch"].map(permission).map(Permission::advised).into()
 }
 
 /// Starts the relays, replaces those that are lost, and removes them.

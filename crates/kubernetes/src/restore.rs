@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use tower::BoxError;
 
 use super::cluster::{self, Cluster, Which};
-use super::controller::{self, ControllerStatus, Kind};
+use super::controller::{self, ControllerStatus};
 use super::error::{ChangeError, RestoreError, SetupError, Subject};
 use super::machines;
 use super::ownership::{self, MachineSettings};
@@ -77,15 +77,16 @@ pub(super) async fn revert(
                 None => format!("scaled {name} back"),
             }))
         }
-        What::Version { kind, name, .. } => {
-            Ok(match (Template { cluster, kind: *kind, name, run }).roll_back(None).await? {
+        What::Version { kind, name, .. } => Ok(
+            match (Template { cluster: cluster.clone(), kind: *kind, name, run })
+                .roll_back(None)
+                .await?
+            {
                 Rollback::NotNeeded => None,
                 Rollback::Started => Some(format!("rolled {name} in {} back", cluster.namespace)),
-                Rollback::Overtaken(revision) => {
-                    Some(ChangeError::Overtaken { name: name.clone(), revision }.to_string())
-                }
-            })
-        }
+                Rollback::Overtaken(error) => Some(error.to_string()),
+            },
+        ),
     }
 }
 
@@ -111,10 +112,7 @@ pub(super) fn unmark(restore: &Restore) -> Result<(), RestoreError> {
             }
             What::Replicas { kind, name } | What::Version { kind, name, .. } => (
                 Subject::Controller(name.clone()),
-                match kind {
-                    Kind::Deployment => remove_mark(cluster.deployments(), name, run).await,
-                    Kind::StatefulSet => remove_mark(cluster.stateful_sets(), name, run).await,
-                },
+                remove_mark(cluster.controllers(*kind), name, run).await,
             ),
         };
         removed.map_err(|error| ChangeError::Api(subject, error.into()))

@@ -1,7 +1,8 @@
 //! Changes the pod template of a controller for a deploy, and restores it from the controller's own history.
 //!
 //! The controller's mark has the earlier revision and a hash of the new template. So no secret of a template is stored,
-//! any process can roll back, and a template that others have changed since is left alone.
+//! any process can roll back, and can tell whether others have changed the template since. It then removes only the
+//! fields of the deploy, which it finds by comparing two revisions.
 
 use std::time::Duration;
 
@@ -16,9 +17,11 @@ use super::cluster::{Cluster, is_missing, is_missing_or_conflict};
 use super::controller::{self, Kind, PATCH_ATTEMPTS, RESTARTED_AT};
 use super::discover::list_pods;
 use super::error::{ChangeError, Subject};
+use super::managers;
 use super::ownership::{Deployed, Mark};
 use super::pod::read_state;
 use super::pod_version::DEPLOYED_BY;
+use super::release_fields::{change_container, has_release, without_release};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_core::condition::Release;
 use firedrill_target::versions::fingerprint;
@@ -27,19 +30,19 @@ use firedrill_target::versions::fingerprint;
 const OBSERVATIONS: (u32, Duration) = (100, Duration::from_millis(100));
 
 /// The result of a rollback.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) enum Rollback {
     /// The controller has no version of this run.
     NotNeeded,
     Started,
-    /// Others have changed the template since. Has the revision from before the drill.
-    Overtaken(i64),
+    /// Others have changed the template since. Says what firedrill has done then.
+    Overtaken(ChangeError),
 }
 
 /// A controller, for one run.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Template<'a> {
-    pub cluster: &'a Cluster,
+    pub cluster: Cluster,
     pub kind: Kind,
     pub name: &'a str,
     pub run: &'a str,
@@ -60,30 +63,9 @@ fn hash(controller: &DynamicObject) -> String {
     fingerprint(template.to_string().as_bytes())
 }
 
-fn change_container(container: &mut Value, release: &Release) {
-    // The kubelet would expand `$(NAME)` and shorten `$$`.
-    let literal = |text: &String| text.replace("$$", "$$$$").replace("$(", "$$(");
-    if let Some(image) = &release.image {
-        container["image"] = json!(image);
-    }
-    if let Some(command) = &release.command {
-        (container["command"], container["args"]) =
-            (command.iter().map(literal).collect(), json!([]));
-    }
-    let mut env = container["env"].as_array().cloned().unwrap_or_default();
-    for (name, value) in &release.env {
-        let entry = json!({"name": name, "value": literal(value)});
-        match env.iter_mut().rfind(|old| old["name"] == *name) {
-            Some(old) => *old = entry,
-            None => env.push(entry),
-        }
-    }
-    container["env"] = env.into();
-}
-
 impl Template<'_> {
     fn api(&self) -> Api<DynamicObject> {
-        self.cluster.dynamic_api("apps/v1", self.kind.name(), self.kind.plural())
+        self.cluster.controllers(self.kind)
     }
 
     fn subject(&self) -> Subject {
@@ -103,7 +85,7 @@ impl Template<'_> {
         mark.map_err(|e| ChangeError::Mark(self.subject(), e))
     }
 
-    /// Its revisions, each with the containers of its template.
+    /// Its revisions, each with its template.
     async fn history(&self, controller: &DynamicObject) -> Result<Vec<(i64, Value)>, ChangeError> {
         let (kind, resource) = self.kind.history();
         let params = ListParams::default().labels(&selector(controller));
@@ -114,13 +96,15 @@ impl Template<'_> {
                 .iter()
                 .find(|owner| Some(&owner.uid) == controller.metadata.uid.as_ref())?;
             let (number, spec) = match self.kind {
-                Kind::StatefulSet => (data["revision"].as_i64()?, &data["data"]["spec"]),
+                Kind::StatefulSet | Kind::DaemonSet => {
+                    (data["revision"].as_i64()?, &data["data"]["spec"])
+                }
                 Kind::Deployment => (
                     metadata.annotations?.get("deployment.kubernetes.io/revision")?.parse().ok()?,
                     &data["spec"],
                 ),
             };
-            Some((number, spec["template"]["spec"]["containers"].clone()))
+            Some((number, spec["template"].clone()))
         };
         Ok(all.map_err(|e| self.failed(e))?.into_iter().filter_map(revision).collect())
     }
@@ -149,7 +133,7 @@ impl Template<'_> {
         patch: Value,
         is_dry_run: bool,
     ) -> Result<Option<DynamicObject>, ChangeError> {
-        let params = PatchParams { dry_run: is_dry_run, ..PatchParams::default() };
+        let params = PatchParams { dry_run: is_dry_run, ..managers::patch_params() };
         match self.api().patch(self.name, &params, &Patch::Merge(patch)).await {
             Err(e) if is_missing_or_conflict(&e) => Ok(None),
             other => other.map(Some).map_err(|e| self.failed(e)),
@@ -157,12 +141,12 @@ impl Template<'_> {
     }
 
     /// Starts the rollout of a release for this container. The annotation makes it replace the pods in any case.
-    /// Returns the earlier containers, unless it has a release of this run already.
+    /// Returns the containers before and with it, unless it has a release of this run already.
     pub async fn deploy(
         &self,
         container: &str,
         release: &Release,
-    ) -> Result<Option<Value>, ChangeError> {
+    ) -> Result<Option<[Value; 2]>, ChangeError> {
         for _ in 0..PATCH_ATTEMPTS {
             let controller = self.read().await?;
             let (mut mark, version) =
@@ -171,7 +155,7 @@ impl Template<'_> {
                 return Ok(None);
             }
             let revision = self.earlier_revision(&controller).await?;
-            let mut containers = controller.data["spec"]["template"]["spec"]["containers"].clone();
+            let mut containers = containers(&controller.data["spec"]["template"]);
             let own =
                 containers.as_array_mut().into_iter().flatten().filter(|c| c["name"] == container);
             own.for_each(|container| change_container(container, release));
@@ -184,15 +168,35 @@ impl Template<'_> {
                 .await?
                 .is_some()
             {
-                return Ok(Some(controller.data["spec"]["template"]["spec"]["containers"].clone()));
+                return Ok(Some(
+                    [controller, result].map(|one| self::containers(&one.data["spec"]["template"])),
+                ));
             }
         }
         Err(ChangeError::Conflict(self.subject()))
     }
 
-    /// Starts the rollback, and removes the run's mark of it. `known` has the earlier containers, in case the history
-    /// has lost them.
-    pub async fn roll_back(&self, known: Option<&Value>) -> Result<Rollback, ChangeError> {
+    /// Says who has reverted the deploy of a release for this container, if the template does not have it any more.
+    pub async fn reversion(&self, container: &str, release: &Release) -> Option<ChangeError> {
+        let controller = self.read().await.ok()?;
+        let template = &controller.data["spec"]["template"];
+        let own =
+            template["spec"]["containers"].as_array()?.iter().find(|one| one["name"] == container);
+        let is_kept =
+            self.is_annotated(template) && own.is_some_and(|own| has_release(own, release));
+        (!is_kept).then(|| ChangeError::Reverted {
+            name: self.name.into(),
+            manager: manager(&controller),
+        })
+    }
+
+    fn is_annotated(&self, template: &Value) -> bool {
+        template["metadata"]["annotations"][DEPLOYED_BY] == self.run
+    }
+
+    /// Starts the rollback, and removes the run's mark of it. `known` has the containers before the deploy and with it,
+    /// in case the history has lost them.
+    pub async fn roll_back(&self, known: Option<&[Value; 2]>) -> Result<Rollback, ChangeError> {
         for _ in 0..PATCH_ATTEMPTS {
             let found = self.api().get_opt(self.name).await.map_err(|e| self.failed(e))?;
             let marked =
@@ -209,24 +213,34 @@ impl Template<'_> {
             };
             let mut patch =
                 json!({"metadata": mark.metadata(controller.metadata.resource_version.as_deref())});
-            let is_own = template == hash(&controller);
-            if is_own {
-                let earlier = self
-                    .history(&controller)
-                    .await?
-                    .into_iter()
-                    .find(|(number, _)| *number == revision);
-                let earlier = earlier.map(|(_, containers)| containers).or(known.cloned());
-                let containers =
-                    earlier.ok_or_else(|| ChangeError::NoRevision(self.name.into()))?;
-                patch["spec"] = template_patch(containers, None);
-            }
-            match self.patch(patch, false).await? {
-                Some(_) if is_own => {
-                    return self.remove_stuck_pods(&controller).await.map(|()| Rollback::Started);
+            let (history, name) = (self.history(&controller).await?, self.name.to_string());
+            let before = history
+                .iter()
+                .find(|(number, _)| *number == revision)
+                .map(|(_, one)| containers(one));
+            let deployed = history
+                .iter()
+                .filter(|(_, one)| self.is_annotated(one))
+                .min_by_key(|(number, _)| number);
+            let both = before
+                .clone()
+                .zip(deployed.map(|(_, one)| containers(one)))
+                .map(<[Value; 2]>::from);
+            let current = containers(&controller.data["spec"]["template"]);
+            let (restored, result) = match known.cloned().or(both) {
+                both if template == hash(&controller) => {
+                    let before = before.or(both.map(|[before, _]| before));
+                    (before.ok_or(ChangeError::NoRevision(name))?, Rollback::Started)
                 }
-                Some(_) => return Ok(Rollback::Overtaken(revision)),
-                None => {}
+                Some(both) => {
+                    let changed = ChangeError::Changed { name, manager: manager(&controller) };
+                    (without_release(current, &both), Rollback::Overtaken(changed))
+                }
+                None => (current, Rollback::Overtaken(ChangeError::Overtaken { name, revision })),
+            };
+            patch["spec"] = template_patch(restored, None);
+            if self.patch(patch, false).await?.is_some() {
+                return self.remove_stuck_pods(&controller).await.map(|()| result);
             }
         }
         Err(ChangeError::Conflict(self.subject()))
@@ -238,12 +252,12 @@ impl Template<'_> {
             return Ok(());
         }
         for _ in 0..OBSERVATIONS.0 {
-            match controller::read_status(self.cluster, self.kind, self.name).await {
+            match controller::read_status(&self.cluster, self.kind, self.name).await {
                 Ok(status) if status.is_observed => break,
                 _ => sleep(OBSERVATIONS.1).await,
             }
         }
-        let pods = list_pods(self.cluster, &selector(controller), |_| true).await;
+        let pods = list_pods(&self.cluster, &selector(controller), |_| true).await;
         for pod in pods.map_err(|e| self.failed(e))?.iter().map(|pod| read_state(pod, None)) {
             if pod.version.deployed_by == self.run && !pod.ready && !pod.terminating {
                 match self.cluster.pods().delete(&pod.pod, &DeleteParams::default()).await {
@@ -256,24 +270,17 @@ impl Template<'_> {
     }
 }
 
+fn containers(template: &Value) -> Value {
+    template["spec"]["containers"].clone()
+}
+
+/// Who has last changed the template of a controller.
+fn manager(controller: &DynamicObject) -> String {
+    managers::last_manager(&controller.metadata, "template")
+        .unwrap_or_else(|| "someone else".into())
+}
+
 fn template_patch(containers: Value, run: Option<&str>) -> Value {
     let metadata = json!({"annotations": {DEPLOYED_BY: run}});
     json!({"template": {"metadata": metadata, "spec": {"containers": containers}}})
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn release_replaces_arguments_and_references_in_place() {
-        let mut container = json!({"args": ["web"], "env": [{"name": "A", "valueFrom": {}}, {"name": "B", "value": "$(A)"}]});
-        let release = json!({"command": ["sh", "-c", "kill $$"], "env": {"A": "$(B)", "C": "1"}});
-        change_container(&mut container, &serde_json::from_value(release).unwrap());
-        let env = json!([{"name": "A", "value": "$$(B)"}, {"name": "B", "value": "$(A)"}, {"name": "C", "value": "1"}]);
-        assert_eq!(
-            container,
-            json!({"command": ["sh", "-c", "kill $$$$"], "args": [], "env": env})
-        );
-    }
 }

@@ -2,10 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kube::ResourceExt;
+
 use super::labels;
 use super::objects::Pod;
-use super::pod::{self, PodState};
+use super::pod::{self, PodState, Tolerance};
 use super::pod_identity::{deployment, is_firedrill_pod, runner_pod_name};
+use super::site::{ControllerId, Site};
 use firedrill_target::restore_kubernetes::Kind;
 
 /// Selects the pods that are the nodes.
@@ -17,6 +20,8 @@ pub enum PodSelector {
     StatefulSet(String),
     /// The pods of the Deployment with this name.
     Deployment(String),
+    /// The pods of the DaemonSet with this name.
+    DaemonSet(String),
     /// By their names.
     Names(Vec<String>),
 }
@@ -27,18 +32,21 @@ impl PodSelector {
         match self {
             PodSelector::StatefulSet(name) => Some((Kind::StatefulSet, name.clone())),
             PodSelector::Deployment(name) => Some((Kind::Deployment, name.clone())),
+            PodSelector::DaemonSet(name) => Some((Kind::DaemonSet, name.clone())),
             PodSelector::Labels(_) | PodSelector::Names(_) => None,
         }
     }
 
     /// Whether it selects a pod that has the labels which the API server was asked for.
     pub(super) fn selects_listed(&self, pod: &Pod) -> bool {
+        let is_owned = |kind: Kind, name: &String| {
+            let mut owners = pod.metadata.owner_references.iter().flatten();
+            owners.any(|owner| owner.kind == kind.name() && owner.name == *name)
+        };
         match self {
             PodSelector::Labels(_) => true,
-            PodSelector::StatefulSet(name) => {
-                let mut owners = pod.metadata.owner_references.iter().flatten();
-                owners.any(|owner| owner.kind == "StatefulSet" && owner.name == *name)
-            }
+            PodSelector::StatefulSet(name) => is_owned(Kind::StatefulSet, name),
+            PodSelector::DaemonSet(name) => is_owned(Kind::DaemonSet, name),
             PodSelector::Deployment(name) => deployment(pod).as_ref() == Some(name),
             PodSelector::Names(names) => {
                 pod.metadata.name.as_ref().is_some_and(|name| names.contains(name))
@@ -54,6 +62,7 @@ impl PodSelector {
 /// One selection of pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodSource {
+    pub(super) site: Site,
     /// Selects the pods.
     pub selector: PodSelector,
     /// The group of these pods.
@@ -64,9 +73,32 @@ pub struct PodSource {
     pub ports: Vec<u16>,
 }
 
+impl PodSource {
+    /// Selects pods of a namespace, outside any group.
+    pub fn new(namespace: &str, selector: PodSelector) -> PodSource {
+        let site = Site::new(namespace);
+        PodSource { site, selector, group: None, container: None, ports: vec![] }
+    }
+
+    pub(super) fn controller(&self) -> Option<ControllerId> {
+        let (kind, name) = self.selector.controller()?;
+        Some(ControllerId { site: self.site.clone(), kind, name })
+    }
+
+    /// Whether it selects a pod, which the API server need not have filtered.
+    pub(super) fn selects(&self, pod: &Pod) -> bool {
+        self.site == Site::of(&pod.metadata)
+            && match &self.selector {
+                PodSelector::Labels(text) => labels::matches(text, pod.labels()),
+                selector => selector.selects_listed(pod),
+            }
+    }
+}
+
+#[cfg(test)]
 impl From<PodSelector> for PodSource {
     fn from(selector: PodSelector) -> PodSource {
-        PodSource { selector, group: None, container: None, ports: vec![] }
+        PodSource::new("", selector)
     }
 }
 
@@ -77,22 +109,26 @@ pub struct PodSelection {
     pub sources: Vec<PodSource>,
     /// The label with the zone's name, on the pod or on its Kubernetes node.
     pub zone_label: String,
-    /// Zones by node name. These override the labels.
+    /// Zones by the name of a node or its pod. These override the labels.
     pub zones: BTreeMap<String, String>,
 }
 
 /// How the scenario selects a node. It stays the same if the node's pod is replaced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Origin {
+    pub site: Site,
     pub groups: BTreeSet<String>,
     /// The controller by which the scenario selects the node.
-    pub controller: Option<(Kind, String)>,
+    pub controller: Option<ControllerId>,
     /// The kind and name of the pod's owner.
     pub workload: Option<(String, String)>,
     /// Whether the scenario selects the pod only by its name.
     pub is_by_name: bool,
     /// The container that runs the node's process.
     pub container: String,
+    /// Whether the scenario's `zones` has its zone, which then does not depend on where its pod runs.
+    pub has_fixed_zone: bool,
+    pub tolerance: Tolerance,
 }
 
 /// The kind and name of the object that replaces a pod.
@@ -108,18 +144,37 @@ pub(super) fn renames_pods(kind: &str) -> bool {
     ["Deployment", "ReplicaSet", "ReplicationController", "DaemonSet", "Job"].contains(&kind)
 }
 
+/// Whether the owner of a pod may replace it under another name. An operator may.
+pub(super) fn may_be_renamed(pod: &Pod) -> bool {
+    workload(pod).is_some_and(|(kind, _)| kind != Kind::StatefulSet.name())
+}
+
 impl PodSelection {
+    /// The sites of the nodes.
+    pub(super) fn sites(&self) -> BTreeSet<&Site> {
+        self.sources.iter().map(|source| &source.site).collect()
+    }
+
+    /// The selectors for the pods of a site.
+    pub(super) fn selectors_at(&self, site: &Site) -> Vec<&PodSelector> {
+        self.sources
+            .iter()
+            .filter(|source| source.site == *site)
+            .map(|source| &source.selector)
+            .collect()
+    }
+
     /// Whether there are several selections. No label selector can combine them, so the drill then watches all pods of
-    /// the namespace.
+    /// their namespaces.
     pub(super) fn is_union(&self) -> bool {
         self.sources.len() > 1
     }
 
     /// The selections that contain a listed or watched pod.
     fn sources_of<'a>(&'a self, pod: &'a Pod) -> impl Iterator<Item = &'a PodSource> {
-        self.sources.iter().filter(|source| match &source.selector {
-            PodSelector::Labels(text) if self.is_union() => labels::matches(text, pod),
-            selector => selector.selects_listed(pod),
+        self.sources.iter().filter(|source| match self.is_union() {
+            true => source.selects(pod),
+            false => source.selector.selects_listed(pod),
         })
     }
 
@@ -137,8 +192,11 @@ impl PodSelection {
 
     pub(super) fn origin(&self, pod: &Pod) -> Origin {
         Origin {
+            site: Site::of(&pod.metadata),
+            has_fixed_zone: false,
+            tolerance: Tolerance::of(pod),
             groups: self.groups_of(pod),
-            controller: self.sources_of(pod).find_map(|source| source.selector.controller()),
+            controller: self.sources_of(pod).find_map(PodSource::controller),
             workload: workload(pod),
             is_by_name: self.sources_of(pod).all(|source| source.selector.is_by_name()),
             container: self.container_of(pod).unwrap_or_default(),

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use kube::api::ListParams;
 
+use super::cluster::Cluster;
 use super::confinement::machine_addresses;
 use super::context::Context;
 use super::error::describe_error;
@@ -99,9 +100,20 @@ impl Services<'_> {
     }
 
     async fn read_service_traffic(&self) -> ServiceTraffic {
+        let (mut all, own) = (ServiceTraffic::default(), self.context.cluster.site());
+        for site in self.context.options.pods.sites() {
+            let ServiceTraffic { by_name, target_ports } =
+                self.read_site(&self.context.cluster.at(site)).await;
+            all.by_name
+                .extend(by_name.into_iter().map(|(name, one)| (site.qualify(&name, &own), one)));
+            all.target_ports.extend(target_ports);
+        }
+        all
+    }
+
+    async fn read_site(&self, cluster: &Cluster) -> ServiceTraffic {
         let note = |text| self.routing.notices.send(ClientNotice::Note(text));
-        let slices = match self.context.cluster.endpoint_slices().list(&ListParams::default()).await
-        {
+        let slices = match cluster.endpoint_slices().list(&ListParams::default()).await {
             Ok(slices) => slices.items,
             Err(e) => {
                 note(format!(
@@ -116,7 +128,7 @@ impl Services<'_> {
         let nodes =
             self.context.members.values().map(|m| (m.current.borrow().uid.clone(), m.id.clone()));
         let mut by_name = services_of(&slices, &nodes.collect());
-        match self.context.cluster.services().list(&ListParams::default()).await {
+        match cluster.services().list(&ListParams::default()).await {
             Ok(objects) => {
                 for object in &objects.items {
                     let name = object.metadata.name.as_deref().unwrap_or_default();
@@ -132,7 +144,8 @@ impl Services<'_> {
         }
         let completed = by_name.iter_mut().map(|(name, service)| async move {
             if service.addresses.is_empty() {
-                service.addresses = self.resolve_service(name).await.unwrap_or_default();
+                service.addresses =
+                    self.resolve_service(name, cluster.namespace()).await.unwrap_or_default();
             }
             service.masquerade = find_masquerade(self.context, service).await;
         });
@@ -142,9 +155,9 @@ impl Services<'_> {
     }
 
     /// Asks the cluster's DNS for the addresses of a Service, which needs no permission.
-    async fn resolve_service(&self, name: &str) -> Option<BTreeSet<IpAddr>> {
+    async fn resolve_service(&self, name: &str, namespace: &str) -> Option<BTreeSet<IpAddr>> {
         let agent = self.context.network_node(self.context.members.keys().next()?).await?.agent?;
-        let host = format!("{name}.{}.svc", self.context.cluster.namespace());
+        let host = format!("{name}.{namespace}.svc");
         match agent.request(Order::Addresses { host }).await {
             Ok(Done::Addresses(addresses)) => Some(addresses),
             _ => None,

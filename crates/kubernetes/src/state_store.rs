@@ -40,7 +40,7 @@ impl NamespaceStore {
     }
 
     async fn leases(&self) -> Result<Api<DynamicObject>, StoreError> {
-        Ok(self.cluster().await?.dynamic_api("coordination.k8s.io/v1", "Lease", "leases"))
+        Ok(self.cluster().await?.leases())
     }
 
     async fn annotations(&self, lease: &str) -> Result<BTreeMap<String, String>, StoreError> {

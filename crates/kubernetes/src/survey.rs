@@ -1,6 +1,8 @@
 //! Queries the cluster while planning: finds the nodes, and checks the permissions that a drill needs. Changes
 //! nothing, except that short-lived pods test how traffic can be shaped.
 
+mod access;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -8,29 +10,29 @@ use std::time::Duration;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use kube::api::ListParams;
 
-use super::access_review::missing_permissions;
-use super::admission::{self, AgentImage};
+use super::admission::AgentImage;
 use super::blockers::{deletion_blocker, network_agent_blocker, process_agent_blocker};
-use super::cluster::{self, Cluster, Which};
-use super::controller::Kind;
-use super::discover::{self, Discovered, FoundNode};
+use super::cluster::{self, Which};
+use super::cluster_faults::SWITCH_OFF_HELP;
+use super::discover::{self, Discovered, FoundNode, ZoneNeed};
 use super::entry_point::{EntryPoint, EntryRequest};
 use super::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
 use super::forward::{self, ClientAccess};
 use super::mesh::mesh_sidecar;
 use super::objects::Node;
-use super::permissions::{self, Permission, roles};
-use super::resource_faults::{self, PROCESS_CAPABILITIES};
+use super::pod::Tolerance;
 use super::selection::{PodSelection, renames_pods};
-use super::termination::SIGTERM_FIRST;
-use super::{needs_network_agent, needs_process_agent, prefers_agent, terminates_pod};
-use super::{relays, service_traffic, shaping_probe};
+use super::shaping_probe;
+use super::site::{ControllerId, Site};
+use super::spared::UsedPods;
+use super::{needs_network_agent, needs_process_agent, terminates_pod};
 use firedrill_agent::control::is_old_kernel;
 use firedrill_agent::network::protocol::Shaping;
-use firedrill_core::condition::{Condition, Peer, Release, Version};
-use firedrill_record::inventory::{Groups, NodeId};
+use firedrill_core::condition::{Condition, Peer, Power, Release, Version};
+use firedrill_record::history::spared::Spared;
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_record::shorten;
-use firedrill_target::{Refused, TargetError};
+use firedrill_target::{Refused, TargetError, ZoneLoss, managed};
 
 /// The maximum number of concurrent requests.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -45,14 +47,20 @@ pub struct Survey {
     /// The Service or Ingress that the workload uses.
     pub(super) entry_point: Option<EntryPoint>,
     /// The controllers that faults scale or restart.
-    pub(super) changed_controllers: BTreeSet<(Kind, String)>,
+    pub(super) changed_controllers: BTreeSet<ControllerId>,
     /// Those that an autoscaler owns, each with a note on that.
-    pub(super) autoscaled: BTreeMap<(Kind, String), String>,
+    pub(super) autoscaled: BTreeMap<ControllerId, String>,
     /// The controllers whose rollout would not replace their pods.
-    rollout_blockers: BTreeMap<(Kind, String), RolloutBlocker>,
+    rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
     /// Pods that match but are not nodes, because they have ended or are being deleted.
     terminating_pods: Vec<String>,
+    /// The controllers that a GitOps tool or an operator manages, each with its name.
+    managers: BTreeMap<ControllerId, String>,
+    /// What else the nodes use, if a fault takes a zone down.
+    used: UsedPods,
+    /// Whether the zones come from the Kubernetes nodes, and whether they would if the account might read those.
     machines: bool,
+    are_zones_hidden: bool,
     release: u32,
     /// Whether clients reach the nodes through the API server.
     forwarded: bool,
@@ -73,13 +81,44 @@ pub struct Needs {
     pub(super) judges_scaling: bool,
     /// The groups whose controllers it scales or restarts. `None` stands for all nodes.
     pub(super) controller_groups: Vec<Option<String>>,
+    /// Whether it depends on the zones of the nodes.
+    pub(super) uses_zones: bool,
+    /// Whether a fault takes a whole zone down.
+    pub(super) loses_zones: bool,
+    /// The Leases that name the leaders of groups, each with its group.
+    pub(super) leases: Vec<(String, String)>,
+}
+
+/// What a fault may do.
+#[derive(Debug, Clone)]
+pub struct FaultNeeds {
+    /// Names the fault.
+    pub(super) description: String,
+    pub(super) condition: Condition,
+    /// The nodes that it can select. `None`: any.
+    pub(super) nodes: Option<BTreeSet<NodeId>>,
 }
 
 /// Finds the nodes.
 pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<Survey, Refused> {
     let cluster = cluster::connect(which).await?;
-    let found = discover::find(&cluster, pods, false).await?;
-    let Discovered { nodes, machines, rollout_blockers, terminating_pods, .. } = found;
+    let zone_need = if needs.uses_zones { ZoneNeed::OfNodes } else { ZoneNeed::None };
+    let Discovered {
+        nodes,
+        machines,
+        are_zones_hidden,
+        rollout_blockers,
+        managers,
+        terminating_pods,
+        ..
+    } = discover::find(&cluster, pods, zone_need).await?;
+    let used = match needs.loses_zones {
+        true => {
+            UsedPods::read(&cluster, pods, &machines.clone().unwrap_or_default(), &BTreeSet::new())
+                .await
+        }
+        false => UsedPods::default(),
+    };
     let (entry_point, mut addresses) = match &needs.entry_point {
         Some(request) => request.find(&cluster).await.map(|(found, all)| (Some(found), all))?,
         None => (None, vec![]),
@@ -105,7 +144,10 @@ pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<
         found: nodes,
         rollout_blockers,
         terminating_pods,
+        managers,
+        used,
         machines: machines.is_some(),
+        are_zones_hidden,
         forwarded,
         release: cluster.release,
         needs,
@@ -117,6 +159,49 @@ impl Survey {
     /// The nodes and their zones.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, String)> + '_ {
         self.found.iter().map(|found| (found.node.clone(), found.zone.clone()))
+    }
+
+    /// The nodes, without endpoints.
+    pub(super) fn inventory(&self) -> Inventory {
+        let aliases = discover::aliases(self.found.iter().map(|found| (&found.node, &found.state)));
+        managed::inventory(&Vec::from_iter(self.nodes())).with_aliases(aliases)
+    }
+
+    /// What the loss of a zone would leave running. `has_commands`: Kubernetes nodes can be switched off.
+    pub(super) fn spared(&self, loss: ZoneLoss, has_commands: bool) -> Vec<Spared> {
+        let machine = |node: &NodeId| {
+            Some(self.found.iter().find(|found| found.node == *node)?.state.machine.clone())
+        };
+        self.used.spared(loss, has_commands, machine)
+    }
+
+    /// Why the cluster may undo this condition of a node. `has_commands`: Kubernetes nodes can be switched off.
+    pub(super) fn warning(
+        &self,
+        node: &NodeId,
+        condition: &Condition,
+        has_commands: bool,
+    ) -> Option<String> {
+        let origin = &self.found.iter().find(|found| found.node == *node)?.origin;
+        let is_switched_off = has_commands && condition.machine.power == Power::Off;
+        if crate::cordons_zone(condition)
+            && origin.tolerance == Tolerance::Everything
+            && !is_switched_off
+        {
+            let (kind, name) = origin.workload.as_ref()?;
+            return Some(format!(
+                "the pods of {kind} {name} tolerate each taint, so they may start in the lost zone, and \
+                 the drill is then inconclusive; {SWITCH_OFF_HELP}"
+            ));
+        }
+        let (controller, manager) = self.managers.get_key_value(origin.controller.as_ref()?)?;
+        let is_deployed = !condition.version.is_original();
+        let fault =
+            if is_deployed { "deploy" } else { condition.controller.replicas.map(|_| "scale")? };
+        Some(format!(
+            "{manager} manages {controller}, and may undo `{fault}`; the drill is then inconclusive, so \
+             suspend its reconciliation for the drill"
+        ))
     }
 
     /// The members of the groups.
@@ -131,21 +216,21 @@ impl Survey {
     }
 
     /// The controller by which the scenario selects a node.
-    pub(super) fn controller_of(&self, node: &NodeId) -> Option<&(Kind, String)> {
+    pub(super) fn controller_of(&self, node: &NodeId) -> Option<&ControllerId> {
         self.found.iter().find(|found| found.node == *node)?.origin.controller.as_ref()
     }
 
     /// Names both versions of each deploy of a node.
     pub(super) fn describe_versions(&self, node: &NodeId, version: &Version) -> Vec<String> {
         let found = self.found.iter().find(|found| found.node == *node);
-        let Some((found, (kind, name))) = found.zip(self.controller_of(node)) else {
+        let Some((found, controller)) = found.zip(self.controller_of(node)) else {
             return vec![];
         };
         let old = &found.state.version.image;
         let describe = |release: &Release| {
             let command = if release.command.is_some() { " and another command" } else { "" };
             let new = release.label(release.image.as_ref().unwrap_or(old));
-            format!("{} {name} goes from {old} to {new}{command}, and back", kind.name())
+            format!("{controller} goes from {old} to {new}{command}, and back")
         };
         version.releases().map(describe).collect()
     }
@@ -163,8 +248,8 @@ impl Survey {
 
     /// The name of the node's pod, or that of its owner if a replacement would get another name. It does not depend on
     /// how the scenario selects the pod.
-    pub(super) fn lock_name(&self, node: &NodeId) -> Option<String> {
-        let found = self.found.iter().find(|found| found.node == *node)?;
+    pub(super) fn lock_name(&self, site: &Site, node: &NodeId) -> Option<String> {
+        let found = self.found_at(site).find(|found| found.node == *node)?;
         let owner = found.origin.workload.as_ref().filter(|(kind, _)| renames_pods(kind));
         let owner = owner.map(|(kind, name)| format!("{}s/{name}", kind.to_lowercase()));
         owner.or_else(|| Some(found.state.pod.clone()))
@@ -228,126 +313,8 @@ impl Survey {
         self.forwarded
     }
 
-    /// All permissions that a drill needs. `faults` has a description of each fault, and the condition that it may
-    /// cause.
-    pub fn permissions(&self, faults: &[(String, Condition)]) -> Vec<Permission> {
-        let has_generated_name = self.found.iter().any(|found| found.has_generated_name);
-        let names = self.found.iter().map(|found| found.state.pod.clone());
-        let workloads = self.found.iter().filter_map(|found| found.origin.workload.as_ref());
-        let scaling = self.needs.judges_scaling.then(|| super::autoscalers::permissions(workloads));
-        let required = permissions::required_permissions(&permissions::DrillFacts {
-            selectors: self.pods.sources.iter().map(|source| &source.selector).collect(),
-            changed_controllers: self.changed_controllers.clone(),
-            executes: self.needs.executes,
-            entry_point: self
-                .needs
-                .entry_point
-                .iter()
-                .flat_map(EntryRequest::permissions)
-                .collect(),
-            names: (!has_generated_name && scaling.is_none()).then(|| names.collect()),
-            machines: self.machines,
-            forwarded: self.forwarded,
-            release: self.release,
-            faults,
-        });
-        let mut advised = scaling.unwrap_or_default();
-        advised.extend(relays::permissions().into_iter().filter(|_| self.needs.uses_relays));
-        let has_link_faults = faults.iter().any(|(_, condition)| crate::needs_services(condition));
-        advised.extend(has_link_faults.then(service_traffic::permission));
-        permissions::with_advised(required, advised)
-    }
-
-    /// Checks these permissions. Returns messages about missing optional ones, and fails if others are missing.
-    /// `role` is the name of the suggested role, `image` the agents' image if the drill needs agents.
-    pub async fn check_permissions(
-        &self,
-        faults: &[(String, Condition)],
-        role: &str,
-        image: Option<&AgentImage>,
-    ) -> Result<Vec<String>, Refused> {
-        let cluster = cluster::connect(&self.which).await?;
-        let (namespace, permissions) = (&self.which.namespace, self.permissions(faults));
-        let (missing_optional, missing): (Vec<Permission>, Vec<Permission>) =
-            missing_permissions(&cluster, &permissions)
-                .await?
-                .into_iter()
-                .partition(|permission| permission.optional);
-        if !missing.is_empty() {
-            let (roles, namespace) = (roles(&permissions, role, namespace), namespace.clone());
-            return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
-        }
-        let is_network_affected =
-            faults.iter().any(|(_, condition)| needs_network_agent(condition));
-        let process_conditions =
-            faults.iter().map(|(_, condition)| condition).filter(|c| needs_process_agent(c));
-        let process_capabilities =
-            process_conditions.map(resource_faults::capabilities).max_by_key(|all| all.len());
-        if let (Some(image), Some(first), true) =
-            (image, self.found.first(), is_network_affected || process_capabilities.is_some())
-        {
-            let (pods, pod) = (cluster.pods(), &first.state);
-            let refusal = admission::check_admission(
-                &pods,
-                namespace,
-                pod,
-                image,
-                is_network_affected,
-                process_capabilities,
-            )
-            .await;
-            if let Some(refused) = refusal {
-                return Err(refused.into());
-            }
-        }
-        let mut notes = permission_notes(&permissions, &missing_optional, namespace);
-        let kills = faults.iter().any(|(_, condition)| prefers_agent(condition));
-        let is_noted = missing_optional
-            .iter()
-            .any(|permission| permission.subresource == "ephemeralcontainers");
-        if kills
-            && !is_noted
-            && process_capabilities.is_none_or(|capabilities| capabilities.is_empty())
-        {
-            let error = self.kill_agent_blocker(&cluster, image).await;
-            notes.extend(
-                error.map(|error| format!("kill: processes will be {SIGTERM_FIRST}: {error}")),
-            );
-        }
-        if faults.iter().any(|(_, condition)| needs_process_agent(condition)) {
-            notes.extend(container_note(&self.found));
-        }
-        let clients = if self.forwarded { forward::FORWARDED_NOTE } else { forward::DIRECT_NOTE };
-        notes.push(clients.to_string());
-        notes.extend(self.entry_point.as_ref().map(EntryPoint::describe));
-        notes.extend(terminating_pods_note(&self.terminating_pods));
-        Ok(notes)
-    }
-
-    /// Why no agent can kill processes, as far as this can be checked without starting one.
-    async fn kill_agent_blocker(
-        &self,
-        cluster: &Cluster,
-        image: Option<&AgentImage>,
-    ) -> Option<String> {
-        let Some(image) = image else { return Some(NodeError::NoAgentImage.to_string()) };
-        let shared_processes =
-            self.found.iter().find_map(|found| process_agent_blocker(&found.state));
-        if let Some(error) = shared_processes {
-            return Some(error.to_string());
-        }
-        let (pods, pod) = (cluster.pods(), &self.found.first()?.state);
-        let process_capabilities = Some(PROCESS_CAPABILITIES);
-        let refused = admission::check_admission(
-            &pods,
-            &self.which.namespace,
-            pod,
-            image,
-            false,
-            process_capabilities,
-        )
-        .await?;
-        Some(refused.to_string())
+    fn found_at<'a>(&'a self, site: &'a Site) -> impl Iterator<Item = &'a FoundNode> + Clone {
+        self.found.iter().filter(move |found| found.origin.site == *site)
     }
 
     /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another
@@ -370,13 +337,14 @@ impl Survey {
     ) -> Result<BTreeMap<NodeId, Result<Shaping, String>>, Refused> {
         let cluster = &cluster::connect(&self.which).await?;
         let found = self.found.iter().filter(|found| nodes.contains(&found.node));
-        let found: Vec<_> =
-            found.map(|f| (&f.node, (f.state.machine.as_str(), &f.state.sandbox))).collect();
+        let found: Vec<_> = found
+            .map(|f| (&f.node, (&f.state.site, f.state.machine.as_str(), &f.state.sandbox)))
+            .collect();
         let places: BTreeSet<_> = found.iter().map(|(_, place)| *place).collect();
-        let requests = stream::iter(places).map(|(machine, sandbox)| async move {
+        let requests = stream::iter(places).map(|(site, machine, sandbox)| async move {
             let result = match machine {
                 "" => Err(ShapingError::NotScheduled),
-                machine => shaping_probe::shaping(cluster, machine, sandbox, image).await,
+                machine => shaping_probe::shaping(&cluster.at(site), machine, sandbox, image).await,
             };
             let result = match result {
                 Err(ShapingError::NoImage(reason)) => {
@@ -390,7 +358,7 @@ impl Survey {
                 Err(e) => Err(e.to_string()),
                 Ok(shaping) => Ok(shaping),
             };
-            Ok(((machine, sandbox), result))
+            Ok(((site, machine, sandbox), result))
         });
         let result: BTreeMap<_, _> =
             requests.buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
@@ -435,33 +403,6 @@ fn terminating_pods_note(terminating_pods: &[String]) -> Option<String> {
     (!terminating_pods.is_empty()).then(|| {
         format!("not drilled, because these pods have ended or are being deleted: {named}")
     })
-}
-
-/// A plan's messages about permissions.
-fn permission_notes(
-    permissions: &[Permission],
-    missing_optional: &[Permission],
-    namespace: &str,
-) -> Vec<String> {
-    let actions = |cluster: bool| {
-        let permissions = permissions
-            .iter()
-            .filter(|permission| !permission.optional && permission.cluster_wide == cluster);
-        permissions.map(Permission::action).collect::<Vec<_>>().join(", ")
-    };
-    let mut line = format!("needed in namespace {namespace}, and allowed: {}", actions(false));
-    if permissions.iter().any(|permission| permission.cluster_wide) {
-        line += &format!("; in the cluster: {}", actions(true));
-    }
-    let mut lines = vec![line];
-    if !missing_optional.is_empty() {
-        let missing_optional: Vec<String> = missing_optional
-            .iter()
-            .map(|permission| format!("{} ({})", permission.action(), permission.purpose))
-            .collect();
-        lines.push(format!("done without, for it is not allowed: {}", missing_optional.join(", ")));
-    }
-    lines
 }
 
 #[cfg(test)]

@@ -27,6 +27,13 @@ pub async fn sweep(
             _ if !is_whole && matches!(kind_of_object, Object::Machine) => continue,
             Ok(found) => found,
             Err(e) if !is_whole && is_forbidden(&e) => continue,
+            // The roles for other controllers, and those of earlier releases, do not allow this.
+            Err(e)
+                if is_forbidden(&e)
+                    && matches!(kind_of_object, Object::Controller(Kind::DaemonSet)) =>
+            {
+                continue;
+            }
             Err(e) => {
                 swept.left.push(format!("{kind_of_object}: {}", describe_error(&e)));
                 continue;
@@ -99,9 +106,9 @@ async fn marked(cluster: &Cluster) -> Vec<(Object, Listed)> {
             Err(e) => Err(e),
         }
     }
-    vec![
-        (Object::Machine, list_marked(cluster.machines()).await),
-        (Object::Controller(Kind::StatefulSet), list_marked(cluster.stateful_sets()).await),
-        (Object::Controller(Kind::Deployment), list_marked(cluster.deployments()).await),
-    ]
+    let mut all = vec![(Object::Machine, list_marked(cluster.machines()).await)];
+    for kind in Kind::ALL {
+        all.push((Object::Controller(kind), list_marked(cluster.controllers(kind)).await));
+    }
+    all
 }

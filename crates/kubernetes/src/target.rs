@@ -10,10 +10,13 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
-use super::error::SetupError;
+use super::discover::ZoneNeed;
+use super::error::{NodeError, PodsNotWatched, SetupError};
 use super::execute::execute;
+use super::labels;
 use super::member::Member;
 use super::running_target::RunningTarget;
+use super::spared::UsedPods;
 use super::{
     Options, cluster, cordons_zone, detection_times, discover, event_objects, events, forward,
     logs, needs_network_agent, needs_process_agent, pod_watch, prefers_agent, resource_faults,
@@ -23,13 +26,14 @@ use firedrill_agent::control::cannot_shape;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::{RolloutError, RunningVersion};
 use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
-use firedrill_target::{Containers, Network, Orchestrator, Versions};
+use firedrill_target::{Containers, Network, Orchestrator, Versions, ZoneLoss};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
 /// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
@@ -51,8 +55,13 @@ impl Kubernetes {
     async fn start_target(&self) -> Result<Inventory, TargetError> {
         let options = &self.options;
         let cluster = cluster::connect(&options.cluster).await?;
-        let found =
-            discover::find(&cluster, &options.pods, options.upcoming.iter().any(cordons_zone));
+        // Planning has refused unknown zones if the scenario uses them.
+        let zone_need = if options.upcoming.iter().any(cordons_zone) {
+            ZoneNeed::OfMachines
+        } else {
+            ZoneNeed::None
+        };
+        let found = discover::find(&cluster, &options.pods, zone_need);
         let discover::Discovered { nodes: found, machines, label_selector, .. } = found.await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
         let runner = runner_pod::RunnerPod::find(&cluster).await?;
@@ -71,9 +80,6 @@ impl Kubernetes {
         };
         let event_queue = events::EventQueue::start(cluster.clone(), options.run.clone());
         let context = Context {
-            pods: cluster.pods(),
-            evictions: cluster.evictions(),
-            events: cluster.events(),
             cluster,
             options: options.clone(),
             members: found.into_iter().map(member).collect(),
@@ -90,10 +96,7 @@ impl Kubernetes {
         self.handle.begin(target.clone());
         pod_watch::watch(target.clone(), losses);
         let (context, cluster) = (&target.context, &target.context.cluster);
-        context.spawn_watch(detection_times::watch_endpoints(
-            target.clone(),
-            cluster.endpoint_slices(),
-        ));
+        context.spawn_watch(detection_times::watch_endpoints(target.clone()));
         context.spawn_watch(target.cluster_faults.clone().check_settings());
         if !context.machine_zones.is_empty() {
             context
@@ -165,6 +168,9 @@ impl Kubernetes {
             Ok(())
         });
         try_join_all(agents).await?;
+        if !is_network_affected && self.options.loses_zones {
+            count_calls(&target.context).await;
+        }
         if upcoming.values().any(crate::needs_services) {
             target.network.services().find_service_traffic().await;
         }
@@ -222,6 +228,21 @@ impl Kubernetes {
         target.context.watch_token.cancel();
         leftovers
     }
+}
+
+/// Starts the agents that see whom the nodes call, so that the loss of a zone can say what it spares. The drill does
+/// not need them, so this happens only if another agent has shown that the image works.
+async fn count_calls(context: &Context) {
+    let has_agent = async |member: &Member| member.state.lock().await.process.agent.is_some();
+    if !join_all(context.members.values().map(has_agent)).await.contains(&true) {
+        return;
+    }
+    let started = context.members.values().map(async |member| {
+        if let Err(e) = member.network_agent(context, &mut *member.state.lock().await).await {
+            tracing::info!("its calls are not counted: {e}");
+        }
+    });
+    join_all(started).await;
 }
 
 impl Target for Kubernetes {
@@ -351,6 +372,16 @@ impl Versions for Kubernetes {
 }
 
 impl Containers for Kubernetes {
+    fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let Context { cluster, options, members, machine_zones, .. } = &*target.context;
+            let machine = |node: &NodeId| Some(members.get(node)?.current.borrow().machine.clone());
+            let used = UsedPods::read(cluster, &options.pods, machine_zones, loss.called).await;
+            used.spared(loss, options.commands.off.is_some(), machine)
+        })
+    }
+
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
@@ -361,7 +392,9 @@ impl Containers for Kubernetes {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let pod = member.current.borrow().clone();
-            execute(&target.context.pods, &pod, argv, limit).await.map_err(|e| member.failed(e))
+            execute(&target.context.cluster_of(member).pods(), &pod, argv, limit)
+                .await
+                .map_err(|e| member.failed(e))
         };
         execution.boxed()
     }
@@ -401,6 +434,50 @@ impl Orchestrator for Kubernetes {
             .values()
             .map(|member| (member.id.clone(), member.sync_zone()))
             .collect()
+    }
+
+    fn pod_names(&self) -> BTreeMap<NodeId, String> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        let all =
+            target.context.members.values().map(|m| (m.id.clone(), m.current.borrow().pod.clone()));
+        all.filter(|(_, pod)| !pod.is_empty()).collect()
+    }
+
+    fn labelled(&self, nodes: &[NodeId], selector: &str) -> Result<Vec<NodeId>, TargetError> {
+        let target = self.handle.up()?;
+        if *target.context.watch_interrupted.borrow() {
+            return Err(TargetError::platform(PodsNotWatched));
+        }
+        let mut found = vec![];
+        for node in nodes {
+            let pod = target.member(node)?.current.borrow();
+            let is_alive = pod.container.running && !pod.terminating;
+            found.extend(
+                (is_alive && labels::matches(selector, &pod.labels))
+                    .then(|| (node.clone(), pod.ready)),
+            );
+        }
+        // A pod on a lost Kubernetes node keeps its labels.
+        let has_ready = found.iter().any(|(_, is_ready)| *is_ready);
+        Ok(found
+            .into_iter()
+            .filter_map(|(node, is_ready)| (is_ready == has_ready).then_some(node))
+            .collect())
+    }
+
+    fn lease_holder<'a>(
+        &'a self,
+        node: &'a NodeId,
+        lease: &'a str,
+    ) -> BoxFuture<'a, Result<String, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            let (site, name) = target.member(node)?.origin.site.resolve(lease);
+            let found = target.context.cluster.at(&site).leases().get(name).await;
+            let found = found
+                .map_err(|e| TargetError::platform(NodeError::Lease(lease.into(), e.into())))?;
+            Ok(found.data["spec"]["holderIdentity"].as_str().unwrap_or_default().into())
+        })
     }
 
     fn absent_nodes(&self) -> Vec<NodeId> {

@@ -77,7 +77,7 @@ impl Member {
             Preconditions { uid: Some(state.current.uid.clone()), resource_version: None };
         let delete_options = Some(DeleteParams::default().preconditions(same_pod));
         let params = EvictParams { delete_options, ..EvictParams::default() };
-        match context.evictions.evict(&state.current.pod, &params).await {
+        match context.cluster_of(self).evictions().evict(&state.current.pod, &params).await {
             Ok(_) => {}
             Err(e) if is_throttled(&e) => {
                 self.causes().cancel_termination();
@@ -194,8 +194,11 @@ impl Member {
         let same_pod =
             Preconditions { uid: Some(state.current.uid.clone()), resource_version: None };
         let params = DeleteParams { grace_period_seconds: grace, ..DeleteParams::default() };
-        let response =
-            context.pods.delete(&state.current.pod, &params.preconditions(same_pod)).await;
+        let response = context
+            .cluster_of(self)
+            .pods()
+            .delete(&state.current.pod, &params.preconditions(same_pod))
+            .await;
         match response {
             Err(e) if !is_missing_or_conflict(&e) => return Err(self.termination_error(&e)),
             _ => {}

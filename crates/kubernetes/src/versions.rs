@@ -2,27 +2,33 @@
 //!
 //! Invariant: a pod may end without a fault only while its controller replaces the pods. A crash of the new version is
 //! a death.
+//!
+//! A pod has the new version only if its own specification has the fields of the release. The annotation alone does not
+//! show that, because a GitOps tool restores the fields and leaves the annotation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kube::api::{ListParams, LogParams};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::context::Context;
-use super::controller::{ControllerChanges, Kind};
+use super::controller::ControllerChanges;
 use super::discover::list_pods;
 use super::error::ChangeError;
 use super::member::Member;
 use super::pod::{Container, IMAGE_PULL_FAILURES, PodState};
+use super::release_fields::has_release;
 use super::restore::What;
 use super::revisions::{Rollback, Template, selector};
 use super::setting::Lapses;
 use super::shared_change::SharedChange;
+use super::site::ControllerId;
 use super::{controller, image_probe};
 use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
-use firedrill_core::condition::{Condition, Controller, Version};
+use firedrill_core::condition::{Condition, Controller, Release, Version};
 use firedrill_record::inventory::NodeId;
 use firedrill_target::TargetError;
 use firedrill_target::versions::{RolloutError, RunningVersion, short_digest, without_secrets};
@@ -32,24 +38,65 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const LOG_LINES: i64 = 8;
 
 /// The requested changes of each controller that the scenario names.
-pub(super) type Controllers = BTreeMap<(Kind, String), SharedChange<Controller, ControllerChanges>>;
+pub(super) type Controllers = BTreeMap<ControllerId, SharedChange<Controller, ControllerChanges>>;
+/// The last deploy of each controller.
+pub(super) type Deploys = Mutex<BTreeMap<ControllerId, Deploy>>;
+
+/// A release that a controller was given.
+#[derive(Debug, Clone)]
+pub(super) struct Deploy {
+    release: Release,
+    /// The image of the pods before it.
+    old_image: String,
+    /// Whether the template should have it.
+    is_active: bool,
+    /// Who has reverted it.
+    reversion: Option<ChangeError>,
+}
 
 /// The versions of a drill's controllers.
 pub(super) struct Rollouts<'a> {
     pub context: &'a Context,
     pub controller_changes: &'a Controllers,
+    pub deploys: &'a Deploys,
     pub lapses: &'a Lapses,
 }
 
 impl Rollouts<'_> {
     fn template<'a>(&'a self, member: &'a Member) -> Option<Template<'a>> {
-        let (kind, name) = member.origin.controller.as_ref()?;
-        Some(Template {
-            cluster: &self.context.cluster,
-            kind: *kind,
-            name,
-            run: &self.context.options.run,
-        })
+        let ControllerId { kind, name, .. } = member.origin.controller.as_ref()?;
+        let (cluster, run) = (self.context.cluster_of(member), &self.context.options.run);
+        Some(Template { cluster, kind: *kind, name, run })
+    }
+
+    fn deploy(&self, member: &Member) -> Option<Deploy> {
+        self.deploys.lock().get(member.origin.controller.as_ref()?).cloned()
+    }
+
+    /// Changes the last deploy of a node's controller, if there is one.
+    fn update<T>(&self, member: &Member, change: impl FnOnce(&mut Deploy) -> T) -> Option<T> {
+        self.deploys.lock().get_mut(member.origin.controller.as_ref()?).map(change)
+    }
+
+    /// Returns an error if another manager has reverted the deploy of a node's controller. Reports that once.
+    pub async fn reversion(&self, member: &Member) -> Option<ChangeError> {
+        let Deploy { release, reversion, .. } =
+            self.deploy(member).filter(|deploy| deploy.is_active)?;
+        if reversion.is_some() {
+            return reversion;
+        }
+        let error = self.template(member)?.reversion(&member.origin.container, &release).await?;
+        // The drill's own rollback may have begun during the request.
+        let is_first = self.update(member, |deploy| {
+            deploy.is_active.then(|| deploy.reversion.replace(error.clone()).is_none())
+        })??;
+        if is_first {
+            self.context
+                .siblings(member)
+                .for_each(|node| node.is_replaced.store(true, Ordering::Release));
+            tracing::warn!("{error}");
+        }
+        Some(error)
     }
 
     /// The version that was last requested from a node's controller.
@@ -70,22 +117,18 @@ impl Rollouts<'_> {
             upcoming.iter().filter(|(_, c)| !c.version.is_original())
         {
             let member = self.context.member(id)?;
-            let Some(template) =
-                self.template(member).filter(|t| !seen.contains(&(t.kind, t.name)))
-            else {
-                continue;
-            };
-            seen.push((template.kind, template.name));
+            let is_new = !seen.contains(&&member.origin.controller);
+            let Some(template) = self.template(member).filter(|_| is_new) else { continue };
+            seen.push(&member.origin.controller);
             let status =
-                controller::read_status(&self.context.cluster, template.kind, template.name).await;
+                controller::read_status(&template.cluster, template.kind, template.name).await;
             let status = status.map_err(|e| member.failed(template.failed(e)))?;
             if !status.is_observed || status.updated < status.replicas {
                 return Err(member.failed(ChangeError::RolloutInProgress(template.name.into())));
             }
             let pod = member.current.borrow().clone();
             for image in version.releases().filter_map(|release| release.image.as_deref()) {
-                if let Some(reason) = image_probe::missing(&self.context.cluster, &pod, image).await
-                {
+                if let Some(reason) = image_probe::missing(&template.cluster, &pod, image).await {
                     return Err(member.failed(ChangeError::NoImage { image: image.into(), reason }));
                 }
             }
@@ -123,14 +166,25 @@ impl Rollouts<'_> {
             .for_each(|node| node.is_replaced.store(true, Ordering::Release));
         changes.is_version_unknown = true; // a failed request may have had an effect
         if !version.is_original() {
-            let containers = template.deploy(&member.origin.container, &version.combined()).await?;
+            let (release, old_image) =
+                (version.combined(), member.current.borrow().version.image.clone());
+            let deploy =
+                Deploy { release: release.clone(), old_image, is_active: false, reversion: None };
+            self.deploys.lock().extend(member.origin.controller.clone().map(|id| (id, deploy)));
+            let containers = template.deploy(&member.origin.container, &release).await?;
             changes.containers = containers.or(changes.containers.take());
-        } else if let Rollback::Overtaken(revision) =
-            template.roll_back(changes.containers.as_ref()).await?
-        {
-            let lapse = ChangeError::Overtaken { name: template.name.into(), revision }.to_string();
-            tracing::warn!("{lapse}");
-            self.lapses.add(lapse);
+            self.update(member, |deploy| deploy.is_active = true);
+        } else {
+            let reversion = self.reversion(member).await;
+            self.update(member, |deploy| deploy.is_active = false);
+            match (template.roll_back(changes.containers.as_ref()).await?, reversion) {
+                (_, Some(reversion)) => self.lapses.add(reversion.to_string()),
+                (Rollback::Overtaken(error), None) => {
+                    tracing::warn!("{error}");
+                    self.lapses.add(error.to_string());
+                }
+                (Rollback::NotNeeded | Rollback::Started, None) => {}
+            }
         }
         (changes.version, changes.is_version_unknown) = (version.clone(), false);
         Ok(())
@@ -140,7 +194,7 @@ impl Rollouts<'_> {
     pub fn remaining_versions(&self) -> Vec<String> {
         let has_version = |member: &&Member| {
             let pod = member.current.borrow();
-            self.is_deployed(&pod) && !pod.terminating
+            self.is_deployed(member, &pod) && !pod.terminating
         };
         let all = self
             .context
@@ -148,8 +202,8 @@ impl Rollouts<'_> {
             .values()
             .filter(has_version)
             .filter_map(|member| member.origin.controller.as_ref());
-        let describe = |(kind, name): &(controller::Kind, String)| {
-            let (resource, namespace) = (kind.plural(), &self.context.options.cluster.namespace);
+        let describe = |ControllerId { site, kind, name }: &ControllerId| {
+            let (resource, namespace) = (kind.plural(), &site.namespace);
             format!(
                 "pods of {name} still run the drill's version; see kubectl --namespace \
                  {namespace} rollout history {resource}/{name}"
@@ -158,8 +212,12 @@ impl Rollouts<'_> {
         BTreeSet::from_iter(all).into_iter().map(describe).collect()
     }
 
-    fn is_deployed(&self, pod: &PodState) -> bool {
-        pod.version.deployed_by == self.context.options.run
+    /// Whether a pod of this node's controller has the drill's release.
+    fn is_deployed(&self, member: &Member, PodState { version, .. }: &PodState) -> bool {
+        let Some(Deploy { mut release, old_image, .. }) = self.deploy(member) else { return false };
+        // An admission webhook may rewrite the image of a pod, for example to that of a mirror.
+        release.image.take_if(|image| *image == old_image || version.image != old_image);
+        version.deployed_by == self.context.options.run && has_release(&version.fields, &release)
     }
 
     /// Waits until all pods of a node's controller have the requested version and are ready.
@@ -172,10 +230,13 @@ impl Rollouts<'_> {
         let (mut progress, mut changed_at, mut waiting) = (vec![], Instant::now(), BTreeMap::new());
         loop {
             sleep(POLL_INTERVAL).await;
+            if let Some(reversion) = self.reversion(member).await {
+                return Err(other(reversion));
+            }
             let status =
-                controller::read_status(&self.context.cluster, template.kind, template.name).await;
+                controller::read_status(&template.cluster, template.kind, template.name).await;
             let pods =
-                list_pods(&self.context.cluster, &labels, |pod| !super::pod::has_ended(pod)).await;
+                list_pods(&template.cluster, &labels, |pod| !super::pod::has_ended(pod)).await;
             let limit = timeout + self.context.pod_termination_timeout();
             let (status, pods) = match status.and_then(|status| Ok((status, pods?))) {
                 Err(e) if changed_at.elapsed() >= limit => return Err(other(template.failed(e))),
@@ -186,7 +247,7 @@ impl Rollouts<'_> {
                 ),
             };
             let has_version =
-                |pod: &PodState| pod.uid.is_empty() || self.is_deployed(pod) == is_new;
+                |pod: &PodState| pod.uid.is_empty() || self.is_deployed(member, pod) == is_new;
             if status.is_complete
                 && pods.iter().all(has_version)
                 && self.context.siblings(member).all(|node| has_version(&node.current.borrow()))
@@ -259,7 +320,7 @@ impl Rollouts<'_> {
     async fn last_warning(&self, pod: &PodState) -> Option<String> {
         let params =
             ListParams::default().fields(&format!("involvedObject.uid={},type=Warning", pod.uid));
-        self.context.events.list(&params).await.ok()?.items.pop()?.message
+        self.context.cluster.at(&pod.site).events().list(&params).await.ok()?.items.pop()?.message
     }
 
     /// The state of a pod's container, and the end of its log.
@@ -276,8 +337,9 @@ impl Rollouts<'_> {
             previous,
             ..LogParams::default()
         };
-        let log = self.context.pods.logs(&pod.pod, &params).await.unwrap_or_default();
-        let same = list_pods(&self.context.cluster, &self.context.label_selector, |other| {
+        let cluster = self.context.cluster.at(&pod.site);
+        let log = cluster.pods().logs(&pod.pod, &params).await.unwrap_or_default();
+        let same = list_pods(&cluster, &self.context.label_selector, |other| {
             other.metadata.uid.as_ref() == Some(&pod.uid)
         })
         .await;
@@ -301,7 +363,7 @@ impl Rollouts<'_> {
     pub async fn version(&self, member: &Member) -> Option<RunningVersion> {
         let pod =
             Some(member.current.borrow().clone()).filter(|pod| pod.ready && !pod.terminating)?;
-        let is_deployed = self.is_deployed(&pod);
+        let is_deployed = self.is_deployed(member, &pod);
         let release =
             if is_deployed { self.requested_version(member).await } else { Version::default() };
         let fingerprint = format!("{} {}", short_digest(&pod.version.digest), pod.version.settings);
@@ -329,7 +391,7 @@ impl Rollouts<'_> {
             pod.pod,
             version.combined().label(&format!("{image} ({digest})"))
         );
-        match self.is_deployed(&pod) == version.is_original() {
+        match self.is_deployed(member, &pod) == version.is_original() {
             true => Some(refuted(format!("pod {} does not have the requested version", pod.pod))),
             false => Some(confirmed(text)),
         }

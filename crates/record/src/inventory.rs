@@ -80,20 +80,34 @@ pub struct Node {
 #[serde(transparent)]
 pub struct Inventory {
     nodes: Vec<Node>,
+    /// Further names of the nodes, such as those of their pods.
+    #[serde(skip)]
+    aliases: BTreeMap<String, NodeId>,
 }
 
 impl Inventory {
     /// Creates an inventory and sorts the nodes by name.
     pub fn new(mut nodes: Vec<Node>) -> Self {
         nodes.sort_by(|a, b| a.id.cmp(&b.id));
-        Inventory { nodes }
+        Inventory { nodes, aliases: BTreeMap::new() }
+    }
+    /// Gives nodes further names, which [`Inventory::get`] also finds. They are not recorded.
+    #[must_use]
+    pub fn with_aliases(self, aliases: BTreeMap<String, NodeId>) -> Inventory {
+        Inventory { aliases, ..self }
+    }
+    /// Returns a copy with only these nodes.
+    #[must_use]
+    pub fn only(&self, ids: &[NodeId]) -> Inventory {
+        let nodes = self.nodes.iter().filter(|node| ids.contains(&node.id)).cloned().collect();
+        Inventory { nodes, aliases: self.aliases.clone() }
     }
     /// Returns a copy in which these nodes are in other zones.
     #[must_use]
     pub fn moved(&self, zones: &BTreeMap<NodeId, String>) -> Inventory {
         let zone = |node: &Node| zones.get(&node.id).unwrap_or(&node.zone).clone();
         let moved = |node: &Node| Node { zone: zone(node), ..node.clone() };
-        Inventory { nodes: self.nodes.iter().map(moved).collect() }
+        Inventory { nodes: self.nodes.iter().map(moved).collect(), aliases: self.aliases.clone() }
     }
     /// Returns the nodes, sorted by name.
     pub fn nodes(&self) -> &[Node] {
@@ -103,9 +117,14 @@ impl Inventory {
     pub fn ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes.iter().map(|n| &n.id)
     }
-    /// Finds a node by name.
+    /// Returns all names that [`Inventory::get`] finds.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.ids().map(NodeId::as_str).chain(self.aliases.keys().map(String::as_str))
+    }
+    /// Finds a node by its name, or else by an alias.
     pub fn get(&self, id: &str) -> Option<&Node> {
-        self.nodes.iter().find(|n| n.id.as_str() == id)
+        let find = |id: &str| self.nodes.iter().find(|n| n.id.as_str() == id);
+        find(id).or_else(|| find(self.aliases.get(id)?.as_str()))
     }
     /// Returns the zones, sorted.
     pub fn zones(&self) -> BTreeSet<&str> {

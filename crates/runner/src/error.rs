@@ -250,6 +250,10 @@ pub(crate) enum GroupError {
     Answers { path: String, answers: Vec<(NodeId, Result<u16, String>)> },
     #[error("the command printed `{output}`, expected one of {}", join(nodes.iter(), ", "))]
     Printed { output: String, nodes: Vec<NodeId> },
+    #[error("expected exactly one pod with the label {selector}, found {count}")]
+    Labelled { selector: String, count: usize },
+    #[error("Lease {lease} has the holder `{holder}`, which is no pod of the group")]
+    Holder { lease: String, holder: String },
     #[error("`{{{0}}}` has no value at this time")]
     NoValue(String),
     #[error("node {node} has no port `{port}`; it has: {}", known.join(", "))]

@@ -71,6 +71,7 @@ impl Recorder {
             EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
             EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
+            EventKind::Spared(spared) => self.append(Entry::Spared(spared)),
             EventKind::ToleratedStall(length) => self.append(Entry::ToleratedStall(Span(length))),
             EventKind::Note(note) => self.append(Entry::Note(note)),
             EventKind::Size { sample, .. } => self.append(Entry::Size(sample)),

@@ -15,13 +15,17 @@ use std::collections::BTreeMap;
 use database::Password;
 use recognize::{DraftGroup, Importance};
 
-/// A Compose service, a Deployment or a StatefulSet.
+/// A Compose service, a container, or the pods of a controller or of a Kubernetes Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Component {
     /// Its name.
     pub name: String,
-    /// `deployment` or `statefulset`. Empty for a Compose service.
-    pub kind: &'static str,
+    /// The field that selects its pods, such as `deployment`, with its value.
+    pub selection: Option<(&'static str, String)>,
+    /// The namespace of its pods, unless it is that of the target.
+    pub namespace: Option<String>,
+    /// The label by which a Service selects its leader, such as `role=primary`.
+    pub leader_label: Option<String>,
     /// Its image. Empty if it is built.
     pub image: String,
     /// Its entry point and command, as one text.
@@ -173,13 +177,7 @@ impl Draft {
             draft.service(group, port);
         }
         let clients: Vec<_> = databases().map(|group| (group, draft.client(group, stem))).collect();
-        if !clients.is_empty() {
-            draft.text += "\n# A group's client finds its leader and its replicas.\ngroups:\n";
-        }
-        for (group, (port, client)) in &clients {
-            draft.text +=
-                &format!("  {}: {{port: {port}, client: {client}}}\n", quote(&group.name));
-        }
+        draft.group_settings(&groups, &clients);
         draft.text += &dependencies::suggest(&groups);
         draft.text += "\n# The load. See `firedrill list clients`.\nworkload:\n  rate: 20/s\n";
         match clients.first().filter(|_| http.is_none()) {
@@ -245,8 +243,12 @@ impl Draft {
         self.text +=
             "  kubernetes:                   # running pods, in the cluster of KUBECONFIG\n";
         self.text += &format!("    namespace: {}\n    groups:\n", quote(namespace));
-        for Component { name, kind, .. } in all {
-            self.text += &format!("      {0}: {{{kind}: {0}}}\n", quote(name));
+        for Component { name, selection, namespace, .. } in all {
+            let fields = namespace.iter().map(|name| ("namespace", name));
+            let fields = fields.chain(selection.iter().map(|(field, value)| (*field, value)));
+            let fields =
+                Vec::from_iter(fields.map(|(field, value)| format!("{field}: {}", quote(value))));
+            self.text += &format!("      {}: {{{}}}\n", quote(name), fields.join(", "));
         }
         if let Some(label) = recognize::zone_label(all) {
             self.text += &format!("    zone_label: {}\n", quote(label));
@@ -265,7 +267,27 @@ impl Draft {
         let found = found.or_else(|| all().find(|(_, target)| !target.is_some_and(is_declared)));
         if let Some((name, _)) = found {
             self.text += "    # The Service that the users call.\n";
-            self.text += &format!("    service: {}\n", quote(name));
+            let namespace = group.components.iter().find_map(|one| one.namespace.as_ref());
+            let prefix = namespace.map(|name| format!("{name}/")).unwrap_or_default();
+            self.text += &format!("    service: {}\n", quote(&(prefix + name)));
+        }
+    }
+
+    /// Writes the section `groups`. `clients` has the port and the client of each database.
+    fn group_settings(&mut self, groups: &[DraftGroup], clients: &[(&DraftGroup, (u16, String))]) {
+        let line = |group: &DraftGroup| {
+            let client = clients.iter().find(|(other, _)| other.name == group.name);
+            let client =
+                client.map(|(_, (port, client))| format!("port: {port}, client: {client}"));
+            let leader =
+                group.leader_label().map(|text| format!("leader: {{label: {}}}", quote(text)));
+            let fields = Vec::from_iter(client.into_iter().chain(leader)).join(", ");
+            (!fields.is_empty()).then(|| format!("  {}: {{{fields}}}\n", quote(&group.name)))
+        };
+        let lines = String::from_iter(groups.iter().filter_map(line));
+        if !lines.is_empty() {
+            self.text += "\n# A group's client finds its leader and its replicas.\ngroups:\n";
+            self.text += &lines;
         }
     }
 
@@ -312,8 +334,8 @@ impl Draft {
             .filter(|(importance, _)| *importance < Importance::Tool)
             .count();
         for (i, (_, group)) in groups.iter().enumerate() {
-            let nodes =
-                format!("{}/{}", group.name, if group.is_cluster() { "leader" } else { "one" });
+            let has_leader = group.is_cluster() || group.leader_label().is_some();
+            let nodes = format!("{}/{}", group.name, if has_leader { "leader" } else { "one" });
             if i == count {
                 self.text += "  # The other groups. Remove the `#` to drill them, too.\n";
             }

@@ -40,6 +40,11 @@ pub enum LeaderQuery {
     Command(Argv),
     /// The leader is the only member that answers a GET request with status 200.
     Http(LeaderRequest),
+    /// On Kubernetes: the leader is the only member whose pod has this label, such as role=primary.
+    Label(String),
+    /// On Kubernetes: the leader's pod holds the Lease with this name. It is in the namespace of the group, unless it
+    /// is written as NAMESPACE/NAME.
+    Lease(String),
 }
 
 /// A request that only the leader answers with status 200.
@@ -59,7 +64,7 @@ impl Group {
     pub fn leader_request(&self) -> Option<&LeaderRequest> {
         match self.leader.as_deref()? {
             LeaderQuery::Http(request) => Some(request),
-            LeaderQuery::Command(_) => None,
+            LeaderQuery::Command(_) | LeaderQuery::Label(_) | LeaderQuery::Lease(_) => None,
         }
     }
 }

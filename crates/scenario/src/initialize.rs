@@ -62,8 +62,9 @@ impl NodeReference {
         };
         let found = match text.strip_prefix("nodes.") {
             // The name of a node may contain dots.
-            Some(name) => inventory.ids().collect::<Vec<_>>().into_iter().rev().find_map(|id| {
-                reference(ReferencedNode::Named(id.clone()), name.strip_prefix(id.as_str())?)
+            Some(text) => Vec::from_iter(inventory.names()).into_iter().rev().find_map(|name| {
+                let node = ReferencedNode::Named(inventory.get(name)?.id.clone());
+                reference(node, text.strip_prefix(name)?)
             }),
             None => {
                 let (group, rest) = text.split_once("/leader")?;

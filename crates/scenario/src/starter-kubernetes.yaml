@@ -16,7 +16,7 @@ description: The loss of one server is not noticed.
 target:
   kubernetes:
     namespace: default
-    deployment: web             # or `statefulset`, `selector`, `pods`
+    deployment: web             # or `statefulset`, `daemonset`, `selector`, `pods`
     ports: {client: 8080}       # the port of the pods to which the clients connect
     # Most faults need an agent. `firedrill image` builds its image.
     # agent_image: registry.example.com/firedrill/agent:0.1.0

@@ -26,6 +26,7 @@ pub use pod_groups::{PodGroup, PodSet};
 /// The system under test, and where it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
+#[expect(clippy::large_enum_variant, reason = "a scenario has one target")]
 pub enum Target {
     /// Processes on this machine: the embedded store, or your own command.
     Local(Local),
@@ -372,12 +373,12 @@ impl Default for Docker {
     }
 }
 
-/// Running pods in a Kubernetes cluster. Set `groups`, or one of `selector`, `statefulset`, `deployment` and `pods`,
-/// or both.
+/// Running pods in a Kubernetes cluster. Set `groups`, or one of `selector`, `statefulset`, `deployment`, `daemonset`
+/// and `pods`, or both.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kubernetes {
-    /// The namespace. Default: default.
+    /// The namespace of everything that names no other. Default: default.
     #[serde(default = "namespace_default")]
     pub namespace: String,
     /// Label selector of the pods, such as app=etcd.
@@ -386,15 +387,18 @@ pub struct Kubernetes {
     pub statefulset: Option<At<String>>,
     /// Name of the Deployment that manages the pods.
     pub deployment: Option<At<String>>,
+    /// Name of the DaemonSet that manages the pods.
+    pub daemonset: Option<At<String>>,
     /// Names of the pods.
     pub pods: Option<At<Vec<String>>>,
-    /// Named sets of nodes, such as {api: {deployment: api}, db: {statefulset: pg}}.
+    /// Named sets of nodes, such as {api: {deployment: api}, db: {namespace: data, statefulset: pg}}.
     #[serde(default)]
     pub groups: BTreeMap<String, At<PodGroup>>,
     /// The Service that the workload's `http` client uses: NAME, or NAME:PORT with the number or name of one of its
-    /// ports. Its pods need not be nodes.
+    /// ports. NAMESPACE/NAME is in another namespace. Its pods need not be nodes.
     pub service: Option<At<String>>,
     /// The Ingress that the workload's `http` client uses: NAME, or NAME:PORT if its port is not 80 or 443.
+    /// NAMESPACE/NAME is in another namespace.
     pub ingress: Option<At<String>>,
     /// The kubeconfig file, relative to the scenario's folder. Default: KUBECONFIG, or else ~/.kube/config, or else
     /// the service account of the pod in which firedrill runs.
@@ -463,8 +467,10 @@ fn ready_default() -> Ready {
     Ready { timeout: Span::secs(60), ..Ready::default() }
 }
 
+const DEFAULT_NAMESPACE: &str = "default";
+
 fn namespace_default() -> String {
-    "default".into()
+    DEFAULT_NAMESPACE.into()
 }
 
 fn zone_label_default() -> String {

@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use crate::TargetError;
 use crate::versions::RolloutError;
 use firedrill_core::event::Event;
 use firedrill_record::inventory::NodeId;
@@ -36,6 +37,16 @@ pub trait Orchestrator: Send + Sync {
     fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>>;
     /// The current zones of the nodes, which may have moved since [`crate::Target::start`].
     fn zones(&self) -> BTreeMap<NodeId, String>;
+    /// The name of each node's current pod.
+    fn pod_names(&self) -> BTreeMap<NodeId, String>;
+    /// Those of these nodes whose pods match a label selector. If some of them are ready, only those.
+    fn labelled(&self, nodes: &[NodeId], selector: &str) -> Result<Vec<NodeId>, TargetError>;
+    /// Who holds a Lease, which is next to `node` unless its name has a namespace. Empty: nobody.
+    fn lease_holder<'a>(
+        &'a self,
+        node: &'a NodeId,
+        lease: &'a str,
+    ) -> BoxFuture<'a, Result<String, TargetError>>;
     /// The nodes that their controller has removed and not replaced.
     fn absent_nodes(&self) -> Vec<NodeId>;
     /// Returns the facts about the clients' path, including earlier ones. Called once, after [`crate::Target::start`].

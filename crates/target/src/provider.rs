@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::state_store::{Scope, StateStore};
-use crate::{PlatformChange, Refused, Target, TargetError};
+use crate::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 use firedrill_core::condition::{Condition, Port};
+use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_scenario::plan::Plan;
 use firedrill_scenario::{Diagnostic, Kubernetes, Scenario, TargetKind};
@@ -67,7 +68,7 @@ pub struct Request<'a> {
 #[derive(Debug)]
 pub struct Selection {
     /// Where the platform keeps the state that drills share.
-    pub scope: Scope,
+    pub scopes: Vec<Scope>,
     /// The lock names of the containers, running or not. A namespace needs none, because it counts as a whole.
     pub names: BTreeSet<String>,
 }
@@ -111,13 +112,22 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// Creates the target of a run, without starting anything.
     fn create(&self, prepared: &Prepared, paths: &RunPaths)
     -> Result<Arc<dyn Target>, TargetError>;
-    /// Where it keeps the state that drills share. `None`: only on this machine.
-    fn scope(&self) -> Option<Scope> {
+    /// Where it keeps the state that drills share, the drill's own scope first. Empty: only on this machine.
+    fn scopes(&self) -> Vec<Scope> {
+        vec![]
+    }
+    /// A name for the node that all drills in the scope agree on. `None`: the node is in another scope, or belongs to
+    /// this drill alone.
+    fn lock_name(&self, _scope: &Scope, _node: &NodeId) -> Option<String> {
         None
     }
-    /// A name for the node that all drills in the scope agree on. `None`: the node belongs to this drill alone.
-    fn lock_name(&self, _node: &NodeId) -> Option<String> {
-        None
+    /// What the loss of a zone would leave running there, as far as the nodes name it.
+    fn spared(&self, _loss: ZoneLoss) -> Vec<Spared> {
+        vec![]
+    }
+    /// The reasons for which the platform may undo a planned fault.
+    fn warnings(&self, _plan: &Plan) -> Vec<String> {
+        vec![]
     }
     /// The names of containers that would be nodes if they had not exited.
     fn exited(&self) -> Vec<NodeId> {

@@ -33,7 +33,7 @@ pub enum What {
         /// The controller's name.
         name: String,
     },
-    /// Roll a controller back, unless others have changed its template since.
+    /// Remove the run's version from a controller's template.
     Version {
         /// The controller's kind.
         kind: Kind,
@@ -64,8 +64,16 @@ pub struct Which {
     /// The context in that file, if it is not the current one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<String>,
-    /// The namespace. firedrill never reads any other namespace.
+    /// The namespace.
     pub namespace: String,
+}
+
+impl Which {
+    /// Another namespace of the same cluster.
+    #[must_use]
+    pub fn with_namespace(&self, namespace: &str) -> Which {
+        Which { namespace: namespace.into(), ..self.clone() }
+    }
 }
 
 /// The kind of a controller.
@@ -76,21 +84,32 @@ pub enum Kind {
     StatefulSet,
     /// A Deployment.
     Deployment,
+    /// A DaemonSet.
+    DaemonSet,
 }
 
 impl Kind {
+    /// All kinds.
+    pub const ALL: [Kind; 3] = [Kind::StatefulSet, Kind::Deployment, Kind::DaemonSet];
+
+    /// The field of a scenario that selects the pods of such a controller.
+    pub fn field(self) -> &'static str {
+        self.plural().trim_end_matches('s')
+    }
+
     /// The kind's name in the Kubernetes API.
     pub fn name(self) -> &'static str {
         match self {
             Kind::StatefulSet => "StatefulSet",
             Kind::Deployment => "Deployment",
+            Kind::DaemonSet => "DaemonSet",
         }
     }
 
     /// The kind and the resource of the objects in which it keeps its revisions.
     pub fn history(self) -> (&'static str, &'static str) {
         match self {
-            Kind::StatefulSet => ("ControllerRevision", "controllerrevisions"),
+            Kind::StatefulSet | Kind::DaemonSet => ("ControllerRevision", "controllerrevisions"),
             Kind::Deployment => ("ReplicaSet", "replicasets"),
         }
     }
@@ -100,6 +119,7 @@ impl Kind {
         match self {
             Kind::StatefulSet => "statefulsets",
             Kind::Deployment => "deployments",
+            Kind::DaemonSet => "daemonsets",
         }
     }
 }

@@ -20,6 +20,13 @@ pub enum Scope {
     Namespace(Which),
 }
 
+impl Scope {
+    /// The name of its namespace, if it is one.
+    pub fn namespace(&self) -> Option<&str> {
+        if let Scope::Namespace(which) = self { Some(&which.namespace) } else { None }
+    }
+}
+
 impl std::fmt::Display for Scope {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
         match self {

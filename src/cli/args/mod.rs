@@ -453,10 +453,11 @@ pub struct NewArgs {
     /// Write a scenario for this target, and for docker and kubernetes also the system that it drills
     #[arg(long, value_enum, default_value = "local")]
     pub target: TargetKind,
-    /// Write a scenario for your own system: a Compose file, deployment/NAME or statefulset/NAME; may be repeated
+    /// Write a scenario for your own system: a Compose file, or [NAMESPACE/]KIND/NAME of a deployment, statefulset,
+    /// daemonset or service; may be repeated
     #[arg(long, value_name = "SOURCE", conflicts_with = "target")]
     pub from: Vec<PathBuf>,
-    /// Read the Deployments and StatefulSets in this namespace [default: default]
+    /// The namespace of the sources that name none [default: default]
     #[arg(short, long, requires = "from")]
     pub namespace: Option<String>,
 }

@@ -107,6 +107,9 @@ pub struct NodeArgs {
     /// The pods of this StatefulSet
     #[arg(long, value_name = "NAME", group = "nodes")]
     pub statefulset: Option<String>,
+    /// The pods of this DaemonSet
+    #[arg(long, value_name = "NAME", group = "nodes")]
+    pub daemonset: Option<String>,
     /// The target of this scenario, with its workload, probes, guards and checks, but without its planned faults
     #[arg(long, value_name = "FILE", group = "nodes")]
     #[arg(conflicts_with_all = ["namespace", "context", "agent_image"])]

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use crate::cli::args::steering::ScheduleArgs;
 use crate::cli::args::{CronJobArgs, Manifests, ManifestsArgs, Variation};
-use crate::cli::display::{output, terminal};
+use crate::cli::display::output;
 use crate::cli::exit::Exit;
+use crate::cli::terminal;
 use crate::cli::{CliError, UsageError, runner};
 use firedrill_core::image_reference as image;
 use firedrill_core::secret::{Reference, Secret, remember, variable};
@@ -79,7 +80,7 @@ fn cluster_of(prepared: &Prepared) -> Result<(&scenario::Kubernetes, &Survey), U
 fn rbac(prepared: &Prepared, spec: &scenario::Kubernetes, survey: &Survey) -> String {
     let needs = survey.permissions(&provider::faults(&prepared.scenario, survey));
     let name = provider::object_name(&prepared.scenario.name);
-    kubernetes::rbac(&needs, &name, &spec.namespace)
+    kubernetes::rbac(&needs, &name, &spec.own_namespace())
 }
 
 fn cron_job(
@@ -150,7 +151,7 @@ pub fn drill_in_cluster(
     let faults = plan::possible_faults(&prepared.scenario, &prepared.plan.inventory);
     Ok(DrillManifest {
         name: provider::object_name(&prepared.scenario.name),
-        namespace: spec.namespace.clone(),
+        namespace: spec.own_namespace(),
         schedule: String::new(),
         time_zone: None,
         image,

@@ -13,15 +13,17 @@ use firedrill_scenario::draft::{Component, Draft, Origin};
 use firedrill_target::restore_kubernetes::Kind;
 
 pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
-    let controllers: Vec<_> = args.from.iter().filter_map(|source| controller(source)).collect();
-    let (origin, components) = match (controllers.len(), &args.namespace) {
+    let objects: Vec<_> = args.from.iter().filter_map(|source| object(source)).collect();
+    let (origin, components) = match (objects.len(), &args.namespace) {
         (0, None) => from_compose(&args.from, &args.file)?,
         (count, namespace) if count == args.from.len() => {
-            let namespace = namespace.clone().unwrap_or_else(|| "default".into());
-            (Origin::Namespace(namespace.clone()), from_cluster(namespace, &controllers)?)
+            let named = objects.iter().map(|(namespace, ..)| namespace.clone());
+            let first = Option::<Vec<_>>::from_iter(named).and_then(|all| all.into_iter().next());
+            let namespace = namespace.clone().or(first).unwrap_or_else(|| "default".into());
+            (Origin::Namespace(namespace.clone()), from_cluster(namespace, &objects)?)
         }
         _ => {
-            let expected = "either Compose files, or deployment/NAME and statefulset/NAME with -n";
+            let expected = "either Compose files, or objects such as deployment/NAME and NAMESPACE/statefulset/NAME";
             return Err(UsageError::Expected(expected).into());
         }
     };
@@ -52,17 +54,28 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     Ok(Exit::Pass)
 }
 
-/// Parses `deployment/web` as kubectl does. An existing file has priority.
-fn controller(source: &Path) -> Option<(Kind, String)> {
-    let (kind, name) = source.to_str().filter(|_| !source.is_file())?.split_once('/')?;
-    let kind = match kind.to_lowercase().trim_end_matches(".apps") {
-        "deployment" | "deployments" | "deploy" => Kind::Deployment,
-        "statefulset" | "statefulsets" | "sts" => Kind::StatefulSet,
+/// An object of a cluster: its namespace if it is named, its kind (`None`: a Service), and its name.
+type Object = (Option<String>, Option<Kind>, String);
+
+/// Parses `deployment/web` as kubectl does, also after a namespace and a slash. An existing file has priority.
+fn object(source: &Path) -> Option<Object> {
+    let parts = Vec::from_iter(source.to_str().filter(|_| !source.is_file())?.split('/'));
+    let (namespace, kind, name) = match parts[..] {
+        [kind, name] => (None, kind, name),
+        [namespace, kind, name] if !["", ".", ".."].contains(&namespace) => {
+            (Some(namespace.into()), kind, name)
+        }
         _ => return None,
     };
-    let is_file =
-        name.is_empty() || name.contains('/') || name.ends_with(".yaml") || name.ends_with(".yml");
-    (!is_file).then(|| (kind, name.into()))
+    let kind = match kind.to_lowercase().trim_end_matches(".apps") {
+        "deployment" | "deployments" | "deploy" => Some(Kind::Deployment),
+        "statefulset" | "statefulsets" | "sts" => Some(Kind::StatefulSet),
+        "daemonset" | "daemonsets" | "ds" => Some(Kind::DaemonSet),
+        "service" | "services" | "svc" => None,
+        _ => return None,
+    };
+    let is_file = name.is_empty() || name.ends_with(".yaml") || name.ends_with(".yml");
+    (!is_file).then(|| (namespace, kind, name.into()))
 }
 
 fn from_compose(files: &[PathBuf], scenario: &Path) -> Result<(Origin, Vec<Component>), CliError> {
@@ -90,18 +103,15 @@ fn from_compose(files: &[PathBuf], scenario: &Path) -> Result<(Origin, Vec<Compo
 }
 
 #[cfg(feature = "kubernetes")]
-fn from_cluster(
-    namespace: String,
-    controllers: &[(Kind, String)],
-) -> Result<Vec<Component>, CliError> {
+fn from_cluster(namespace: String, objects: &[Object]) -> Result<Vec<Component>, CliError> {
     let which = firedrill_kubernetes::Which { kubeconfig: None, context: None, namespace };
     let runtime = firedrill_core::runtime::Runtime::current_thread()?;
-    let components = runtime.block_on(firedrill_kubernetes::components(&which, controllers));
+    let components = runtime.block_on(firedrill_kubernetes::components(&which, objects));
     components.map_err(|refused| CliError::invalid(refused.into_error()))
 }
 
 #[cfg(not(feature = "kubernetes"))]
-fn from_cluster(_: String, _: &[(Kind, String)]) -> Result<Vec<Component>, CliError> {
+fn from_cluster(_: String, _: &[Object]) -> Result<Vec<Component>, CliError> {
     let kind = firedrill_scenario::TargetKind::Kubernetes;
     Err(CliError::invalid(firedrill_target::TargetError::NotBuilt(kind)))
 }

@@ -1,8 +1,9 @@
 //! `firedrill plan`: prints which faults a drill would inject, where and when, without running it.
 
 use crate::cli::args::PlanArgs;
-use crate::cli::display::{output, terminal};
+use crate::cli::display::output;
 use crate::cli::exit::Exit;
+use crate::cli::terminal;
 use crate::cli::{CliError, runner};
 use firedrill_report::plan_text::{self, Head, Row};
 use firedrill_runner::consent::Programs;

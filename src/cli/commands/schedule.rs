@@ -145,7 +145,10 @@ impl Job<'_> {
                     heal.extend(args.allow_commands.then(|| "--allow-commands".into()));
                 }
                 Target::Kubernetes(spec) => {
-                    heal.push(format!("--namespace={}", text("`namespace`", &spec.namespace)?));
+                    heal.push(format!(
+                        "--namespace={}",
+                        text("`namespace`", spec.own_namespace())?
+                    ));
                     if let Some(context) = &spec.context {
                         heal.push(format!("--context={}", text("`context`", context)?));
                     }

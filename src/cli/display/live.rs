@@ -27,8 +27,8 @@ use super::event_text::{Severity, describe, one_line};
 use super::lines::Lines;
 use super::logs::Logs;
 use super::state::State;
-use super::terminal::Show;
 use super::view;
+use crate::cli::terminal::Show;
 
 /// Minimum time between two redraws.
 const REDRAW: Duration = Duration::from_millis(100);
@@ -111,7 +111,7 @@ fn live(events: UnboundedReceiver<Event>, logs: &Logs, keys: Option<Box<dyn Keyb
     let backend = CrosstermBackend::new(io::stderr());
     let terminal = fits.then(|| Terminal::with_options(backend, options));
     let Some(Ok(terminal)) = terminal else { return lines(events) };
-    let colour = super::terminal::stderr_colour();
+    let colour = crate::cli::terminal::stderr_colour();
     let log_lines = logs.divert();
     install_panic_hook();
     *ON_SCREEN.lock() = true;

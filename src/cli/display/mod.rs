@@ -1,4 +1,4 @@
-//! Everything that reaches the terminal: results, logs, and the events of a drill.
+//! What the terminal shows: results, logs, and the events of a drill.
 
 pub mod event_text;
 mod lines;
@@ -6,5 +6,4 @@ pub mod live;
 pub mod logs;
 pub mod output;
 mod state;
-pub mod terminal;
 mod view;

@@ -2,3 +2,4 @@
 
 mod node_faults;
 mod outage;
+mod zones;

@@ -25,7 +25,7 @@ use super::{
 };
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::{Call, FaultSpan, Outcome, Time};
+use firedrill_record::history::{Call, FaultSpan, Outcome, Time, spared};
 
 /// Something that a drill can leave untested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
@@ -64,6 +64,8 @@ pub enum NotTestedCode {
     SameVersion,
     /// Reads went on while a whole group that writes need was down, so they may come from a cache.
     CachedReads,
+    /// The loss of a zone has not ended something there that the nodes use, because it is no node.
+    SparedDependency,
 }
 
 impl NotTestedCode {
@@ -86,6 +88,7 @@ impl NotTestedCode {
             NotTestedCode::UnreadDamage => "unread-damage",
             NotTestedCode::SameVersion => "same-version",
             NotTestedCode::CachedReads => "cached-reads",
+            NotTestedCode::SparedDependency => "spared-dependency",
         }
     }
 }
@@ -127,6 +130,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
                 .and_then(|_| caches::cached_reads(run)),
         ),
         (NotTestedCode::ServicePath, run.service_imitated.as_deref().map(text::service_path)),
+        (NotTestedCode::SparedDependency, spared::describe(&run.spared).map(text::spared)),
     ];
     let all =
         all.into_iter().chain(traffic::not_tested(run)).chain(messages::not_tested(run, &passed));

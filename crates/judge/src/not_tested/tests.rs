@@ -5,6 +5,7 @@ use crate::fixtures::{add, done, kill, ms, record, unknown, whole};
 use crate::{Finding, Scope};
 use firedrill_record::history::Call;
 use firedrill_record::history::run::NodeChange;
+use firedrill_record::history::spared::Spared;
 
 /// A run of 10 s with this number of operations, and these faults from 5 s to 6 s.
 fn run(operations: u32, faults: &[&str]) -> Run {
@@ -118,6 +119,15 @@ fn imitated_service_hides_its_path() {
     let mut run = run(100, &[]);
     run.service_imitated = Some("`agent_image` is not set".into());
     assert_eq!(codes(&run, &["counter"]), ["service-path"]);
+}
+
+#[test]
+fn lost_zone_names_what_it_has_spared() {
+    let mut run = run(100, &[]);
+    let spared = |zone| Spared::new(zone, "Deployment db".into(), true, "add `db`".into());
+    run.spared = vec![spared("dc1"), spared("dc2")];
+    assert_eq!(codes(&run, &["counter"]), ["spared-dependency"]);
+    assert_eq!(spared::describe(&run.spared).unwrap(), "Deployment db runs in dc1, dc2 (add `db`)");
 }
 
 #[test]

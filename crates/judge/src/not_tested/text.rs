@@ -75,6 +75,10 @@ pub fn service_path(reason: &str) -> String {
     )
 }
 
+pub fn spared(things: String) -> String {
+    format!("the loss of a whole zone, because the nodes use something that is no node: {things}")
+}
+
 pub fn repeated_backups(repeated: usize, all: usize) -> String {
     format!(
         "the schedule of backups: only the latest one was restored, and {repeated} of {all} had \

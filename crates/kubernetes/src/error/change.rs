@@ -57,6 +57,14 @@ pub enum ChangeError {
          still have the drill's version, and revision {revision} is the one from before"
     )]
     Overtaken { name: String, revision: i64 },
+    #[error(
+        "{manager} has changed {name} after the drill's deploy, so firedrill removed only its own fields"
+    )]
+    Changed { name: String, manager: String },
+    #[error(
+        "{manager} has reverted the deploy of {name}; suspend its reconciliation for the drill"
+    )]
+    Reverted { name: String, manager: String },
     #[error("{name} was scaled to {replicas}, and {pods} pods are there")]
     ScaleDownTimeout { name: String, replicas: usize, pods: usize },
     #[error("{}", join(.0))]

@@ -29,7 +29,7 @@ pub(crate) enum NodeError {
     )]
     HostNetwork,
     #[error(
-        "the pod that takes its place has another name: choose the nodes by their `deployment`"
+        "the pod that takes its place has another name: choose the nodes by their `deployment` or `daemonset`"
     )]
     ReplacementRenamed,
     #[error(
@@ -44,6 +44,8 @@ pub(crate) enum NodeError {
     MeshSidecar(String),
     #[error(transparent)]
     NoRollout(RolloutBlocker),
+    #[error("Lease {0}: {1}")]
+    Lease(String, ApiError),
     #[error("it stands on no Kubernetes node")]
     NotScheduled,
     #[error(
@@ -97,7 +99,7 @@ pub(crate) enum NodeError {
 /// Why a rollout would not replace a controller's pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RolloutBlocker {
-    #[error("its StatefulSet makes pods anew only once they are deleted (OnDelete)")]
+    #[error("its controller makes pods anew only once they are deleted (OnDelete)")]
     OnDelete,
     #[error("its Deployment is paused: `kubectl rollout resume` it first")]
     Paused,

@@ -27,8 +27,12 @@ pub(crate) enum UnsupportedFault {
         if *.0 == Power::Cut { "`cut` and `join`" } else { "`kill` and `start`" }
     )]
     NoCommands(Power),
-    #[error("the controller is unknown: select the pods by `statefulset` or `deployment`")]
+    #[error(
+        "the controller is unknown: select the pods by `statefulset`, `deployment` or `daemonset`"
+    )]
     NoController,
+    #[error("a DaemonSet has one pod on each Kubernetes node, and cannot be scaled")]
+    ScaledDaemonSet,
     #[error("this fault changes one controller, but its nodes have several: set `group`")]
     SeveralControllers,
     #[error("port `{0}` has several numbers: give the fault one of them instead of the name")]

@@ -197,6 +197,7 @@ fn describe_selector(selector: &PodSelector) -> String {
         PodSelector::Labels(labels) => format!("has the labels `{labels}`"),
         PodSelector::StatefulSet(name) => format!("belongs to StatefulSet {name}"),
         PodSelector::Deployment(name) => format!("belongs to Deployment {name}"),
+        PodSelector::DaemonSet(name) => format!("belongs to DaemonSet {name}"),
         PodSelector::Names(names) => format!("is called {}", names.join(", ")),
     }
 }

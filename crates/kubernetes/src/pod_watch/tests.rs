@@ -7,7 +7,7 @@ use tokio::time::Duration;
 
 use super::super::fake;
 use super::super::pod::read_state;
-use super::super::selection::PodSelector;
+use super::super::selection::{PodSelector, PodSource};
 use super::*;
 use firedrill_record::history::Noticed;
 
@@ -16,7 +16,7 @@ fn pod(number: usize) -> Pod {
         "metadata": {
             "name": format!("web-7d9f-{number}"), "uid": format!("u{number}"),
             "labels": {"pod-template-hash": "7d9f"},
-            "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-7d9f", "uid": "r"}],
+            "ownerReferences": [{"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "web-7d9f", "uid": "r", "controller": true}],
         },
         "spec": {"nodeName": "n1", "containers": [{"name": "web"}]},
     }))
@@ -27,8 +27,7 @@ fn pod(number: usize) -> Pod {
 async fn evicted_node_gets_a_running_replacement() {
     let target =
         fake::running_target(&fake::Server::new(), &[("web-1", read_state(&pod(0), None))]);
-    let (listed, surge_pods) = Default::default();
-    let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
+    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
     let with_phase = |number, phase: &str| -> Pod {
         let mut pod = serde_json::to_value(pod(number)).unwrap();
         pod["status"] = json!({"phase": phase, "podIPs": [{"ip": "10.0.0.9"}]});
@@ -59,8 +58,7 @@ async fn only_a_selected_pod_of_its_workload_replaces_a_node() {
         context.options.pods.sources = selectors.map(Into::into).into();
         context.members.get_mut("web-1").unwrap().origin = context.options.pods.origin(&stable(0));
     });
-    let (listed, surge_pods) = Default::default();
-    let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
+    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
     let node = || target.member(&"web-1".into()).unwrap().current.borrow().uid.clone();
     pod_watch.handle(watcher::Event::Delete(stable(0)));
     let owner = json!({
@@ -76,11 +74,35 @@ async fn only_a_selected_pod_of_its_workload_replaces_a_node() {
 }
 
 #[tokio::test]
+async fn other_owners_may_replace_a_pod_under_a_new_name_in_its_namespace() {
+    for (kind, expected) in [("DaemonSet", "data/c"), ("Cluster", "data/c"), ("StatefulSet", "")] {
+        let owned = |namespace: &str, name: &str| -> Pod {
+            let owner = json!({"apiVersion": "a/v1", "kind": kind, "name": "pg", "uid": "o", "controller": true});
+            let metadata = json!({"namespace": namespace, "name": name, "uid": format!("{namespace}/{name}"), "ownerReferences": [owner]});
+            serde_json::from_value(json!({"metadata": metadata, "spec": {"nodeName": "n1"}}))
+                .unwrap()
+        };
+        let target =
+            fake::changed_target(&[("a", read_state(&owned("data", "a"), None))], |context| {
+                context.options.pods.sources =
+                    vec![PodSource::new("data", PodSelector::Labels("a".into()))];
+                context.members.get_mut("a").unwrap().origin =
+                    context.options.pods.origin(&owned("data", "a"));
+            });
+        let mut pod_watch = PodWatch::new(target.clone(), &Site::new("data"));
+        pod_watch.handle(watcher::Event::Delete(owned("data", "a")));
+        for pod in [owned("other", "a"), owned("data", "c")] {
+            pod_watch.handle(watcher::Event::Apply(pod));
+        }
+        assert_eq!(target.member(&"a".into()).unwrap().current.borrow().uid, expected, "{kind}");
+    }
+}
+
+#[tokio::test]
 async fn spare_pods_are_checked_only_for_vacant_nodes() {
     let first = read_state(&pod(0), None);
     let target = fake::running_target(&fake::Server::new(), &[("web-1", first)]);
-    let (listed, surge_pods) = Default::default();
-    let mut pod_watch = PodWatch { target: target.clone(), listed, surge_pods, vacant: false };
+    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
     let started_at = Instant::now();
     for number in 1..20_000 {
         pod_watch.handle(watcher::Event::Apply(pod(number)));
@@ -113,9 +135,7 @@ async fn events_of_a_rollout_have_their_own_times() {
         context.options.pods.sources = vec![PodSelector::Deployment("web".into()).into()];
     });
     target.member(&"web-1".into()).unwrap().expects_termination.store(true, Ordering::Release);
-    let (listed, surge_pods) = Default::default();
-    let (mut pod_watch, started_at) =
-        (PodWatch { target, listed, surge_pods, vacant: false }, Instant::now());
+    let (mut pod_watch, started_at) = (PodWatch::new(target, &Site::default()), Instant::now());
     for pod in [at_step(1, 0), at_step(1, 1), at_step(1, 2), at_step(0, 3)] {
         sleep(Duration::from_secs(1)).await;
         pod_watch.handle(watcher::Event::Apply(pod));

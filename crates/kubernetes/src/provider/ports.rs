@@ -47,6 +47,13 @@ pub(super) fn assign(
     inventory: &Inventory,
     groups: Groups,
 ) -> Result<(), SetupError> {
+    let owner = |name: String| match inventory.get(&name).filter(|_| !groups.contains_key(&name)) {
+        Some(node) => node.id.to_string(), // it may be the name of the node's pod
+        None => name,
+    };
+    for (name, numbers) in std::mem::take(&mut ports.specific) {
+        ports.specific.entry(owner(name)).or_default().extend(numbers);
+    }
     let known = groups.keys().cloned().chain(inventory.ids().map(NodeId::to_string));
     let known: Vec<String> = known.collect();
     // Planning reports an unknown name in the scenario's `groups`, with its position.

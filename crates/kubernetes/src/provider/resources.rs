@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::selection::{PodSelection, PodSelector};
+use crate::selection::{PodSelection, PodSelector, PodSource};
 use crate::{Which, cluster, discover};
 use firedrill_target::Refused;
 
@@ -14,7 +14,8 @@ pub(super) async fn resources(
     selection: &PodSelection,
 ) -> Result<BTreeSet<String>, Refused> {
     let (cluster, mut all) = (cluster::connect(which).await?, BTreeSet::new());
-    for selector in selection.sources.iter().map(|source| &source.selector) {
+    for PodSource { site, selector, .. } in &selection.sources {
+        let cluster = cluster.at(site);
         let labels = if let PodSelector::Labels(labels) = selector { labels.as_str() } else { "" };
         let pods = discover::list_pods(&cluster, labels, |pod| selector.selects_listed(pod)).await;
         for pod in pods.map_err(|e| Refused::because(crate::error::describe_error(&e)))? {

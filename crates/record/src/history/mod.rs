@@ -26,6 +26,7 @@ mod record;
 pub mod run;
 mod sample;
 pub mod scaling;
+pub mod spared;
 mod time;
 pub mod traffic;
 pub mod transactions;

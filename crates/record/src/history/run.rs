@@ -22,6 +22,7 @@ use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
 use super::scaling::SizeSample;
+use super::spared::Spared;
 use super::traffic::{Traffic, TrafficObservation};
 use super::{Call, NodeEvent, Outcome, Record, Time, partial};
 use crate::inventory::NodeId;
@@ -66,6 +67,8 @@ pub struct Run {
     pub traffic: Traffic,
     /// Why the clients did not use the address of their Kubernetes Service, for the whole run or a part of it.
     pub service_imitated: Option<String>,
+    /// What the losses of zones left running there.
+    pub spared: Vec<Spared>,
     /// Power losses, stalled disks and damaged files, in order.
     pub disks: Vec<DiskObservation>,
     /// The steps of deploys and of their rollbacks, in the order of their ends.
@@ -262,6 +265,8 @@ pub enum Entry {
     Traffic(TrafficObservation),
     /// firedrill imitates the clients' Service, for this reason.
     ServiceImitated(String),
+    /// The loss of a zone leaves something running there.
+    Spared(Spared),
     /// A fact about a fault of a disk.
     Disk(DiskObservation),
     /// A step of a deploy.
@@ -289,6 +294,7 @@ impl From<Record> for Run {
             sizes: vec![],
             traffic: Traffic::default(),
             service_imitated: None,
+            spared: vec![],
             disks: vec![],
             deploys: vec![],
             calls: Calls::default(),
@@ -373,6 +379,7 @@ impl Run {
             Entry::Size(sample) => self.sizes.push(sample),
             Entry::Traffic(observation) => self.traffic.add(observation),
             Entry::ServiceImitated(reason) => self.service_imitated = Some(reason),
+            Entry::Spared(spared) => self.spared.push(spared),
             Entry::ToleratedStall(length) => self.tolerated_stall = length.0,
             Entry::Action(action) => self.actions.push(action),
             Entry::Hypothesis(fault, text) => drop(self.hypotheses.insert(fault, text)),

@@ -60,6 +60,8 @@ fn client(spec: ClientSpec, run: String) -> GroupClient {
 fn leader(query: scenario::LeaderQuery, port: String) -> LeaderQuery {
     match query {
         scenario::LeaderQuery::Command(argv) => LeaderQuery::Command(argv.into()),
+        scenario::LeaderQuery::Label(selector) => LeaderQuery::Label(selector),
+        scenario::LeaderQuery::Lease(name) => LeaderQuery::Lease(name),
         scenario::LeaderQuery::Http(request) => {
             LeaderQuery::Http { path: request.path.value, port, tls: request.tls.map(tls_config) }
         }

@@ -92,6 +92,10 @@ impl Faults<'_> {
                 return CompletedChange { id, kind: Kind::Unbound, change };
             }
         };
+        let inventory = self.inventory.moved(&reconciler.moved_zones());
+        if let Some(zone) = fault.lost_zone(&effect, &inventory) {
+            self.observers.traffic.record_spared(zone, &effect.conditions).await;
+        }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
         let change = match fault.by_runner.map(|spec| *spec) {

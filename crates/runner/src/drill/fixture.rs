@@ -264,6 +264,19 @@ impl Orchestrator for Scripted {
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new()
     }
+    fn pod_names(&self) -> BTreeMap<NodeId, String> {
+        BTreeMap::new()
+    }
+    fn labelled(&self, _: &[NodeId], _: &str) -> Result<Vec<NodeId>, TargetError> {
+        Ok(vec![])
+    }
+    fn lease_holder<'a>(
+        &'a self,
+        _: &'a NodeId,
+        _: &'a str,
+    ) -> BoxFuture<'a, Result<String, TargetError>> {
+        ready(Ok(String::new())).boxed()
+    }
     fn absent_nodes(&self) -> Vec<NodeId> {
         vec!["b".into()]
     }

@@ -2,6 +2,7 @@
 //! what a fault has matched.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -19,7 +20,7 @@ use firedrill_record::history::traffic::{
 };
 use firedrill_record::history::{Call, FaultSpan, RateCurve, Time};
 use firedrill_record::inventory::{AddressBook, NodeId};
-use firedrill_target::Target;
+use firedrill_target::{Target, ZoneLoss};
 
 /// The length of a sample.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -71,6 +72,8 @@ pub(super) struct TrafficRecorder<'a> {
     sample_start: tokio::sync::Mutex<Option<Time>>,
     /// The traffic so far, if a check waits for it.
     so_far: Mutex<Traffic>,
+    /// The addresses of other hosts that the nodes have called.
+    called: Mutex<BTreeSet<SocketAddr>>,
 }
 
 impl<'a> TrafficRecorder<'a> {
@@ -80,12 +83,26 @@ impl<'a> TrafficRecorder<'a> {
         options: &'a Options,
         book: &'a AddressBook,
     ) -> TrafficRecorder<'a> {
-        let (sample_start, so_far) = Default::default();
-        TrafficRecorder { context, target, options, book, sample_start, so_far }
+        let (sample_start, so_far, called) = Default::default();
+        TrafficRecorder { context, target, options, book, sample_start, so_far, called }
     }
 
     async fn read(&self) -> Option<Reading> {
-        self.target.network()?.traffic().await
+        let reading = self.target.network()?.traffic().await?;
+        self.called.lock().extend(reading.flows.iter().filter_map(|(route, _)| {
+            let Party::Outside(host) = &route.server else { return None };
+            Some(SocketAddr::new(host.parse().ok()?, route.port))
+        }));
+        Some(reading)
+    }
+
+    /// Records what the loss of a zone, with these conditions, leaves running there.
+    pub async fn record_spared(&self, zone: &str, conditions: &BTreeMap<NodeId, Condition>) {
+        let Some(containers) = self.target.containers() else { return };
+        let called = &self.called.lock().clone();
+        for spared in containers.spared(ZoneLoss { zone, conditions, called }).await {
+            self.context.emit(EventKind::Spared(spared));
+        }
     }
 
     /// Starts to count, and returns whether the target does that. First records the traffic that the nodes have without

@@ -1,7 +1,8 @@
 //! Reverts what dead drills have left, with their entries as the only input.
 //!
 //! Invariant: no command of an entry runs. Only a journal that this user wrote on this machine can run commands, and
-//! only such an entry can lead to processes, folders or another scope.
+//! only such an entry can lead to processes, folders, an engine or a cluster. An entry in a namespace leads to another
+//! namespace only if the entry there leads back.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -102,8 +103,63 @@ impl Healer {
         state == State::Healing || self.is_silent(scope, entry)
     }
 
-    /// Reverts the changes of a dead drill in one store, and leaves the others in its entry.
+    /// Reverts the changes of a dead drill in one store and in its other namespaces. The rest stays in its entries.
     pub async fn heal(&self, store: &Store, listed: &DrillEntry) -> Healed {
+        if listed.namespaces().next().is_none() {
+            return self.heal_entry(store, listed).await;
+        }
+        let mut healed = Healed::default();
+        let all = self.linked_entries(store, listed, &mut healed.left).await;
+        for (store, entry) in &all {
+            // A replay of the journal has tried all changes, and has updated all entries.
+            if healed.replayed.is_none() {
+                let one = self.heal_entry(store, entry).await;
+                let Healed { undone, left, absent, kept, .. } = &mut healed;
+                for (all, new) in
+                    [(undone, one.undone), (left, one.left), (absent, one.absent), (kept, one.kept)]
+                {
+                    all.extend(new);
+                }
+                healed.blocks_drills |= one.blocks_drills;
+                healed.replayed = one.replayed;
+            }
+        }
+        for (store, _) in all.iter().filter(|_| healed.left.is_empty()) {
+            if let Ok(Some(mut entry)) = store.entry(&listed.id).await {
+                entry.changes.retain(|change| !change.is_link());
+                let _ = store.end(entry).await; // the next heal tries again
+            }
+        }
+        healed
+    }
+
+    /// The current entries of a drill in this namespace and in its others. `errors` gets those that cannot be read.
+    async fn linked_entries(
+        &self,
+        store: &Store,
+        listed: &DrillEntry,
+        errors: &mut Vec<String>,
+    ) -> Vec<(Store, DrillEntry)> {
+        let Scope::Namespace(which) = &store.scope else { return vec![] };
+        let others = listed.namespaces().map(|name| Scope::Namespace(which.with_namespace(name)));
+        let others = others.filter_map(|scope| Store::open(&self.providers, scope));
+        let mut all = vec![];
+        for other in [store.clone()].into_iter().chain(others) {
+            let is_linked = |entry: &DrillEntry| {
+                other.scope == store.scope
+                    || entry.namespaces().any(|name| *name == which.namespace)
+            };
+            match other.entry(&listed.id).await {
+                Ok(entry) => {
+                    all.extend(entry.filter(is_linked).map(|entry| (other.clone(), entry)))
+                }
+                Err(why) => errors.push(format!("changes in {} ({why})", other.scope)),
+            }
+        }
+        all
+    }
+
+    async fn heal_entry(&self, store: &Store, listed: &DrillEntry) -> Healed {
         let (mut healed, mut entry) = (Healed::default(), listed.clone());
         if store.scope == Scope::Machine {
             let Some(own) = store.own_entry(&entry.id) else {
@@ -141,14 +197,16 @@ impl Healer {
                 Change::Elsewhere(scope, copy) if store.scope == Scope::Machine => {
                     self.revert_copy(scope, &entry, copy, &mut healed).await
                 }
+                Change::Namespaces(_) => Some(change.clone()),
                 change => self.revert(&store.scope, &entry, change, &mut healed).await,
             });
         }
         healed.blocks_drills |= remaining.iter().any(Change::blocks_drills);
         if store.scope != Scope::Machine {
-            self.update_copy(&entry.id, &remaining).await;
+            self.update_copy(&entry.id, &store.scope, &remaining).await;
             // The folder may be shared with the container in which the drill ran.
-            let folder = entry.folder.iter().filter(|_| remaining.is_empty() && !has_own_journal);
+            let is_done = remaining.iter().all(Change::is_link);
+            let folder = entry.folder.iter().filter(|_| is_done && !has_own_journal);
             folder.for_each(|folder| journal::forget(folder));
         }
         if let Err(why) = store.end(DrillEntry { changes: remaining, ..entry }).await {
@@ -157,7 +215,7 @@ impl Healer {
         healed
     }
 
-    /// Removes a dead drill's entry and its marks, without reverting anything.
+    /// Removes a dead drill's entry and its marks, without reverting anything. Its other namespaces keep theirs.
     pub async fn forget(&self, store: &Store, entry: &DrillEntry) -> Result<(), StoreError> {
         for change in entry.changes.iter().filter_map(|c| c.on_platform(&store.scope, entry.run()))
         {
@@ -171,9 +229,10 @@ impl Healer {
         Ok(())
     }
 
-    /// The store with the other entry of a drill that this user ran on this machine.
-    pub fn other_store(&self, store: &Store, entry: &DrillEntry) -> Option<Store> {
-        Store::open(&self.providers, store.own_entry(&entry.id)?.elsewhere()?.clone())
+    /// The stores with the other entries of a drill that this user ran on this machine.
+    pub fn other_stores(&self, store: &Store, entry: &DrillEntry) -> Vec<Store> {
+        let own = store.own_entry(&entry.id).unwrap_or_default();
+        own.elsewhere().filter_map(|scope| Store::open(&self.providers, scope.clone())).collect()
     }
 
     /// Waits until the nodes exist that reverting the entry's changes has brought back.
@@ -272,12 +331,14 @@ impl Healer {
         (!remaining.is_empty()).then(|| Change::Elsewhere(scope.clone(), remaining))
     }
 
-    /// Keeps only these changes in this machine's copy, if it has one.
-    async fn update_copy(&self, id: &str, remaining: &[Change]) {
+    /// Keeps only these changes in this machine's copy of a scope, if it has one.
+    async fn update_copy(&self, id: &str, scope: &Scope, remaining: &[Change]) {
         let Some(store) = Store::open(&self.providers, Scope::Machine) else { return };
         let Some(mut entry) = store.own_entry(id) else { return };
         for change in &mut entry.changes {
-            if let Change::Elsewhere(_, copy) = change {
+            if let Change::Elsewhere(other, copy) = change
+                && other.namespace() == scope.namespace()
+            {
                 copy.retain(|change| remaining.contains(change));
             }
         }

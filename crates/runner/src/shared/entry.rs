@@ -15,6 +15,7 @@ use crate::journal::{self, Contents, Runner, Undo};
 use crate::{operator, public_text};
 use firedrill_agent::process;
 use firedrill_core::secret::scrub;
+use firedrill_record::shorten;
 use firedrill_target::PlatformChange;
 use firedrill_target::restore_docker::{self, What as OfEngine};
 use firedrill_target::restore_kubernetes::{self, What as OfCluster};
@@ -83,6 +84,8 @@ pub enum Change {
     Processes(String),
     /// The drill has another entry in this scope. Also has a copy of its changes, in case that entry is deleted.
     Elsewhere(Scope, Vec<Change>),
+    /// The drill also has entries in these namespaces of the same cluster. So a heal in any of them finds all.
+    Namespaces(BTreeSet<String>),
     /// A change of a later release.
     #[serde(untagged)]
     Unknown(serde_json::Value),
@@ -183,9 +186,18 @@ impl DrillEntry {
         }
     }
 
-    /// The scope of its other entry.
-    pub fn elsewhere(&self) -> Option<&Scope> {
-        self.changes.iter().find_map(Change::scope)
+    /// The scopes of its entries at the target, if this is the entry on its machine.
+    pub fn elsewhere(&self) -> impl Iterator<Item = &Scope> {
+        self.changes.iter().filter_map(Change::scope)
+    }
+
+    /// The other namespaces in which it has entries.
+    pub(super) fn namespaces(&self) -> impl Iterator<Item = &String> {
+        let all = self.changes.iter().filter_map(|change| match change {
+            Change::Namespaces(all) => Some(all),
+            _ => None,
+        });
+        all.flatten()
     }
 
     /// Its text in a store. Earlier releases delete an entry that has expired, so one with changes never does for them.
@@ -219,53 +231,73 @@ impl DrillEntry {
 }
 
 impl Change {
-    /// The changes for the entries on a drill's machine and at its `target`, in this order. `open`: those in its
-    /// journal, the latest first. `data`: that of its clients.
+    /// The changes for the entry on a drill's machine, and for that in each of its `targets`. `open`: those in its
+    /// journal, the latest first. `data`: that of its clients. The first target gets those of no particular one.
     pub(super) fn split(
         open: &[Undo],
         data: &BTreeSet<String>,
-        target: Option<&Scope>,
-    ) -> (Vec<Change>, Vec<Change>) {
-        let all = open.iter().map(|undo| Change::of(undo, target));
-        let all = all.chain(data.iter().map(|text| Change::ClientData(scrub(text).into())));
-        let (mut local, mut shared) = (vec![], vec![]);
-        for change in all {
+        targets: &[Scope],
+    ) -> (Vec<Change>, Vec<Vec<Change>>) {
+        let all = open.iter().map(|undo| {
+            let at = targets.iter().position(|scope| Change::at_target(undo, scope).is_some());
+            let found = at.and_then(|at| Change::at_target(undo, &targets[at]));
+            (at.unwrap_or(0), found.unwrap_or_else(|| Change::of(undo)))
+        });
+        let all = all.chain(data.iter().map(|text| (0, Change::ClientData(scrub(text).into()))));
+        let (mut local, mut shared) = (vec![], vec![vec![]; targets.len()]);
+        for (at, change) in all {
             let is_local = matches!(change, Change::Folder(_) | Change::Processes(_));
-            let list = if is_local || target.is_none() { &mut local } else { &mut shared };
+            let list = shared.get_mut(at).filter(|_| !is_local).unwrap_or(&mut local);
             // Several nodes may have the same controller or command.
             if !list.contains(&change) {
                 list.push(change);
             }
         }
-        if let Some(scope) = target.filter(|_| !shared.is_empty()) {
-            let copy = shared.iter().filter(|change| !matches!(change, Change::ClientData(_)));
-            local.push(Change::Elsewhere(scope.clone(), copy.cloned().collect()));
+        for (scope, changes) in targets.iter().zip(&mut shared) {
+            let copy = changes.iter().filter(|change| !matches!(change, Change::ClientData(_)));
+            let copy = Change::Elsewhere(scope.clone(), copy.cloned().collect());
+            let others = targets.iter().filter(|other| *other != scope);
+            let others = BTreeSet::from_iter(others.filter_map(Scope::namespace).map(String::from));
+            changes.extend((!others.is_empty()).then_some(Change::Namespaces(others)));
+            local.extend((!changes.is_empty()).then_some(copy));
         }
         (local, shared)
     }
 
-    fn of(undo: &Undo, target: Option<&Scope>) -> Change {
+    /// The change of a journal's entry, if the platform of this scope reverts it.
+    fn at_target(undo: &Undo, target: &Scope) -> Option<Change> {
+        match (undo, target) {
+            (Undo::Platform(PlatformChange::Docker(restore)), Scope::Engine(host))
+                if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref() =>
+            {
+                Some(Change::Engine(restore.what.clone()))
+            }
+            (Undo::Platform(PlatformChange::Kubernetes(restore)), Scope::Namespace(which))
+                if restore.cluster == *which =>
+            {
+                Some(Change::Cluster(restore.what.clone()))
+            }
+            _ => None,
+        }
+    }
+
+    /// The change of any other entry of a journal.
+    fn of(undo: &Undo) -> Change {
         let manual = |text: &str| Change::Manual(text.chars().take(DESCRIPTION_MAX).collect());
         let named =
             |command: &str| manual(&format!("a change that this command reverts: {command}"));
-        match (undo, target) {
-            (Undo::ReapProcesses { run }, _) => Change::Processes(run.clone()),
-            (Undo::RemoveFolder(path), _) => Change::Folder(path.clone()),
-            (Undo::Teardown { removes: Some(text), .. }, _) => manual(text),
-            (Undo::Command(argv) | Undo::Teardown { argv, .. }, _) => {
-                named(&public_text::command(argv))
-            }
-            (Undo::Platform(PlatformChange::Docker(restore)), Some(Scope::Engine(host)))
-                if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref() =>
-            {
-                Change::Engine(restore.what.clone())
-            }
-            (
-                Undo::Platform(PlatformChange::Kubernetes(restore)),
-                Some(Scope::Namespace(which)),
-            ) if restore.cluster == *which => Change::Cluster(restore.what.clone()),
-            (Undo::Platform(change), _) => named(&scrub(&change.by_hand())),
+        match undo {
+            Undo::ReapProcesses { run } => Change::Processes(run.clone()),
+            Undo::RemoveFolder(path) => Change::Folder(path.clone()),
+            Undo::Teardown { removes: Some(text), .. } => manual(text),
+            Undo::Command(argv) | Undo::Teardown { argv, .. } => named(&public_text::command(argv)),
+            Undo::Platform(change) => named(&scrub(&change.by_hand())),
         }
+    }
+
+    /// Whether it only leads to other entries.
+    pub fn is_link(&self) -> bool {
+        matches!(self, Change::Elsewhere(..) | Change::Namespaces(_))
     }
 
     /// The step that reverts it on the platform of this scope.
@@ -297,6 +329,7 @@ impl Change {
                 | Change::Folder(_)
                 | Change::Processes(_)
                 | Change::Elsewhere(..)
+                | Change::Namespaces(_)
         )
     }
 
@@ -329,6 +362,9 @@ impl fmt::Display for Change {
             Change::Processes(_) => write!(f, "processes"),
             Change::Elsewhere(scope, _) => {
                 write!(f, "changes in {scope}, unless they were healed there")
+            }
+            Change::Namespaces(all) => {
+                write!(f, "what its entries in other namespaces list: {}", shorten::list(all, 10))
             }
             Change::Unknown(text) => write!(f, "a change of a later release of firedrill: {text}"),
         }
@@ -390,7 +426,8 @@ mod tests {
         let command = Undo::Command(vec!["heal".into(), "it's-s3cret".into()]);
         let open = [scale("own"), scale("other"), command, Undo::RemoveFolder("/data".into())];
         let scope = Scope::Namespace(which("own"));
-        let (local, shared) = Change::split(&open, &BTreeSet::new(), Some(&scope));
+        let (local, shared) = Change::split(&open, &BTreeSet::new(), std::slice::from_ref(&scope));
+        let shared = shared.concat();
         assert_eq!(
             local,
             [Change::Folder("/data".into()), Change::Elsewhere(scope, shared.clone())]
@@ -399,5 +436,10 @@ mod tests {
             panic!("{shared:?}")
         };
         assert!(other.contains("--namespace other") && !heal.contains("s3cret"), "{other}; {heal}");
+
+        let both = ["own", "other"].map(|name| Scope::Namespace(which(name)));
+        let (_, shared) = Change::split(&open[1..2], &BTreeSet::new(), &both);
+        let link = |name: &str| Change::Namespaces([name.into()].into());
+        assert_eq!(shared, [vec![link("other")], vec![Change::Cluster(what.clone()), link("own")]]);
     }
 }

@@ -59,8 +59,8 @@ impl Handover {
         }
         let mut dead = machine.entries().await.unwrap_or_default();
         dead.retain(|(entry, _)| {
-            self.overlaps(entry)
-                && entry.elsewhere().is_none_or(|scope| Some(scope) == pinned.as_ref())
+            let is_here = entry.elsewhere().any(|scope| Some(scope) == pinned.as_ref());
+            self.overlaps(entry) && (is_here || entry.elsewhere().next().is_none())
         });
         self.heal_all(machine, &dead).await
     }
@@ -171,26 +171,28 @@ impl Handover {
 pub(crate) fn restore_nodes(
     providers: &Providers,
     scenario: &Scenario,
-    Selection { scope, names }: Selection,
+    Selection { scopes, names }: Selection,
     rules: HandoverRules,
 ) -> bool {
     let is_closed = !rules.ignores_calendar
         && scenario.calendar.admit(Timestamp::now(), Duration::ZERO).is_err();
-    let stores = [Scope::Machine, scope].map(|scope| Store::open(providers, scope));
-    let (false, [Some(machine), Some(target)], Ok(runtime)) =
-        (is_closed, stores, Runtime::current_thread())
-    else {
-        return true;
-    };
+    let stores = [Scope::Machine].into_iter().chain(scopes);
+    let stores = Vec::from_iter(stores.filter_map(|scope| Store::open(providers, scope)));
+    let (false, Ok(runtime)) = (is_closed, Runtime::current_thread()) else { return true };
     let mut handover = Handover::new(providers, &scenario.name, names);
     handover.healer.runs_commands = false;
     let is_allowed = runtime.block_on(async {
-        for store in [&machine, &target] {
+        for store in &stores {
             if let Ok(Some(_)) | Err(StoreError::Failed(_)) = store.halt().await {
                 return true;
             }
         }
-        handover.before_planning(&target, rules).await.unwrap_or(true)
+        for store in stores.iter().filter(|store| store.scope != Scope::Machine) {
+            if !handover.before_planning(store, rules).await.unwrap_or(true) {
+                return false;
+            }
+        }
+        true
     });
     runtime.shutdown_background();
     is_allowed

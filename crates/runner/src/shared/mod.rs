@@ -1,5 +1,6 @@
 //! What drills share with each other and with people: the stop switch, and an entry for each drill, which locks its
-//! nodes and lists its lasting changes. A drill uses the store of its machine, and that of its engine or namespace.
+//! nodes and lists its lasting changes. A drill uses the store of its machine, and that of its engine or of each
+//! of its namespaces.
 //!
 //! | module | content |
 //! |---|---|

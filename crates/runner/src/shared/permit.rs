@@ -2,7 +2,7 @@
 //! closes.
 //!
 //! A drill writes its entry first, and then reads the others. So of two drills with a common node, at least one sees
-//! the other, and withdraws.
+//! the other, and withdraws. A drill with several scopes withdraws from all, so it holds all its locks or none.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::dead_drills::WAIT_LIMIT;
 use super::entry::{DrillEntry, State};
 use super::handover::Handover;
-use super::registration::Registration;
+use super::registration::{Locks, Registration};
 use super::store::Store;
 use crate::assemble::preflight;
 use crate::control::Stop;
@@ -25,6 +25,7 @@ use crate::error::Refusal;
 use crate::journal::{self, origin::Origin};
 use crate::{Runner, operator, public_text};
 use firedrill_core::event::{Event, EventKind};
+use firedrill_record::inventory::NodeId;
 use firedrill_target::provider::Prepared;
 use firedrill_target::state_store::{Scope, StoreError};
 
@@ -60,11 +61,19 @@ pub(crate) struct Permit {
 
 /// A drill that asks for its permit.
 struct Applicant {
-    /// The stores that have a switch for the drill, each with whether it also has the entry.
-    stores: Vec<(Store, bool)>,
+    /// The stores that have a switch for the drill, that of this machine first.
+    claims: Vec<Claim>,
     entry: DrillEntry,
     validity: Duration,
     until: Option<Timestamp>,
+}
+
+/// What a drill asks for in one store.
+struct Claim {
+    store: Store,
+    locks: Locks,
+    /// Whether the store accepts the drill's entry.
+    has_entry: bool,
     handover: Handover,
 }
 
@@ -74,27 +83,36 @@ impl Permit {
         prepared: &Prepared,
         rules: Rules<'_>,
     ) -> Result<Permit, Refusal> {
-        let scopes = [Scope::Machine].into_iter().chain(prepared.platform.scope());
-        let stores =
-            scopes.filter_map(|scope| Some((Store::open(&runner.providers, scope)?, true)));
         let (scenario, pid) = (&prepared.scenario, std::process::id());
-        let nodes = prepared.plan.inventory.ids();
+        let (scopes, locked) =
+            (prepared.platform.scopes(), locked_nodes(prepared, rules.takes_any_fault));
+        let claim = |scope: &Scope| {
+            // The entry on this machine has the nodes of all scopes.
+            let scopes = scopes.iter().filter(|other| *scope == Scope::Machine || *other == scope);
+            let name =
+                |node: &NodeId| scopes.clone().find_map(|at| prepared.platform.lock_name(at, node));
+            let members = BTreeSet::from_iter(prepared.plan.inventory.ids().filter_map(name));
+            Some(Claim {
+                store: Store::open(&runner.providers, scope.clone())?,
+                handover: Handover::new(&runner.providers, &scenario.name, members.clone()),
+                locks: Locks { nodes: locked.iter().filter_map(name).collect(), members },
+                has_entry: true,
+            })
+        };
+        let claims = [&Scope::Machine].into_iter().chain(&scopes).filter_map(claim).collect();
         let entry = DrillEntry {
             id: format!("{:016x}", rand::random::<u64>()),
             scenario: scenario.name.clone(),
             user: operator::user(),
             host: operator::host(),
             pid,
-            nodes: locked_nodes(prepared, rules.takes_any_fault),
-            members: nodes.filter_map(|node| prepared.platform.lock_name(node)).collect(),
             revision: 1,
             origin: Origin::here(),
             started: journal::start_time(pid).unwrap_or(0),
             ..DrillEntry::default()
         };
-        let handover = Handover::new(&runner.providers, &scenario.name, entry.members.clone());
-        let (stores, validity) = (stores.collect(), VALIDITY + scenario.lease.0);
-        let mut applicant = Applicant { stores, entry, validity, until: None, handover };
+        let validity = VALIDITY + scenario.lease.0;
+        let mut applicant = Applicant { claims, entry, validity, until: None };
         let admit = async {
             applicant.wait_for_nodes(prepared, rules).await?;
             preflight::ask(prepared, &runner.binary).await.map_err(Refusal::Preflight)?;
@@ -105,9 +123,10 @@ impl Permit {
             applicant.withdraw().await;
             return Err(refusal);
         }
-        let with_entry = applicant.with_entry().cloned().collect();
+        let with_entry =
+            applicant.with_entry().map(|c| (c.store.clone(), c.locks.clone())).collect();
         Ok(Permit {
-            stores: applicant.stores.into_iter().map(|(store, _)| store).collect(),
+            stores: applicant.claims.into_iter().map(|claim| claim.store).collect(),
             registration: Arc::new(Registration::new(with_entry, applicant.entry, validity)),
             until: applicant.until,
             is_blind: scenario.blind,
@@ -159,20 +178,24 @@ impl Applicant {
         rules: Rules<'_>,
     ) -> Result<(), Refusal> {
         let (began, mut is_announced) = (Instant::now(), false);
-        let Some((machine, _)) = self.stores.first().cloned() else { return Ok(()) };
+        let Some(machine) = self.claims.first().map(|claim| claim.store.clone()) else {
+            return Ok(());
+        };
         loop {
             self.check_rules(prepared, rules).await?;
-            self.handover.run(self.target().cloned().as_ref(), &machine).await?;
+            let has_target = self.claims.iter().any(Claim::is_at_target);
+            for claim in self.claims.iter_mut().filter(|claim| claim.is_at_target() == has_target) {
+                claim.handover.run(has_target.then_some(&claim.store), &machine).await?;
+            }
             let pause = match self.conflict().await? {
-                Some((nodes, holder)) if began.elapsed() >= rules.wait => {
-                    let store = self.target().unwrap_or(&machine).clone();
-                    if began.elapsed() >= WAIT_LIMIT || !self.handover.may_be_dead(&store, &holder)
-                    {
+                Some((at, nodes, holder)) if began.elapsed() >= rules.wait => {
+                    let Claim { store, handover, .. } = &mut self.claims[at];
+                    if began.elapsed() >= WAIT_LIMIT || !handover.may_be_dead(store, &holder) {
                         return Err(Refusal::Locked { nodes, holder: holder.to_string() });
                     }
                     POLL
                 }
-                Some((nodes, holder)) => {
+                Some((_, nodes, holder)) => {
                     if !std::mem::replace(&mut is_announced, true) {
                         tracing::warn!("waiting, because another drill holds {nodes}: {holder}");
                     }
@@ -193,7 +216,7 @@ impl Applicant {
 
     /// Checks the switches and the calendar. An account that may not read a switch gets a warning.
     async fn check_rules(&mut self, prepared: &Prepared, rules: Rules<'_>) -> Result<(), Refusal> {
-        for (store, _) in self.stores.clone() {
+        for store in Vec::from_iter(self.claims.iter().map(|claim| claim.store.clone())) {
             match store.halt().await {
                 Ok(None) => {}
                 Ok(Some(halt)) => {
@@ -205,7 +228,7 @@ impl Applicant {
                         "this drill cannot read the stop switch of {scope}, and locks no node: \
                          {why}"
                     );
-                    self.stores.retain(|(other, _)| other.scope != *scope);
+                    self.claims.retain(|claim| claim.store.scope != *scope);
                 }
                 Err(source) => {
                     return Err(Refusal::Store { scope: store.scope.to_string(), source });
@@ -218,40 +241,23 @@ impl Applicant {
         Ok(())
     }
 
-    /// The store of the drill's platform.
-    fn target(&self) -> Option<&Store> {
-        self.stores.iter().map(|(store, _)| store).find(|store| store.scope != Scope::Machine)
-    }
-
-    /// The common nodes with another drill, and that drill. Nodes are locked where their platform is.
-    async fn conflict(&self) -> Result<Option<(String, DrillEntry)>, Refusal> {
-        let Some(store) = self.target() else { return Ok(None) };
-        let drills = match store.entries().await {
-            Err(StoreError::Forbidden(_)) => vec![],
-            drills => drills
-                .map_err(|source| Refusal::Store { scope: store.scope.to_string(), source })?,
-        };
-        let mut others = drills.iter().filter(|(other, _)| other.id != self.entry.id);
-        Ok(others.find_map(|(other, state)| {
-            let common = match state {
-                State::Running => other.nodes.intersection(&self.entry.nodes),
-                // It has died since the handover, or its watchdog has not finished.
-                _ if self.handover.is_blocked_by(other) => {
-                    other.members.intersection(&self.entry.members)
-                }
-                State::Healing => other.nodes.intersection(&self.entry.nodes),
-                State::Dead => return None,
-            };
-            let common = Vec::from_iter(common.map(String::as_str));
-            (!common.is_empty()).then(|| (common.join(", "), other.clone()))
-        }))
+    /// The first claim that has common nodes with another drill: its position, these nodes, and that drill. Nodes are
+    /// locked where their platform is.
+    async fn conflict(&self) -> Result<Option<(usize, String, DrillEntry)>, Refusal> {
+        for (at, claim) in self.claims.iter().enumerate().filter(|(_, claim)| claim.is_at_target())
+        {
+            if let Some((nodes, holder)) = claim.conflict(&self.entry.id).await? {
+                return Ok(Some((at, nodes, holder)));
+            }
+        }
+        Ok(None)
     }
 
     async fn register(&mut self) -> Result<(), Refusal> {
         self.entry.began = Timestamp::now().as_second();
         self.entry.expires = self.entry.began + self.validity.as_secs() as i64;
-        for (store, has_entry) in &mut self.stores {
-            match (store.put(&self.entry).await, &store.scope) {
+        for Claim { store, locks, has_entry, .. } in &mut self.claims {
+            match (store.put(&locks.entry(&self.entry)).await, &store.scope) {
                 (Ok(()), _) => continue,
                 // The file system of a pod is often read-only. The entry on a machine locks nothing.
                 (Err(why), Scope::Machine) => {
@@ -269,12 +275,39 @@ impl Applicant {
         Ok(())
     }
 
-    fn with_entry(&self) -> impl Iterator<Item = &Store> {
-        self.stores.iter().filter(|(_, has_entry)| *has_entry).map(|(store, _)| store)
+    fn with_entry(&self) -> impl Iterator<Item = &Claim> {
+        self.claims.iter().filter(|claim| claim.has_entry)
     }
 
     async fn withdraw(&self) {
-        join_all(self.with_entry().map(|store| store.remove(&self.entry.id))).await;
+        join_all(self.with_entry().map(|claim| claim.store.remove(&self.entry.id))).await;
+    }
+}
+
+impl Claim {
+    fn is_at_target(&self) -> bool {
+        self.store.scope != Scope::Machine
+    }
+
+    /// The common nodes with a drill other than that of this ID, and that drill.
+    async fn conflict(&self, id: &str) -> Result<Option<(String, DrillEntry)>, Refusal> {
+        let Claim { store, locks, handover, .. } = self;
+        let drills = match store.entries().await {
+            Err(StoreError::Forbidden(_)) => vec![],
+            drills => drills
+                .map_err(|source| Refusal::Store { scope: store.scope.to_string(), source })?,
+        };
+        Ok(drills.iter().filter(|(other, _)| other.id != id).find_map(|(other, state)| {
+            let common = match state {
+                State::Running => other.nodes.intersection(&locks.nodes),
+                // It has died since the handover, or its watchdog has not finished.
+                _ if handover.is_blocked_by(other) => other.members.intersection(&locks.members),
+                State::Healing => other.nodes.intersection(&locks.nodes),
+                State::Dead => return None,
+            };
+            let common = Vec::from_iter(common.map(String::as_str));
+            (!common.is_empty()).then(|| (common.join(", "), other.clone()))
+        }))
     }
 }
 
@@ -294,8 +327,8 @@ async fn watch_switch(store: &Store, stop: &Stop) {
 }
 
 /// The nodes that the planned faults can change. A fault on demand chooses its nodes later, so it locks all.
-fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<String> {
-    let Prepared { plan, scenario, platform, .. } = prepared;
+fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<NodeId> {
+    let Prepared { plan, scenario, .. } = prepared;
     let effects = plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory));
     let mut nodes: BTreeSet<_> =
         effects.flat_map(|e| e.conditions.into_keys().chain(e.victims)).collect();
@@ -303,5 +336,5 @@ fn locked_nodes(prepared: &Prepared, takes_any_fault: bool) -> BTreeSet<String> 
     if takes_any_fault || has_all_agents || !scenario.on_demand.is_empty() {
         nodes.extend(plan.inventory.nodes().iter().map(|node| node.id.clone()));
     }
-    nodes.iter().filter_map(|node| platform.lock_name(node)).collect()
+    nodes
 }

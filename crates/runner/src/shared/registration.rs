@@ -35,10 +35,10 @@ const UPDATE_DELAY: Duration = Duration::from_millis(150);
 /// The entries of a drill.
 #[derive(Debug)]
 pub(crate) struct Registration {
-    /// At most one on this machine and one at the target.
+    /// At most one on this machine, and one in each scope of the target.
     slots: Vec<Slot>,
-    /// The pinned scope of the entry at the target.
-    target: Option<Scope>,
+    /// The pinned scopes of the entries at the target.
+    targets: Vec<Scope>,
     draft: watch::Sender<Draft>,
     validity: Duration,
     /// Whether another firedrill took the drill for dead.
@@ -54,21 +54,52 @@ pub(super) struct Draft {
     data: BTreeSet<String>,
 }
 
+/// The lock names of a drill's nodes in one scope.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Locks {
+    /// Those that it locks.
+    pub nodes: BTreeSet<String>,
+    /// All.
+    pub members: BTreeSet<String>,
+}
+
+impl Locks {
+    /// The drill's entry in this scope.
+    pub fn entry(&self, common: &DrillEntry) -> DrillEntry {
+        DrillEntry { nodes: self.nodes.clone(), members: self.members.clone(), ..common.clone() }
+    }
+}
+
+/// The pinned scopes of those stores that are at a target.
+fn targets<'a>(stores: impl Iterator<Item = &'a Store>) -> Vec<Scope> {
+    stores.map(Store::pinned).filter(|scope| *scope != Scope::Machine).collect()
+}
+
 #[derive(Debug)]
 struct Slot {
     store: Store,
+    locks: Locks,
+    /// Its position among the scopes of the target. `None`: it is on this machine.
+    position: Option<usize>,
     /// The entry that the store has confirmed, with the revision of the latest attempt, and whether that has failed.
     written: Mutex<(DrillEntry, bool)>,
 }
 
 impl Registration {
     /// Creates a registration in stores that have this entry already.
-    pub fn new(stores: Vec<Store>, entry: DrillEntry, validity: Duration) -> Registration {
-        let target = stores.iter().map(Store::pinned).find(|scope| *scope != Scope::Machine);
-        let slot = |store| Slot { store, written: Mutex::new((entry.clone(), false)) };
+    pub(super) fn new(
+        stores: Vec<(Store, Locks)>,
+        entry: DrillEntry,
+        validity: Duration,
+    ) -> Registration {
+        let targets = targets(stores.iter().map(|(store, _)| store));
+        let slot = |(store, locks): (Store, Locks)| {
+            let position = targets.iter().position(|scope| *scope == store.pinned());
+            Slot { written: Mutex::new((locks.entry(&entry), false)), store, locks, position }
+        };
         let slots = stores.into_iter().map(slot).collect();
         let draft = watch::Sender::new(Draft { entry, ..Draft::default() });
-        Registration { slots, target, draft, validity, is_displaced: AtomicBool::new(false) }
+        Registration { slots, targets, draft, validity, is_displaced: AtomicBool::new(false) }
     }
 
     pub(super) fn edit(&self, edit: impl FnOnce(&mut Draft)) {
@@ -92,12 +123,11 @@ impl Registration {
     /// The entry that a store should have, except for its revision and its lock.
     fn entry(&self, slot: &Slot) -> DrillEntry {
         let draft = self.draft.borrow();
-        let (local, shared) = Change::split(&draft.open, &draft.data, self.target.as_ref());
-        let changes = if slot.store.scope == Scope::Machine { local } else { shared };
+        let (local, mut shared) = Change::split(&draft.open, &draft.data, &self.targets);
         DrillEntry {
-            changes,
+            changes: slot.position.map_or(local, |at| shared.swap_remove(at)),
             faults: draft.faults.values().cloned().collect(),
-            ..draft.entry.clone()
+            ..slot.locks.entry(&draft.entry)
         }
     }
 
@@ -154,9 +184,13 @@ impl Registration {
     /// Ends the locks. Changes that the drill could not revert stay in the entries. Its report names the clients' data.
     pub async fn release(&self) {
         self.edit(|draft| draft.data.clear());
+        let at_target = self.slots.iter().filter(|slot| slot.position.is_some());
+        let is_any_left = at_target.flat_map(|slot| self.entry(slot).changes).any(|c| !c.is_link());
         let release = async |slot: &Slot| {
             let revision = slot.written.lock().await.0.revision;
-            slot.store.end(DrillEntry { revision, ..self.entry(slot) }).await.is_ok()
+            let mut entry = DrillEntry { revision, ..self.entry(slot) };
+            entry.changes.retain(|change| is_any_left || !change.is_link());
+            slot.store.end(entry).await.is_ok()
         };
         let is_released = join_all(self.slots.iter().map(release)).await.into_iter().all(|ok| ok);
         let draft = self.draft.borrow();
@@ -198,16 +232,17 @@ impl Mirror for Registration {
 #[derive(Debug)]
 pub struct RunEntries {
     pub(super) id: String,
-    /// The target comes first.
+    /// Those of the target come first, beginning with the drill's own scope.
     pub(super) stores: Vec<Store>,
 }
 
 impl RunEntries {
     /// Reads the link in a run's folder. `None`: the run has no entries any more.
     pub fn find(providers: &Providers, folder: &Path) -> Option<RunEntries> {
-        let (id, scopes): (String, Vec<Scope>) =
+        let (id, mut scopes): (String, Vec<Scope>) =
             serde_json::from_slice(&fs::read(folder.join(FILE)).ok()?).ok()?;
-        let stores = scopes.into_iter().rev().filter_map(|scope| Store::open(providers, scope));
+        scopes.sort_by_key(|scope| *scope == Scope::Machine);
+        let stores = scopes.into_iter().filter_map(|scope| Store::open(providers, scope));
         Some(RunEntries { id, stores: stores.collect() })
     }
 
@@ -225,11 +260,12 @@ impl RunEntries {
     pub(super) async fn follow_journal(&self, folder: &Path) {
         let Ok(found) = journal::find(folder) else { return };
         let open = Vec::from_iter(found.open.into_iter().map(|(_, undo)| undo));
-        let target = self.stores.iter().map(Store::pinned).find(|scope| *scope != Scope::Machine);
-        let (local, shared) = Change::split(&open, &BTreeSet::new(), target.as_ref());
+        let (local, shared) = Change::split(&open, &BTreeSet::new(), &targets(self.stores.iter()));
+        let at_targets = shared.concat();
+        let has_links = at_targets.iter().any(|change| !change.is_link());
         let (mut is_any_left, mut is_updated) = (false, true);
-        for store in &self.stores {
-            let open = if store.scope == Scope::Machine { &local } else { &shared };
+        for (at, store) in self.stores.iter().enumerate() {
+            let open = shared.get(at).unwrap_or(&local);
             // This process may not know the run's secrets, so the texts of commands may differ.
             let has_commands = open.iter().any(|change| matches!(change, Change::Manual(_)));
             let update = async {
@@ -241,8 +277,9 @@ impl RunEntries {
                 entry.changes.retain_mut(|change| match change {
                     Change::ClientData(_) | Change::Unknown(_) => true,
                     Change::Manual(_) => has_commands,
+                    Change::Namespaces(_) => has_links,
                     Change::Elsewhere(_, copy) => {
-                        copy.retain(|change| shared.contains(change));
+                        copy.retain(|change| at_targets.contains(change));
                         is_any_left
                     }
                     change => open.contains(change),

@@ -170,7 +170,7 @@ impl Component {
     }
 
     /// Whether it seems to use another component.
-    pub(super) fn calls(&self, other: &Component) -> bool {
+    pub fn calls(&self, other: &Component) -> bool {
         self.depends_on.contains(&other.name) || self.has_address_of(other)
     }
 }

@@ -20,7 +20,7 @@ const OTHER_SERVERS: &str = "work queue celery sidekiq rq beat scheduler cron se
 
 impl Component {
     /// Whether it seems to be a job, or nothing shows that it keeps running.
-    pub(super) fn may_end(&self, all: &[Component]) -> bool {
+    pub fn may_end(&self, all: &[Component]) -> bool {
         if !self.ports.is_empty() || has_word(&self.name, SERVERS) {
             return false;
         }

@@ -145,6 +145,10 @@ impl DraftGroup<'_> {
         found
     }
 
+    pub fn leader_label(&self) -> Option<&String> {
+        self.components.iter().find_map(|one| one.leader_label.as_ref())
+    }
+
     /// Whether it is a database with several members.
     pub fn is_cluster(&self) -> bool {
         self.database.is_some() && self.components.iter().map(|c| c.replicas).sum::<u32>() > 1

@@ -66,6 +66,7 @@ pub use surge::Surge;
 
 use firedrill_core::condition::{Condition, Delivery, Drive, Life};
 use firedrill_record::catalogue::{Entry, entries};
+use firedrill_record::inventory::Groups;
 use firedrill_record::inventory::{Inventory, NodeId};
 use machine::MachineAction;
 use resources::PerNodeFault;
@@ -359,6 +360,14 @@ impl Spec {
     /// The groups that it names.
     pub fn groups(&self) -> BTreeSet<String> {
         self.parts().selections.iter().flat_map(Nodes::groups).collect()
+    }
+
+    /// The nodes that it can select with any seed and leader. `None`: any.
+    pub fn candidates(&self, inventory: &Inventory, groups: &Groups) -> Option<BTreeSet<NodeId>> {
+        match self.parts().selections {
+            all if all.is_empty() => None,
+            all => Nodes::Union(all).candidates(inventory, groups),
+        }
     }
 
     /// Selects the nodes and returns the effect on them. Fails if a node or zone does not exist, or if there are not

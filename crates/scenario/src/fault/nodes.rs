@@ -12,6 +12,7 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::place::{At, Place};
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_record::quantity::Ratio;
 
 /// The nodes that a fault affects.
@@ -96,6 +97,23 @@ impl Nodes {
             _ => {}
         }
         groups
+    }
+    /// The nodes that it can select. `None`: any.
+    pub(super) fn candidates(
+        &self,
+        inventory: &Inventory,
+        groups: &Groups,
+    ) -> Option<BTreeSet<NodeId>> {
+        match self {
+            Nodes::Names(names) => {
+                names.iter().map(|name| Some(inventory.get(name)?.id.clone())).collect()
+            }
+            Nodes::InGroup(group, _) => Some(groups.get(group.as_str())?.iter().cloned().collect()),
+            Nodes::Union(all) => all.iter().try_fold(BTreeSet::new(), |found, nodes| {
+                Some(&found | &nodes.candidates(inventory, groups)?)
+            }),
+            _ => None,
+        }
     }
     /// Whether the user determines the nodes. The other variants are random selections from the nodes that remain.
     pub fn is_fixed(&self) -> bool {

@@ -10,7 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Argv, At, Deploy, Effect, Nodes, Spec};
+use super::{Argv, At, Effect, Nodes, Spec};
 use crate::bounds;
 use crate::error::ProtectionError;
 use firedrill_record::quantity::Span;
@@ -219,14 +219,14 @@ impl Spec {
     /// The steps of its migration. Empty if it has none.
     pub fn migration_steps(&self) -> &[RestoreStep] {
         match self {
-            Spec::Deploy(Deploy { before: Some(before), .. }) => &before.0,
+            Spec::Deploy(deploy) => deploy.before.as_ref().map_or(&[], |before| &before.0),
             _ => &[],
         }
     }
 
     /// Whether it needs a duration.
     pub fn needs_length(&self) -> bool {
-        !self.is_restore() && !matches!(self, Spec::Deploy(Deploy { rollback: false, .. }))
+        !self.is_restore() && !matches!(self, Spec::Deploy(deploy) if !deploy.rollback)
     }
 
     /// Whether it restores a backup.
@@ -239,7 +239,10 @@ impl Spec {
         let (restore, cleanup) = match self {
             Spec::Disaster(disaster) => (&mut disaster.restore, None),
             Spec::RestoreCopy(copy) => (&mut copy.run, copy.cleanup.as_mut()),
-            Spec::Deploy(Deploy { before: Some(before), .. }) => (before, None),
+            Spec::Deploy(deploy) => match &mut deploy.before {
+                Some(before) => (before, None),
+                None => return vec![],
+            },
             _ => return vec![],
         };
         let steps = restore.0.iter_mut().filter(|step| is_local || step.nodes.is_none());

@@ -129,8 +129,7 @@ impl Selector<'_> {
         pool: &[NodeId],
     ) -> Result<Vec<NodeId>, FaultError> {
         let members = self.group(group)?;
-        let nodes_of_group = self.inventory.nodes().iter().filter(|n| members.contains(&n.id));
-        let inventory = &Inventory::new(nodes_of_group.cloned().collect());
+        let inventory = &self.inventory.only(&members);
         let pool: Vec<_> = pool.iter().filter(|node| members.contains(node)).cloned().collect();
         let mut leaders = self.leaders.clone();
         leaders.remove(&None);

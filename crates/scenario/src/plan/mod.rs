@@ -177,6 +177,12 @@ impl PlannedFault {
         }
     }
 
+    /// The zone that it takes down with this effect, if it is the loss of one.
+    pub fn lost_zone<'a>(&self, effect: &Effect, inventory: &'a Inventory) -> Option<&'a str> {
+        let victim = effect.victims.first().filter(|_| self.fault == "datacenter-loss")?;
+        Some(&inventory.get(victim.as_str())?.zone)
+    }
+
     /// The groups whose leaders [`PlannedFault::bind`] needs. `None` is the leader that the workload's client finds.
     pub fn leaders(&self) -> BTreeSet<Option<String>> {
         let Binding::Late { written, .. } = &self.effect else { return BTreeSet::new() };

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::Value;
+
 use crate::Scenario;
 use crate::fault::{Effect, FaultError, Leaders, SeededRng, Selector, Spec};
 use firedrill_core::condition::Condition;
@@ -17,6 +19,8 @@ pub struct PossibleFault {
     pub line: u32,
     /// The combined condition over all nodes that it can affect.
     pub condition: Condition,
+    /// The nodes that it can select. `None`: any.
+    pub nodes: Option<BTreeSet<NodeId>>,
 }
 
 /// All faults in the scenario, including those that a seed may leave out. Skips faults that cannot affect these
@@ -29,17 +33,43 @@ pub fn possible_faults(scenario: &Scenario, inventory: &Inventory) -> Vec<Possib
         let effects = sample_effects(spec, scenario, inventory, 0).ok()?;
         let conditions = effects.into_iter().flat_map(|effect| effect.conditions.into_values());
         let condition = conditions.fold(Condition::default(), Condition::join);
-        Some(PossibleFault { fault: spec.name(), line: line.unwrap_or(1), condition })
+        let nodes = spec.candidates(inventory, &scenario.members);
+        Some(PossibleFault { fault: spec.name(), line: line.unwrap_or(1), condition, nodes })
     });
     let watches = scenario.call_checks().filter_map(|(place, check)| {
         let condition =
             super::watches::of(scenario, inventory, (place, check)).ok()?.into_values().next()?;
-        Some(PossibleFault { fault: "calls", line: place.file_line().unwrap_or(1), condition })
+        Some(PossibleFault {
+            fault: "calls",
+            line: place.file_line().unwrap_or(1),
+            condition,
+            nodes: None,
+        })
     });
     all.chain(watches).collect()
 }
 
+/// Whether a fault, as JSON, selects by zone or names one in a command.
+fn names_zone(fault: &Value) -> bool {
+    match fault {
+        Value::Object(fields) => fields.iter().any(|(field, value)| {
+            ["zone", "zones"].contains(&field.as_str()) && !value.is_null() || names_zone(value)
+        }),
+        Value::Array(all) => all.iter().any(names_zone),
+        Value::String(text) => text.contains("zone:") || text.contains("{zone}"),
+        _ => false,
+    }
+}
+
 impl Scenario {
+    /// Whether the drill depends on the zones of its nodes.
+    pub fn uses_zones(&self) -> bool {
+        let mut faults = self.all_faults().map(|(_, spec)| serde_json::to_value(&spec.value));
+        faults.any(|fault| fault.is_ok_and(|fault| names_zone(&fault)))
+            || self.clients_in().is_some()
+            || self.blast_radius.zones.is_some()
+    }
+
     /// Selects among these nodes.
     pub fn selector<'a>(
         &'a self,
@@ -109,4 +139,36 @@ pub(crate) fn all_leaders(
         };
         Ok(all.iter().flat_map(|leaders| nodes.iter().map(|node| with(leaders, node))).collect())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_record::inventory::Node;
+
+    #[test]
+    fn fault_has_its_candidates_and_may_use_zones() {
+        let node =
+            |id: &str| Node { id: id.into(), zone: "dc1".into(), endpoints: Default::default() };
+        let inventory = Inventory::new(["a", "b"].map(node).into())
+            .with_aliases([("pod-x".into(), "b".into())].into());
+        for (fault, candidates, uses_zones) in [
+            ("kill: {nodes: one}", None, false),
+            ("kill: {nodes: db/one}", Some("a"), false),
+            ("kill: {nodes: pod-x}", Some("b"), false),
+            ("partition: {isolate: pod-x}", Some("b"), false),
+            ("kill: {nodes: {zone: one}}", None, true),
+            ("datacenter-loss: {zone: dc1}", None, true),
+        ] {
+            let text = format!(
+                "name: x\ntarget: {{kubernetes: {{selector: a}}}}\ninject_only: true\n\
+                 faults: [{{at: 1s, for: 1s, inject: {{{fault}}}}}]"
+            );
+            let scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
+            let scenario = scenario.with_members([("db".into(), vec!["a".into()])].into());
+            let found = possible_faults(&scenario, &inventory).remove(0).nodes;
+            assert_eq!(found, candidates.map(|node| [node.into()].into()), "{fault}");
+            assert_eq!(scenario.uses_zones(), uses_zones, "{fault}");
+        }
+    }
 }

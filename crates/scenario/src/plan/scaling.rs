@@ -42,8 +42,8 @@ fn error(scenario: &Scenario, check: &ScalingCheck) -> Option<PlanError> {
             let controllers = pods
                 .pod_sets()
                 .into_iter()
-                .filter_map(|(_, set)| set.deployment.or(set.statefulset));
-            known.extend(controllers.map(|name| name.value));
+                .filter_map(|(_, set)| Some(set.controller()?.1.value.clone()));
+            known.extend(controllers);
         }
     }
     if check.group != ALL_NODES && !known.contains(&check.group) {

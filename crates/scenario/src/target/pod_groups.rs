@@ -1,5 +1,6 @@
 //! The selections of pods in the Kubernetes target, and the Service or Ingress that its clients use.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -7,19 +8,23 @@ use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
 use serde::de::{self, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::Kubernetes;
+use super::{DEFAULT_NAMESPACE, Kubernetes};
 use crate::fault::At;
 
-/// Pods of the namespace. Set exactly one of `selector`, `statefulset`, `deployment` and `pods`.
+/// Pods of one namespace. Set exactly one of `selector`, `statefulset`, `deployment`, `daemonset` and `pods`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PodSet {
+    /// Their namespace. Default: that of the target.
+    pub namespace: Option<At<String>>,
     /// Label selector of the pods, such as app=etcd.
     pub selector: Option<At<String>>,
     /// Name of the StatefulSet that manages the pods.
     pub statefulset: Option<At<String>>,
     /// Name of the Deployment that manages the pods.
     pub deployment: Option<At<String>>,
+    /// Name of the DaemonSet that manages the pods.
+    pub daemonset: Option<At<String>>,
     /// Names of the pods.
     pub pods: Option<At<Vec<String>>>,
     /// The container that runs the node's process. Default: as in the target.
@@ -27,10 +32,12 @@ pub struct PodSet {
 }
 
 impl PodSet {
-    /// The controller that it names, as `KIND/NAME`.
-    pub(crate) fn controller(&self) -> Option<String> {
-        let set = self.statefulset.as_ref().map(|name| format!("statefulset/{name}"));
-        set.or_else(|| self.deployment.as_ref().map(|name| format!("deployment/{name}")))
+    /// The kind and the name of the controller that it names.
+    pub(crate) fn controller(&self) -> Option<(&'static str, &At<String>)> {
+        let PodSet { statefulset, deployment, daemonset, .. } = self;
+        let all =
+            [("statefulset", statefulset), ("deployment", deployment), ("daemonset", daemonset)];
+        all.into_iter().find_map(|(kind, name)| Some((kind, name.as_ref()?)))
     }
 }
 
@@ -74,8 +81,31 @@ impl JsonSchema for PodGroup {
 impl Kubernetes {
     /// The pods that the target selects outside its groups. It may select none.
     pub(crate) fn ungrouped(&self) -> PodSet {
-        let Kubernetes { selector, statefulset, deployment, pods, container, .. } = self.clone();
-        PodSet { selector, statefulset, deployment, pods, container }
+        let Kubernetes { selector, statefulset, deployment, daemonset, pods, container, .. } =
+            self.clone();
+        PodSet { namespace: None, selector, statefulset, deployment, daemonset, pods, container }
+    }
+
+    /// The namespace of a selection.
+    pub fn namespace_of<'a>(&'a self, set: &'a PodSet) -> &'a str {
+        set.namespace.as_deref().unwrap_or(&self.namespace)
+    }
+
+    /// The namespaces that a drill may change. The first one is its own, and gets its jobs: that of the target, unless
+    /// this is only the default and has no nodes.
+    pub fn namespaces(&self) -> Vec<String> {
+        let of_nodes = self.pod_sets().into_iter().map(|(_, set)| self.namespace_of(&set).into());
+        let mut all = Vec::from_iter(BTreeSet::<String>::from_iter(of_nodes));
+        if self.namespace != DEFAULT_NAMESPACE || all.is_empty() || all.contains(&self.namespace) {
+            all.retain(|other| *other != self.namespace);
+            all.insert(0, self.namespace.clone());
+        }
+        all
+    }
+
+    /// The first of [`Kubernetes::namespaces`].
+    pub fn own_namespace(&self) -> String {
+        self.namespaces().swap_remove(0)
     }
 
     /// All selections, each with its group. Those of groups come first.

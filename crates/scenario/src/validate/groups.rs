@@ -117,6 +117,7 @@ impl Rules<'_> {
             if let Some(At { value: ClientSpec::Http(_), place }) = &group.client {
                 self.refuse_group(*place, GroupError::HttpClient);
             }
+            group.leader.iter().for_each(|query| self.leader_in_cluster(query));
             let request = group.leader_request();
             if let Some(path) = request.map(|r| &r.path).filter(|path| !path.starts_with('/')) {
                 self.refuse(path.place, ValueError::RelativeUrlPath(path.value.clone()).into());

@@ -103,7 +103,8 @@ fn path_of(namespace: &str, object: &Value) -> String {
         kind if kind.ends_with('y') => format!("{}ies", kind.trim_end_matches('y')),
         kind => format!("{kind}s"),
     };
-    match kind.starts_with("Cluster") {
+    let namespace = object["metadata"]["namespace"].as_str().unwrap_or(namespace);
+    match kind.starts_with("Cluster") || kind == "Namespace" {
         true => format!("/{group}/{version}/{kinds}/{name}"),
         false => format!("/{group}/{version}/namespaces/{namespace}/{kinds}/{name}"),
     }
@@ -113,7 +114,7 @@ fn path_of(namespace: &str, object: &Value) -> String {
 /// `pods?labelSelector=app=etcd`.
 pub fn path(namespace: Option<&str>, resource: &str) -> String {
     let group = match resource.split(['/', '?']).next().unwrap() {
-        "deployments" | "statefulsets" => "apis/apps/v1",
+        "deployments" | "statefulsets" | "daemonsets" => "apis/apps/v1",
         "jobs" => "apis/batch/v1",
         "endpointslices" => "apis/discovery.k8s.io/v1",
         "poddisruptionbudgets" => "apis/policy/v1",

@@ -214,15 +214,42 @@ fn await_roles(plan: impl Fn() -> Command, kubeconfig: &Path) {
     }
 }
 
+/// The manifest of a controller of this kind, whose pods serve HTTP at port 8080, and of their Service. `pod` has
+/// further fields of the pods, and `container` of their containers.
+pub fn web_server(kind: &str, name: &str, pod: &str, container: &str) -> String {
+    let replicas = if kind == "DaemonSet" { "" } else { "replicas: 2" };
+    format!(
+        "---
+apiVersion: apps/v1
+kind: {kind}
+metadata: {{name: {name}}}
+spec:
+  {replicas}
+  selector: {{matchLabels: {{app: {name}}}}}
+  template:
+    metadata: {{labels: {{app: {name}}}}}
+    spec: {{terminationGracePeriodSeconds: 0, containers: [{{
+      name: web, image: 'lab.local/busybox:1', ports: [{{containerPort: 8080}}],
+      command: [/busybox, sh, -c, 'echo ok >/index.html; exec /busybox httpd -f -p 8080 -h /'],
+      readinessProbe: {{tcpSocket: {{port: 8080}}, periodSeconds: 1}}, {container}}}], {pod}}}
+---
+{{apiVersion: v1, kind: Service, metadata: {{name: {name}}}, spec: {{selector: {{app: {name}}}, ports: [{{port: 8080}}]}}}}
+"
+    )
+}
+
 impl Members {
     /// Waits until three pods of a workload are ready. The time limit is long, because the startup is not part of the
     /// test.
     pub fn await_ready(&self, workload: &str) {
         wait_up_to(4 * WAIT_TIMEOUT, "all pods are ready", || {
             let now = self.get(workload);
-            ensure(now["status"]["readyReplicas"] == now["spec"]["replicas"], || {
-                now["status"].to_string()
-            })
+            let status = &now["status"];
+            let is_ready = match status["desiredNumberScheduled"].as_u64() {
+                Some(count) => count > 0 && status["numberReady"] == count,
+                None => status["readyReplicas"] == now["spec"]["replicas"],
+            };
+            ensure(is_ready, || status.to_string())
         });
     }
 
@@ -426,7 +453,7 @@ impl Drop for Members {
     fn drop(&mut self) {
         let delete = |path: &str| self.cluster.api.send("DELETE", path, &Value::Null);
         // First the controllers: they would try to replace the pods of a namespace that is being deleted.
-        for kind in ["statefulsets", "deployments"] {
+        for kind in ["statefulsets", "deployments", "daemonsets"] {
             let _ = delete(&api::path(Some(&self.namespace), kind));
         }
         let _ = delete(&format!("/api/v1/namespaces/{}", self.namespace));

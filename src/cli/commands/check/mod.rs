@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::args::Verbosity;
 use crate::cli::args::check::CheckArgs;
-use crate::cli::display::{output, terminal};
+use crate::cli::display::output;
 use crate::cli::error::{CliError, worst};
 use crate::cli::exit::Exit;
 use crate::cli::limits::{self, LimitExceeded};
+use crate::cli::terminal;
 use firedrill_judge::{Code, Finding};
 use firedrill_report::RunReport;
 use firedrill_runner::InvalidScenario;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use super::entries::Entries;
 use crate::cli::CliError;
-use crate::cli::display::terminal;
+use crate::cli::terminal;
 use firedrill_docker::{self as docker, project_of};
 use firedrill_target::state_store::Scope;
 

@@ -52,8 +52,7 @@ impl Entries {
         let (machine, targets): (Vec<_>, Vec<_>) =
             self.scopes.stores.iter().cloned().partition(|store| store.scope == Scope::Machine);
         let pinned = Vec::from_iter(targets.iter().map(Store::pinned));
-        let leads_there =
-            |entry: &DrillEntry| entry.elsewhere().is_some_and(|s| pinned.contains(s));
+        let leads_there = |entry: &DrillEntry| entry.elsewhere().any(|s| pinned.contains(s));
         let local = Store::open(&crate::providers(), Scope::Machine)
             .map(|store| self.survey(&store, |entry| !machine.is_empty() || leads_there(entry)));
         for store in &targets {
@@ -66,9 +65,8 @@ impl Entries {
         }
         let local = local.unwrap_or_default();
         for Found { store, entry, .. } in local.iter().filter(|found| !found.is_running) {
-            if let Some(other) =
-                self.healer.other_store(store, entry).filter(|_| !leads_there(entry))
-            {
+            let others = self.healer.other_stores(store, entry).into_iter();
+            for other in others.filter(|other| !pinned.contains(&other.pinned())) {
                 let found = self.survey(&other, |other| other.id == entry.id);
                 self.found.extend(found);
             }
@@ -164,7 +162,7 @@ impl Entries {
             let name = printable(entry.run());
             match self.runtime.block_on(self.healer.forget(store, entry)) {
                 Ok(()) => {
-                    for change in entry.changes.iter().filter(|change| change.scope().is_none()) {
+                    for change in entry.changes.iter().filter(|change| !change.is_link()) {
                         let change = printable(&change.to_string());
                         terminal::data(&format!("{name}: forgot {change}\n"))?;
                     }

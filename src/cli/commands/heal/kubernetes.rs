@@ -9,8 +9,9 @@ use std::time::Duration;
 use super::entries::Entries;
 use super::run_of;
 use crate::cli::args::HealArgs;
-use crate::cli::display::{output, terminal};
+use crate::cli::display::output;
 use crate::cli::exit::Exit;
+use crate::cli::terminal;
 use crate::cli::{CliError, UsageError};
 use firedrill_kubernetes::provider;
 use firedrill_record::shell::shell_quote;
@@ -20,12 +21,12 @@ use firedrill_runner::read_for_cleanup;
 use firedrill_runner::shared::Store;
 use firedrill_scenario::Target;
 use firedrill_target::Refused;
-use firedrill_target::restore_kubernetes::Which;
+use firedrill_target::restore_kubernetes::{RunningDrills, Which};
 use firedrill_target::state_store::{Scope, StoreError};
 
-/// The cluster and namespace of `--cluster-of`.
+/// The cluster and the namespaces of `--cluster-of`.
 pub struct Cluster {
-    which: Which,
+    namespaces: Vec<Which>,
     lease: Duration,
     /// The scenario's file.
     file: String,
@@ -43,21 +44,30 @@ impl Cluster {
         };
         let which = provider::may_log_in(spec, scenario, &Programs::allowed(args.allow_commands));
         let which = which.map_err(|refused| CliError::of(&file, refused.why))?;
-        Ok(Some(Cluster { which, lease: read.lease.0, file }))
+        let namespaces = spec.namespaces().iter().map(|name| which.with_namespace(name)).collect();
+        Ok(Some(Cluster { namespaces, lease: read.lease.0, file }))
     }
 
-    /// The store of its namespace.
-    pub fn store(&self) -> Option<Store> {
-        Store::open(&crate::providers(), Scope::Namespace(self.which.clone()))
+    /// The stores of its namespaces.
+    pub fn stores(&self) -> Vec<Store> {
+        let open =
+            |which: &Which| Store::open(&crate::providers(), Scope::Namespace(which.clone()));
+        self.namespaces.iter().filter_map(open).collect()
     }
 
     /// Restores what earlier runs changed. Returns the number of restored objects, and whether all were restored.
     pub fn heal(&self, folders: &[PathBuf], args: &HealArgs) -> Result<(usize, Exit), CliError> {
-        let Cluster { which, lease, file } = self;
+        let Cluster { namespaces, lease, file } = self;
         let failed = |refused: Refused| CliError::of(file, refused.why);
         let only = args.run.as_deref().map(run_of);
-        let drills =
-            provider::running_drills(which, only.as_deref(), *lease, args.force).map_err(failed)?;
+        let mut drills = RunningDrills::default();
+        for which in namespaces {
+            let found = provider::running_drills(which, only.as_deref(), *lease, args.force);
+            let RunningDrills { stopped, running, errors } = found.map_err(failed)?;
+            drills.stopped.extend(stopped);
+            drills.running.extend(running);
+            drills.errors.extend(errors);
+        }
         for run in &drills.stopped {
             terminal::data(&format!("{run}: its agents have ended, and their faults with them\n"))?;
         }
@@ -74,7 +84,11 @@ impl Cluster {
         }
         let is_running = |run: &str| drills.running.contains_key(run) && !args.force;
         let option = format!(" --cluster-of {}", shell_quote(&file.to_string()));
-        let (count, exit) = sweep(which, true, &option, &is_running, folders, args)?;
+        let (mut count, mut exit) = (0, Exit::Pass);
+        for (at, which) in namespaces.iter().enumerate() {
+            let (restored, left) = sweep(which, at == 0, &option, &is_running, folders, args)?;
+            (count, exit) = (count + restored, exit.max(left));
+        }
         let is_idle = drills.running.is_empty() && drills.errors.is_empty();
         Ok((count + drills.stopped.len(), if is_idle { exit } else { Exit::NotRestored }))
     }

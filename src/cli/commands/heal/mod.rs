@@ -54,7 +54,7 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
     #[cfg(feature = "kubernetes")]
     let cluster = args.cluster_of.as_ref().map(|file| kubernetes::Cluster::read(file, &args));
     #[cfg(feature = "kubernetes")]
-    scopes.stores.extend(cluster.iter().flatten().flatten().filter_map(kubernetes::Cluster::store));
+    scopes.stores.extend(cluster.iter().flatten().flatten().flat_map(kubernetes::Cluster::stores));
     let has_target = args.cluster_of.is_some()
         || args.scopes.engine.is_some()
         || !args.scopes.namespace.is_empty();

@@ -2,8 +2,9 @@
 
 use super::launch::Launch;
 use crate::cli::args::Verbosity;
-use crate::cli::display::{output, terminal};
+use crate::cli::display::output;
 use crate::cli::error::CliError;
+use crate::cli::terminal;
 use firedrill_report::RunReport;
 use firedrill_runner::Commands;
 

@@ -11,9 +11,9 @@ use crate::cli::commands::run::launch::Launch;
 use crate::cli::commands::run::{confirm, signals};
 use crate::cli::display::logs::Logs;
 use crate::cli::display::output;
-use crate::cli::display::terminal::Show;
 use crate::cli::exit::Exit;
 use crate::cli::steering::{Server, Session};
+use crate::cli::terminal::Show;
 use crate::cli::{CliError, runner};
 use firedrill_core::condition::Condition;
 use firedrill_core::runtime::Runtime;
@@ -32,17 +32,27 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
         return (file.clone(), overrides);
     }
     let NodeArgs {
-        project, containers, selector, deployment, statefulset, namespace, context, ..
+        project,
+        containers,
+        selector,
+        deployment,
+        statefulset,
+        daemonset,
+        namespace,
+        context,
+        ..
     } = args;
     let image = args.agent_image.as_ref().map(ToString::to_string);
-    let has_pods =
-        [deployment, statefulset, namespace, context, &image].iter().any(|o| o.is_some());
+    let has_pods = [deployment, statefulset, daemonset, namespace, context, &image]
+        .iter()
+        .any(|o| o.is_some());
     let (kind, mut target) = match has_pods {
         true => (
             "kubernetes",
             json!({
                 "namespace": namespace, "context": context, "agent_image": image,
                 "selector": selector, "deployment": deployment, "statefulset": statefulset,
+                "daemonset": daemonset,
             }),
         ),
         false => (

@@ -1,7 +1,10 @@
-//! Finds the leader of a group without a client: by a command, or by an HTTP request to each member.
+//! Finds the leader of a group without a client: by a command, by an HTTP request to each member, or by what the
+//! platform knows.
 //!
 //! Invariant: an ambiguous answer names no leader, because a fault would then hit a node that may not lead.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -15,6 +18,7 @@ use firedrill_http::tls::Tls;
 use firedrill_http::{DirectClient, root_cause};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::shorten;
+use firedrill_target::{Orchestrator, Target};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,12 +37,18 @@ pub enum LeaderQuery {
         /// `None`: the request uses no TLS.
         tls: Option<Tls>,
     },
+    /// It is the only member whose pod matches this label selector.
+    Label(String),
+    /// Its pod holds the Lease with this name.
+    Lease(String),
 }
 
 /// A [`LeaderQuery`] for running nodes.
 pub(super) enum Finder {
     Command { argv: Vec<String>, env: CommandEnv, placeholders: Placeholders, book: AddressBook },
     Http { client: DirectClient, path: String, book: AddressBook },
+    Label { target: Arc<dyn Target>, selector: String, nodes: Vec<NodeId> },
+    Lease { target: Arc<dyn Target>, name: String, book: AddressBook },
 }
 
 impl Finder {
@@ -48,7 +58,7 @@ impl Finder {
         group: &Group,
         placeholders: &Placeholders,
     ) -> Result<Finder, GroupError> {
-        let book = &placeholders.book;
+        let (book, target) = (&placeholders.book, placeholders.target.clone());
         Ok(match query.clone() {
             LeaderQuery::Command(argv) => Finder::Command {
                 argv,
@@ -60,6 +70,12 @@ impl Finder {
                 let client = DirectClient::new(tls.as_ref(), REQUEST_TIMEOUT)?;
                 Finder::Http { client, path, book: book.view(Some(&group.nodes), &port) }
             }
+            LeaderQuery::Label(selector) => {
+                Finder::Label { target, selector, nodes: group.nodes.clone() }
+            }
+            LeaderQuery::Lease(name) => {
+                Finder::Lease { target, name, book: book.view(Some(&group.nodes), &group.port) }
+            }
         })
     }
 
@@ -67,7 +83,9 @@ impl Finder {
     pub fn period(&self) -> Duration {
         match self {
             Finder::Command { .. } => Duration::from_secs(2),
-            Finder::Http { .. } => super::LEADER_PERIOD,
+            Finder::Http { .. } | Finder::Label { .. } | Finder::Lease { .. } => {
+                super::LEADER_PERIOD
+            }
         }
     }
 
@@ -76,7 +94,26 @@ impl Finder {
             Finder::Command { argv, env, placeholders, book } => {
                 let argv = placeholders.fill(argv, &Default::default())?;
                 let output = command::output(argv, COMMAND_TIMEOUT, env.clone()).await?;
-                named_node(output.trim(), book)
+                let pods = placeholders.target.orchestrator().map(Orchestrator::pod_names);
+                named_node(output.trim(), book, &pods.unwrap_or_default())
+            }
+            Finder::Label { target, selector, nodes } => {
+                let platform = target.orchestrator().ok_or(GroupError::NoLeader)?;
+                match &platform.labelled(nodes, selector)?[..] {
+                    [leader] => Ok(leader.clone()),
+                    all => {
+                        Err(GroupError::Labelled { selector: selector.clone(), count: all.len() })
+                    }
+                }
+            }
+            Finder::Lease { target, name, book } => {
+                let (platform, nodes) = (target.orchestrator(), book.nodes());
+                let (platform, first) = platform.zip(nodes.first()).ok_or(GroupError::NoLeader)?;
+                let holder = platform.lease_holder(first, name).await?;
+                named_node(&holder, book, &platform.pod_names()).map_err(|_| GroupError::Holder {
+                    lease: name.clone(),
+                    holder: shorten::text(&holder, 100),
+                })
             }
             Finder::Http { client, path, book } => {
                 let requests = book.nodes().into_iter().map(|node| async {
@@ -99,9 +136,13 @@ impl Finder {
     }
 }
 
-/// The member that a command has printed: by name, as `NAME:PORT`, by a DNS name that starts with its name, or by an
-/// address.
-fn named_node(output: &str, book: &AddressBook) -> Result<NodeId, GroupError> {
+/// The member that a text names: by its name or that of its pod, as `NAME:PORT`, by a DNS name that starts with such a
+/// name, or by an address. The holder of a Lease may be `NAME_ID`. `pods` has the name of each node's pod.
+fn named_node(
+    output: &str,
+    book: &AddressBook,
+    pods: &BTreeMap<NodeId, String>,
+) -> Result<NodeId, GroupError> {
     if output.is_empty() {
         return Err(GroupError::NoLeader);
     }
@@ -109,12 +150,16 @@ fn named_node(output: &str, book: &AddressBook) -> Result<NodeId, GroupError> {
     let host = text.rsplit_once(':').map_or(text, |(host, _)| host);
     let names = [text, host, host.split('.').next().unwrap_or(host)];
     let by_name = names.iter().find_map(|name| nodes.iter().find(|node| node.as_str() == *name));
+    let by_pod = names
+        .into_iter()
+        .chain(text.split('_').next())
+        .find_map(|name| nodes.iter().find(|node| pods.get(*node).is_some_and(|pod| pod == name)));
     let by_host = || {
         let address = host.parse().ok()?;
         let mut found = book.locations().into_iter().filter(|(_, at)| at.hosts.contains(&address));
         found.next().map(|(node, _)| node)
     };
-    let found = by_name.cloned().or_else(|| book.owner("client", text)).or_else(by_host);
+    let found = by_pod.or(by_name).cloned().or_else(|| book.owner("client", text)).or_else(by_host);
     let found = found.filter(|_| !text.contains(char::is_whitespace));
     found.ok_or_else(|| GroupError::Printed { output: shorten::text(output, 100), nodes })
 }
@@ -127,11 +172,23 @@ mod tests {
     fn command_names_one_member() {
         let nodes = [("pg-0", "10.0.0.1:5432"), ("pg-1", "10.0.0.2:5432")];
         let book: AddressBook = nodes.map(|(n, a)| (n.into(), a.to_string())).into_iter().collect();
-        for output in ["pg-1", "\"pg-1\"", "pg-1:27017", "pg-1.pg.chat.svc:5432", "10.0.0.2:5432"] {
-            assert_eq!(named_node(output, &book).unwrap().as_str(), "pg-1", "{output}");
+        let pods = [("pg-1".into(), "db-x7".into()), ("other".into(), "db-z9".into())].into();
+        for output in [
+            "db-x7",
+            "db-x7_4f1c-77",
+            "db-x7.db.data",
+            "pg-1",
+            "\"pg-1\"",
+            "pg-1:27017",
+            "pg-1.pg.chat.svc:5432",
+            "10.0.0.2:5432",
+        ] {
+            assert_eq!(named_node(output, &book, &pods).unwrap().as_str(), "pg-1", "{output}");
         }
-        for output in ["", "pg-2", "pg-0\npg-1", "pg-0:1\npg-1:1", "pg-0.a\npg-1.a", "null"] {
-            assert!(named_node(output, &book).is_err(), "{output}");
+        for output in
+            ["", "db-z9", "pg-2", "pg-0\npg-1", "pg-0:1\npg-1:1", "pg-0.a\npg-1.a", "null"]
+        {
+            assert!(named_node(output, &book, &pods).is_err(), "{output}");
         }
     }
 }

@@ -182,7 +182,7 @@ impl Data {
             let Some(found) = self.values.find(text, key, learns) else { continue };
             let is_wrong = !matches!(found, Found::Own(_));
             if is_wrong && !learns && !self.has_warned.swap(true, Ordering::Relaxed) {
-                let text = shorten::text(&text, 200);
+                let text = shorten::text(text, 200);
                 tracing::warn!("key {key} has the value {text:?}, which was not written to it");
             }
             listing.found.push(found);
