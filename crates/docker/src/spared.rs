@@ -1,4 +1,4 @@
-//! Finds the containers of a lost zone that are no nodes, and that the nodes call or name. The loss leaves them
+//! Finds the containers of a lost zone that are not nodes, and that the nodes call or name. The loss leaves them
 //! running. A container has a zone only by the scenario's `zone_label`.
 
 use std::collections::{BTreeMap, BTreeSet};

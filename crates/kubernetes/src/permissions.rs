@@ -162,7 +162,7 @@ fn stream(release: u32, path: &'static str, purpose: &str, names: &[String]) -> 
 
 /// The permissions for clients that reach these pods through the API server.
 pub(super) fn port_forward(release: u32, names: &[String]) -> Vec<Permission> {
-    stream(release, "pods/portforward", "for clients, who reach the pods by port-forward", names)
+    stream(release, "pods/portforward", "for clients that reach the pods by port-forward", names)
 }
 
 /// All permissions that a drill needs in one namespace, and in the cluster.

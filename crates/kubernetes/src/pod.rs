@@ -60,10 +60,10 @@ pub(super) struct PodState {
     pub agents: Vec<(String, AgentContainer)>,
 }
 
-/// What does not keep a pod off a Kubernetes node.
+/// The settings of a Kubernetes node despite which a pod is scheduled there.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Tolerance {
-    /// A cordon does.
+    /// Neither a cordon nor an unknown taint.
     #[default]
     None,
     /// A cordon, as for each pod of a DaemonSet.

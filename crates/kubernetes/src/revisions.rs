@@ -176,7 +176,7 @@ impl Template<'_> {
         Err(ChangeError::Conflict(self.subject()))
     }
 
-    /// Says who has reverted the deploy of a release for this container, if the template does not have it any more.
+    /// Names the manager that has reverted the deploy of a release for this container, if the template does not have it any more.
     pub async fn reversion(&self, container: &str, release: &Release) -> Option<ChangeError> {
         let controller = self.read().await.ok()?;
         let template = &controller.data["spec"]["template"];
@@ -274,10 +274,10 @@ fn containers(template: &Value) -> Value {
     template["spec"]["containers"].clone()
 }
 
-/// Who has last changed the template of a controller.
+/// The manager that has last changed the template of a controller.
 fn manager(controller: &DynamicObject) -> String {
     managers::last_manager(&controller.metadata, "template")
-        .unwrap_or_else(|| "someone else".into())
+        .unwrap_or_else(|| "another manager".into())
 }
 
 fn template_patch(containers: Value, run: Option<&str>) -> Value {

@@ -1,4 +1,4 @@
-//! Finds the pods that the nodes call or name, and that are no nodes. The loss of their zone leaves them running.
+//! Finds the pods that the nodes call or name, and that are not nodes. The loss of their zone leaves them running.
 //!
 //! Invariant: it only reads, and needs no permission. A Service whose pods it may not see counts for each zone.
 //!

@@ -230,7 +230,7 @@ impl Kubernetes {
     }
 }
 
-/// Starts the agents that see whom the nodes call, so that the loss of a zone can say what it spares. The drill does
+/// Starts the agents that count the nodes' calls, so that the loss of a zone can say what it spares. The drill does
 /// not need them, so this happens only if another agent has shown that the image works.
 async fn count_calls(context: &Context) {
     let has_agent = async |member: &Member| member.state.lock().await.process.agent.is_some();

@@ -50,7 +50,7 @@ pub(super) struct Deploy {
     old_image: String,
     /// Whether the template should have it.
     is_active: bool,
-    /// Who has reverted it.
+    /// Set if another manager has reverted it.
     reversion: Option<ChangeError>,
 }
 

@@ -41,7 +41,7 @@ pub trait Orchestrator: Send + Sync {
     fn pod_names(&self) -> BTreeMap<NodeId, String>;
     /// Those of these nodes whose pods match a label selector. If some of them are ready, only those.
     fn labelled(&self, nodes: &[NodeId], selector: &str) -> Result<Vec<NodeId>, TargetError>;
-    /// Who holds a Lease, which is next to `node` unless its name has a namespace. Empty: nobody.
+    /// The holder of a Lease, which is next to `node` unless its name has a namespace. Empty: it has none.
     fn lease_holder<'a>(
         &'a self,
         node: &'a NodeId,

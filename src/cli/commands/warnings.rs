@@ -36,5 +36,5 @@ fn spared_warning(Prepared { plan, platform, .. }: &Prepared) -> Option<String> 
         }
     }
     let things = spared::describe(&all)?;
-    Some(format!("`datacenter-loss` ends only nodes, but the nodes use something else: {things}"))
+    Some(format!("`datacenter-loss` ends only nodes, and they use more: {things}"))
 }

@@ -211,7 +211,7 @@ fn controller_is_scaled_restored_and_restarted() {
         members.kubectl(&format!("patch statefulset etcd --type merge -p {patch}"));
     };
     set_strategy("OnDelete");
-    let expected = ["once they are deleted (OnDelete)"];
+    let expected = ["after they are deleted (OnDelete)"];
     members.run("plan s.yaml").expect(2, &expected);
     set_strategy("RollingUpdate");
     let expected = ["its pods anew", "fault 1 rollout-restart: healed", "PASS  pods"];

@@ -64,7 +64,7 @@ pub enum NotTestedCode {
     SameVersion,
     /// Reads went on while a whole group that writes need was down, so they may come from a cache.
     CachedReads,
-    /// The loss of a zone has not ended something there that the nodes use, because it is no node.
+    /// The loss of a zone has not ended something there that the nodes use, because it is not a node.
     SparedDependency,
 }
 

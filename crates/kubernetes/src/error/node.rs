@@ -99,7 +99,7 @@ pub(crate) enum NodeError {
 /// Why a rollout would not replace a controller's pods.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RolloutBlocker {
-    #[error("its controller makes pods anew only once they are deleted (OnDelete)")]
+    #[error("its controller replaces pods only after they are deleted (OnDelete)")]
     OnDelete,
     #[error("its Deployment is paused: `kubectl rollout resume` it first")]
     Paused,

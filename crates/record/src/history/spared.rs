@@ -10,7 +10,7 @@ use crate::shorten;
 /// How many things a sentence names.
 const LISTED_MAX: usize = 5;
 
-/// Something that the nodes call or name, and that is no node.
+/// Something that the nodes call or name, and that is not a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Spared {

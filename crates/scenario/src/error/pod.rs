@@ -8,7 +8,7 @@ pub enum PodError {
     ServiceAndIngress,
     #[error("`{field}`: expected NAME or NAME:PORT, found `{text}`")]
     InvalidEntryPoint { field: &'static str, text: String },
-    #[error("`{0}` is no name of a namespace")]
+    #[error("`{0}` is not the name of a namespace")]
     InvalidNamespace(String),
     #[error("only the target `kubernetes` can find a leader by its `{0}`")]
     LeaderWithoutCluster(&'static str),
