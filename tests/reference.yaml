@@ -16,6 +16,10 @@ applications/bullmq/worker-killed:
   drills:
     healthy: {}
     early-ack: {set: [target.local.env.DEFECT=early-ack], fails: [lost-write]}
+applications/django/server-killed:
+  drills:
+    healthy: {env: {DRILL_PASSWORD: correct-horse-battery}}
+    saves-later: {env: {DRILL_PASSWORD: correct-horse-battery}, set: [target.local.env.SAVE=later], fails: [lost-write]}
 applications/express/answers-lost:
   drills:                   # the rows of the table
     healthy: {}
@@ -104,6 +108,24 @@ ntfy/killed:
   drills:                   # ntfy's own client
     healthy: {}
     no-cache-file: {set: [target.local.command.3=--cache-file=], fails: [missed-message, lost-message]}
+centrifugo/node-killed:
+  drills:
+    healthy: {}
+    no-recovery:
+      set:
+        - target.local.env.RECOVERY=false
+        - workload.client.websocket.receive={}
+        - 'workload.client.websocket.send.1.subscribe={channel: "room{key}"}'
+      fails: [missed-message, lost-message]
+centrifugo/node-killed-library:
+  drills:
+    healthy: {}
+    no-recovery: {set: [target.local.env.RECOVERY=false], fails: [missed-message, lost-message]}
+prosody/restart:
+  drills:                   # Prosody's own log in tests/accuracy/delivery/direct.rs
+    healthy: {}
+    no-offline-storage: {set: [target.local.env.OFFLINE=off], fails: [lost-message]}
+    every-device: {set: [checks.0.delivery.to=every-device], fails: [missed-message]}
 socketio/connections-reset:
   drills:
     healthy: {}

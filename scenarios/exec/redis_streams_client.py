@@ -1,10 +1,9 @@
 """A client for the model `messages` on one Redis server. Each channel is a stream."""
 
 import asyncio
-from collections.abc import AsyncIterator
 from typing import Any
 
-from firedrill_exec import Client, Json, serve
+from firedrill_exec import Client, Message, Subscription, serve
 from redis.asyncio import Redis
 from redis.asyncio.retry import Retry
 from redis.backoff import NoBackoff
@@ -19,17 +18,20 @@ class RedisStreams(Client):
             host=node, socket_timeout=5, retry=Retry(NoBackoff(), 0), max_connections=10_000, decode_responses=True
         )
 
-    async def publish(self, key: int, value: str, publisher: int) -> None:
-        await self.redis.xadd(f"{self.run}:{key}", {"value": value})
+    async def send_message(self, message: Message) -> None:
+        await self.redis.xadd(f"{self.run}:{message.key}", {"value": message.value})
 
-    async def subscribe(self, subscription: Json) -> AsyncIterator[Json]:
-        stream, cursor = f"{self.run}:{subscription['key']}", subscription["cursor"] or "0"
+    async def listen(self, subscription: Subscription) -> None:
+        stream, cursor = f"{self.run}:{subscription.key}", subscription.cursor or "0"
         await self.redis.ping()
-        yield {"event": "subscribed"}
+        subscription.subscribed()
         while True:
             for _, entries in await self.redis.xread({stream: cursor}, block=1000):
                 for cursor, fields in entries:
-                    yield {"event": "message", "value": fields["value"], "cursor": cursor}
+                    subscription.message(fields["value"], cursor)
+
+    async def read_history(self, key: int, user: int | None) -> list[str]:
+        return [fields["value"] for _, fields in await self.redis.xrange(f"{self.run}:{key}")]
 
 
 asyncio.run(serve(RedisStreams))

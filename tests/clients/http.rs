@@ -38,7 +38,7 @@ fn with_status(status: u16) -> SocketAddr {
 }
 
 fn options(routing: Routing, request: Request) -> Options {
-    Options { routing, requests: vec![request], login: None, timeout: TIMEOUT, tls: None }
+    Options { routing, requests: vec![request], login: vec![], timeout: TIMEOUT, tls: None }
 }
 
 fn driver(address: &[SocketAddr], options: Options) -> Http {
@@ -248,7 +248,7 @@ async fn post_without_an_answer_is_unknown_and_the_next_client_continues_the_ses
         ..Request::get(path)
     };
     let routing = Routing::Nodes { port: None, is_https: false };
-    let options = Options { login: Some(post("/login")), ..options(routing, post("/a")) };
+    let options = Options { login: vec![post("/login").into()], ..options(routing, post("/a")) };
     let up = driver(&[address], options.clone());
     for _ in 0..2 {
         let outcome = read(&mut up.client(0).unwrap()).await;

@@ -1,9 +1,11 @@
 //! Tests each client against real servers on loopback.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+mod chat_habits;
 mod etcd;
 mod exec;
 mod exec_multiplexed;
+mod exec_packages;
 mod http;
 mod http_operations;
 mod http_requests;

@@ -309,6 +309,8 @@ codes! {
         NotDrained "not-drained",
         /// Subscribers were disconnected, but no message tested how they resume.
         ResumeUntested "resume-untested",
+        /// Only other connections with the subscribers' login received the missing messages.
+        SharedLogin "shared-login",
         /// The messages that the server has stored could not be read completely.
         HistoryUnread "history-unread",
         /// The clients did too little in some phase.

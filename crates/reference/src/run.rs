@@ -19,7 +19,7 @@ pub const RESULTS: &str = "target/reference";
 const TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// The folders of `target` into which `.ci/run reference` installs programs.
-const PROGRAMS: [&str; 5] = ["python", "synapse", "nats", "ntfy", "compose"];
+const PROGRAMS: [&str; 6] = ["python", "synapse", "nats", "ntfy", "centrifugo", "compose"];
 
 /// Sets the system up, and drills it. An error says what this machine lacks.
 pub fn run(drill: &Drill, is_busy: bool) -> Result<Outcome, String> {

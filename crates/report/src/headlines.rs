@@ -215,7 +215,7 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
         None if limits.is_empty() => ("not checked".into(), "no check counts lost data".into()),
         None => ("unknown".into(), "the checks could not count it".into()),
         Some(lost) if is_delivery => {
-            let mut note = "acknowledged, and not delivered to every subscriber".to_string();
+            let mut note = "acknowledged, and not delivered as promised".to_string();
             if in_gaps > 0 {
                 note += &format!("; {} more deliveries fell into announced gaps", count(in_gaps));
             }

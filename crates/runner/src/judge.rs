@@ -13,6 +13,7 @@ use firedrill_record::history::{End, encoding};
 use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::Scenario;
 use firedrill_target::provider::{Prepared, RunPaths, display_path};
+use firedrill_workload::client::Answers;
 
 /// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
 /// not. Also returns the record.
@@ -20,6 +21,7 @@ pub(crate) fn after_drill(
     prepared: &Prepared,
     paths: &RunPaths,
     end: &End,
+    answers: &Answers,
 ) -> (RunReport, Option<Run>) {
     let history = find_history(&paths.folder);
     let without_record = |reason: &str| {
@@ -50,6 +52,7 @@ pub(crate) fn after_drill(
         Some(Err(e)) => without_record(&format!("cannot read the drill's record: {e}")),
         None => without_record("the drill wrote no record"),
     };
+    run.iter().flatten().for_each(|run| add_answers(&mut report, run, answers));
     if let Err(e) = write_pages(&mut report, &paths.folder) {
         tracing::warn!("{e}");
     }
@@ -58,6 +61,18 @@ pub(crate) fn after_drill(
     report.left_behind = end.left_behind.clone();
     report.attachment = history.map(|history| display_path(&history));
     (report, run.and_then(Result::ok))
+}
+
+/// Adds the answer that acknowledged a lost write to the evidence. It may be an error that the client took for success.
+fn add_answers(report: &mut RunReport, run: &Run, answers: &Answers) {
+    let is_loss = |code| matches!(code, Code::LostWrite | Code::LostMessage);
+    for case in report.cases.iter_mut().filter(|case| is_loss(case.code)) {
+        let mut writes = run.record.operations.iter().filter(|o| case.operations.contains(&o.id));
+        case.evidence.extend(writes.find_map(|write| {
+            let (answer, at) = (answers.get(&write.call)?, write.returned?);
+            Some(format!("the answer that acknowledged a lost write at {at}: {answer}"))
+        }));
+    }
 }
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
@@ -26,6 +26,7 @@ use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_target::provider::{Prepared, RunPaths};
 use firedrill_workload::remote::Generators;
+use firedrill_workload::client::Answers;
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.
 pub type FolderHook<'a> = Box<dyn FnOnce(&Path) -> Result<(), Error> + Send + 'a>;
@@ -133,7 +134,7 @@ impl Runner {
         // After a second Ctrl-C, the watchdog may still heal, so it releases the entries.
         stop.hard.run_until_cancelled(permit.registration.release()).await;
         let (mut report_of_run, run) = match drilled {
-            Ok(end) => judge::after_drill(prepared, &paths, &end),
+            Ok((end, answers)) => judge::after_drill(prepared, &paths, &end, &answers),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
         if is_strict {
@@ -184,6 +185,7 @@ impl Runner {
         }
     }
 
+    /// Returns how the drill has ended, and the answers to its writes.
     async fn drill(
         &self,
         prepared: &Prepared,
@@ -192,7 +194,7 @@ impl Runner {
         options: RunOptions<'_>,
         commands: &mut Commands,
         notifier: &mut Notifier,
-    ) -> Result<End, Error> {
+    ) -> Result<(End, Answers), Error> {
         let (notes, tolerated_stall) = (options.all_notes(), options.tolerated_stall);
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
@@ -206,7 +208,11 @@ impl Runner {
         options.record.notes.extend(notes);
         (options.load.generators, options.record.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
-        let driver = assemble::driver(prepared, &paths.run);
+        let (make_driver, answers) = (assemble::driver(prepared, &paths.run), Arc::new(OnceLock::new()));
+        let kept = Arc::clone(&answers);
+        let driver: drill::MakeDriver = Box::new(move |book| {
+            make_driver(book).inspect(|driver| _ = driver.answers().map(|all| kept.set(all)))
+        });
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
         subscribers.push(Box::new(move |event: &Event| {
@@ -227,7 +233,7 @@ impl Runner {
         {
             tracing::warn!("cannot compress the record: {error}");
         }
-        Ok(end)
+        Ok((end, answers.get().cloned().unwrap_or_default()))
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.

@@ -7,6 +7,10 @@ use firedrill_core::model::Model;
 use firedrill_record::quantity::Span;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 use firedrill_target::provider::Prepared;
+use firedrill_judge::describe::count;
+use firedrill_scenario::Workload;
+use firedrill_workload::generate::publishers;
+use firedrill_workload::messages::NEWCOMERS_PER_SERVER;
 
 /// The default limit of new connections per second. A closed connection occupies its local port for a minute, and
 /// Linux has 28,000 of them for each server.
@@ -71,6 +75,38 @@ fn renewal_of(
     NonZeroU64::new((rate / limit).ceil().max(1.0) as u64)
 }
 
+/// Lists the connections of the model `messages`. `has_choice`: there are several nodes to connect to.
+fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> String {
+    let (keys, each) = (workload.keys.value, workload.subscribers() as usize);
+    let publishers = count(publishers(keys) as usize, "publisher");
+    let users = |first: u32, end: u32| match end - first {
+        1 => format!("user {first}"),
+        _ => format!("users {first} to {}", end - 1),
+    };
+    let mut parts = vec![];
+    if workload.is_direct() {
+        parts.push(format!("{} for {}", count(each, "device"), match keys {
+            1 => users(0, 1),
+            _ => format!("each of {}", users(0, keys)),
+        }));
+        let offline = Some(workload.offline_users()).filter(|count| *count > 0);
+        parts.extend(offline.map(|n| format!("those of {} go offline", users(keys - n, keys))));
+        let senders = workload.users().map(|all| format!(", who log in as {}", users(keys, all)));
+        parts.push(publishers + &senders.unwrap_or_default());
+    } else {
+        let offline = workload.offline_subscribers() as usize;
+        let further = format!(", {} and a late joiner", count(offline, "offline subscriber"));
+        let further = if offline > 0 { &further } else { "" };
+        parts.push(format!("{}{further} for each of {}", count(each, "subscriber"), count(keys as usize, "channel")));
+        if has_choice && workload.http().is_none_or(|http| http.node_access().is_some()) {
+            let new = count(keys.min(NEWCOMERS_PER_SERVER) as usize, "new subscriber");
+            parts.push(format!("{new} at each restored or added node"));
+        }
+        parts.push(publishers + if has_frames { ", who connect as subscribers do" } else { "" });
+    }
+    format!("connections: {}", parts.join("; "))
+}
+
 /// The notes for `plan` and the report.
 pub fn notes(prepared: &Prepared) -> Vec<String> {
     let mut notes = vec![];
@@ -91,6 +127,9 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
     }
     let http = workload.and_then(|workload| workload.http());
     let has_frames = http.and_then(|http| http.publish.as_ref()).is_some_and(|p| p.frame.is_some());
+    if let Some(workload) = workload.filter(|workload| workload.model == Model::Messages) {
+        notes.push(connections(workload, has_frames, has_choice));
+    }
     if workload.is_some_and(|workload| workload.model == Model::Messages)
         && http.is_none_or(|http| http.node_access().is_some())
         && has_choice

@@ -1,6 +1,7 @@
 //! The options of the `http` client: where the service is, and which requests to send.
 
 mod for_each;
+mod login;
 mod messages;
 mod operations;
 mod results;
@@ -20,6 +21,7 @@ use firedrill_core::secret::Secret;
 use firedrill_record::quantity::Span;
 
 pub use for_each::ForEach;
+pub use login::Login;
 pub use messages::{Condition, Frames, JsonPath, Receive, Reply, WebsocketClient};
 pub(crate) use operations::is_only_placeholder;
 pub use operations::operation_names;
@@ -47,11 +49,12 @@ pub struct HttpClient {
     /// The headers of all requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, At<Secret>>,
-    /// The request with which each worker logs in before its first request, and again after a status 401 or a redirect
-    /// to the path of this request. Each worker keeps its own cookies, and the values that it captures.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub login: Option<Box<At<HttpRequest>>>,
+    /// The request, or the list of requests, with which each worker logs in before its first request, and again after
+    /// a status 401 or a redirect to the login. Each worker keeps its own cookies, and the values that it captures.
+    #[serde(default, skip_serializing_if = "Login::is_empty")]
+    pub login: Login<HttpRequest>,
     /// The number of users. Each worker and subscriber is one of them, and `{user}` is its number from 0. 1 to 10000.
+    /// Default with `conversations: direct`: `keys` recipients and 50 senders.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -88,6 +91,9 @@ pub struct HttpClient {
     /// The frames of the client `websocket`.
     #[serde(skip)]
     pub frames: Option<Frames>,
+    /// Whether the workload has `conversations: direct`.
+    #[serde(skip)]
+    pub is_direct: bool,
     /// The requests to send before the load, in order. They can `capture` values for later requests.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prepare: Vec<At<HttpRequest>>,
@@ -119,8 +125,8 @@ pub enum Connections {
     Keep,
 }
 
-/// A request: a method with its path, and what to send and to expect. In all texts, `{id}` is replaced with a number
-/// that is unique for each operation, and `{key}` with a number below `keys`.
+/// A request: a method with its path, and what to send and to expect. In all texts, `{id}` and `{uuid}` are
+/// unique for each operation, and `{key}` is a number below `keys`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpRequest {
@@ -217,7 +223,7 @@ pub struct HttpRequest {
     /// With `frame`: the answers that acknowledge the message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ack: Option<At<Condition>>,
-    /// With `frame`: the answers after which the message must never arrive.
+    /// The answers that refuse the request, whatever their status. A refused write must never take effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<At<Condition>>,
 }
@@ -265,7 +271,7 @@ impl HttpClient {
                     .map(|error| (url.place, error)),
             );
         }
-        if let Some(login) = self.login.as_ref().filter(|login| login.weight.is_some()) {
+        for login in self.login.steps.iter().filter(|login| login.weight.is_some()) {
             errors.push((login.place, RuleError::LoginWithWeight));
         }
         for (_, request) in self.all_requests() {

@@ -108,7 +108,7 @@ pub use redact::ClearTextSecret;
 pub use rewrite::{Rewrite, flow_yaml};
 pub use schema::{config_schema, schema};
 pub use secrets::SecretField;
-pub use starter::{Starter, System, starter, template};
+pub use starter::{ClientStarter, Language, Starter, System, starter, template};
 pub use status::StatusCodes;
 pub use steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
 pub use step::{Step, When};
@@ -120,7 +120,7 @@ pub use target::{
 pub use tls::TlsOptions;
 pub use tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
 pub use workload::{
-    ClientSpec, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect, RedisClient,
+    ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect, RedisClient,
     SentinelLogin, Workload,
 };
 
@@ -348,6 +348,7 @@ impl Scenario {
             Ok(mut scenario) if input_errors.is_empty() => {
                 (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
                 scenario.set_check_options(options);
+                scenario.workload.iter_mut().for_each(Workload::apply_conversations);
                 config::rebase(&mut scenario);
                 Ok(scenario)
             }

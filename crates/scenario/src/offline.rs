@@ -24,7 +24,8 @@ pub enum Offline {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct OfflineUsers {
-    /// How many further subscribers each channel gets, as a share of `subscribers`. Default: one.
+    /// How many further subscribers each room gets, as a share of `subscribers`; default: one. With direct messages,
+    /// the share of the recipients who go offline; default: 20%.
     pub share: Option<Ratio>,
     /// How long they stay away. Default: until the other subscribers have recovered after the heal.
     #[serde(rename = "for", deserialize_with = "length")]

@@ -270,8 +270,10 @@ fn names_http_value(parents: &str, node: &Node) -> bool {
     let Value::Scalar { text, .. } = &node.value else { return false };
     let is_selector = matches!(
         parents.rsplit('.').collect::<Vec<_>>()[..],
-        ["capture", _, "prepare" | "operations" | "replies", ..]
+        ["capture", _, "prepare" | "operations" | "replies" | "login", ..]
             | ["capture", "login", ..]
+            | [_, "capture", _, "prepare" | "operations" | "login", ..]
+            | [_, "capture", "login", ..]
             | ["next", _, "operations", ..]
             | ["next", "history", ..]
     );

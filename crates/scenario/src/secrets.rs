@@ -185,9 +185,10 @@ fn collect_http<'a>(client: &'a mut HttpClient, path: &str, found: &mut NamedSec
         history,
         ..
     } = client;
-    for (name, request) in
-        [("login", login), ("publish", publish), ("subscribe", subscribe), ("history", history)]
-    {
+    for (name, request) in login.paths().into_iter().zip(&mut login.steps) {
+        collect_request(request, &format!("{path}.{name}"), found);
+    }
+    for (name, request) in [("publish", publish), ("subscribe", subscribe), ("history", history)] {
         request.iter_mut().for_each(|r| collect_request(r, &format!("{path}.{name}"), found));
     }
     if let Some(Frames { send, ping, replies, .. }) = &mut client.frames {

@@ -46,14 +46,17 @@ pub struct Workload {
     #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
     #[schemars(range(min = 1, max = 1000000))]
     pub keys: At<u32>,
-    /// For the model `messages`: the number of subscribers of each channel. At most 100000 in all. Default: 5.
+    /// For the model `messages`: whether each key is a room, or the recipient of direct messages. Default: `rooms`.
+    pub conversations: Option<At<Conversations>>,
+    /// For the model `messages`: the number of subscribers of each room, or of devices of each recipient. At most
+    /// 100000 in all. Default: 5 subscribers, or 2 devices.
     #[serde(default, deserialize_with = "bounds::subscribers")]
     #[schemars(range(min = 1, max = 100000))]
     pub subscribers: Option<At<u32>>,
     /// For the model `messages`: how subscribers notice a dead connection, and connect again.
     pub reconnect: Option<At<Reconnect>>,
-    /// For the model `messages`: the further subscribers that go offline before each fault, or `none`. Default: one
-    /// for each channel, if the client can resume.
+    /// For the model `messages`: who goes offline before each fault, or `none`. Default: one further subscriber for
+    /// each room, if the client can resume, or a fifth of the recipients.
     pub offline: Option<At<crate::Offline>>,
     /// The zone of the clients. Faults that affect the links of all nodes in this zone to a node outside also affect
     /// the clients. Default: outside all zones.
@@ -66,6 +69,21 @@ pub struct Workload {
     #[serde(default)]
     pub keep: bool,
 }
+
+/// What the keys of the model `messages` are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Conversations {
+    /// Each key is a channel, and each of its subscribers gets each message.
+    Rooms,
+    /// Each key is a user who gets messages on its devices, from other users.
+    Direct,
+}
+
+/// The number of users who send direct messages, unless the client has `users`.
+const SENDERS: u32 = 50;
+/// The share of the recipients who go offline, unless `offline` has one.
+const OFFLINE_SHARE: f64 = 0.2;
 
 /// How subscribers connect again. Use the values of the system's real clients.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
@@ -118,14 +136,52 @@ impl Workload {
         self.client.http()
     }
 
-    /// The number of subscribers of each channel.
+    /// Whether each key is the recipient of direct messages.
+    pub fn is_direct(&self) -> bool {
+        self.conversations.is_some_and(|kind| kind.value == Conversations::Direct)
+    }
+
+    /// The number of users, if the client logs in as several.
+    pub fn users(&self) -> Option<u32> {
+        match &self.client.value {
+            ClientSpec::Exec(client) => client.users,
+            client => client.http()?.users,
+        }
+    }
+
+    /// Gives the client the settings that follow from `conversations`.
+    pub(crate) fn apply_conversations(&mut self) {
+        let users = self.is_direct().then(|| self.users().unwrap_or(self.keys.value + SENDERS));
+        match (&mut self.client.value, users) {
+            (_, None) => {}
+            (ClientSpec::Exec(client), _) => client.users = users,
+            (client, _) => {
+                client.http_mut().into_iter().for_each(|c| (c.users, c.is_direct) = (users, true))
+            }
+        }
+    }
+
+    /// The number of subscribers of each channel, or of devices of each recipient.
     pub fn subscribers(&self) -> u32 {
-        self.subscribers.map_or(5, |count| count.value)
+        self.subscribers.map_or(if self.is_direct() { 2 } else { 5 }, |count| count.value)
+    }
+
+    /// The number of recipients who go offline with all their devices. At least one stays online.
+    pub fn offline_users(&self) -> u32 {
+        let share = match self.offline.as_deref() {
+            _ if !self.is_direct() => return 0,
+            Some(crate::Offline::None) => return 0,
+            Some(crate::Offline::Some(users)) => users.share.map(Ratio::fraction),
+            None => None,
+        };
+        let count = share.unwrap_or(OFFLINE_SHARE) * f64::from(self.keys.value);
+        (count.round().max(1.0) as u32).min(self.keys.value - 1)
     }
 
     /// The number of further subscribers of each channel that go offline.
     pub fn offline_subscribers(&self) -> u32 {
         match self.offline.as_deref() {
+            _ if self.is_direct() => 0,
             Some(crate::Offline::None) => 0,
             Some(crate::Offline::Some(crate::OfflineUsers { share: Some(share), .. })) => {
                 (share.fraction() * f64::from(self.subscribers())).round().max(1.0) as u32
@@ -455,8 +511,17 @@ fn mysql_database_default() -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExecClient {
-    /// The program with its arguments. One process runs for each worker.
+    /// The program with its arguments.
     pub command: Argv,
+    /// For the model `messages`: the number of users. Each publisher and subscriber is one of them. 1 to 10000. Default
+    /// with `conversations: direct`: `keys` recipients and 50 senders.
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "bounds::optional_integer::<_, 1, 10000>"
+    )]
+    #[schemars(range(min = 1, max = 10000))]
+    pub users: Option<u32>,
     /// Additional environment variables for these processes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, At<Secret>>,

@@ -457,9 +457,21 @@ pub struct NewArgs {
     /// daemonset or service; may be repeated
     #[arg(long, value_name = "SOURCE", conflicts_with = "target")]
     pub from: Vec<PathBuf>,
+    /// Write a client program in this language too, with its package and a chat server to try it on
+    #[arg(long, value_enum, value_name = "LANGUAGE", conflicts_with_all = ["target", "from"])]
+    pub client: Option<Language>,
     /// The namespace of the sources that name none [default: default]
     #[arg(short, long, requires = "from")]
     pub namespace: Option<String>,
+}
+
+/// The language of a client program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Language {
+    /// Python 3.11 or later
+    Python,
+    /// JavaScript on Node.js 18 or later
+    Node,
 }
 
 /// Arguments of `completions`.

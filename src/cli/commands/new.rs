@@ -4,13 +4,16 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use crate::cli::args::{NewArgs, TargetKind};
+use crate::cli::args::{Language, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::shell::quote_path;
 use firedrill_scenario as scenario;
 
 pub fn new(args: NewArgs) -> Result<Exit, CliError> {
+    if let Some(language) = args.client {
+        return new_client(&args.file, language);
+    }
     let starter = scenario::starter(args.target.into());
     let path = quote_path(&args.file);
     let Some(system) = starter.system else {
@@ -34,6 +37,38 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
     };
     terminal::say(&format!(
         "wrote {path} and {system}; to see the plan, {first}run `firedrill plan {path}`"
+    ));
+    Ok(Exit::Pass)
+}
+
+/// Writes a scenario, its client program and a server for it. Keeps a package that is already there.
+fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
+    let starter = scenario::ClientStarter::of(match language {
+        Language::Python => scenario::Language::Python,
+        Language::Node => scenario::Language::Node,
+    });
+    let [client, server] = ["client", "server"].map(|role| {
+        let mut name = file.file_stem().unwrap_or_default().to_os_string();
+        name.push(format!("-{role}.{}", starter.extension));
+        file.with_file_name(name)
+    });
+    let text = starter.scenario(&client.to_string_lossy(), &server.to_string_lossy());
+    let files = [(file, &*text), (&client, &starter.client), (&server, starter.server)];
+    if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {
+        return Err(UsageError::FileExists(path.to_path_buf()).into());
+    }
+    files.iter().try_for_each(|(path, text)| write_new(path, text))?;
+    for (name, text) in starter.package {
+        let path = file.with_file_name(name);
+        if let Some(folder) = path.parent().filter(|_| !path.exists()) {
+            fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
+            write_new(&path, text)?;
+        }
+    }
+    let [file, client, server] = [file, &client, &server].map(quote_path);
+    terminal::say(&format!(
+        "wrote {file}, {client} with its package, and {server}; to see the client work, run \
+         `firedrill try {file}`"
     ));
     Ok(Exit::Pass)
 }

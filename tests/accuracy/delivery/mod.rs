@@ -1,5 +1,6 @@
 //! Drills the delivery of messages on real servers.
 
+mod direct;
 mod options;
 mod users;
 mod witnessed;
@@ -31,10 +32,10 @@ struct Drill {
 impl Drill {
     /// `None`: this program is not installed.
     fn new(server: &str) -> Option<Drill> {
-        let [python, synapse, ntfy] = ["python", "synapse", "ntfy"]
+        let [python, synapse, ntfy, centrifugo] = ["python", "synapse", "ntfy", "centrifugo"]
             .map(|name| repository().join("target").join(name).join("bin").display().to_string());
         let path =
-            format!("{python}:{synapse}:{ntfy}:{}:/usr/sbin", std::env::var("PATH").unwrap());
+            format!("{python}:{synapse}:{ntfy}:{centrifugo}:{}:/usr/sbin", std::env::var("PATH").unwrap());
         if !std::env::split_paths(&path).any(|folder| folder.join(server).exists()) {
             assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have {server}");
             println!("skipped: {server} is not installed");
@@ -52,6 +53,7 @@ impl Drill {
         let mut command = self.home.command(&format!("run {scenario} --json j.json"));
         command.args(settings.iter().flat_map(|setting| ["--set", *setting]));
         command.env("PATH", &self.path);
+        command.env("NODE_PATH", repository().join("target/javascript/node_modules"));
         command
     }
 

@@ -4,7 +4,7 @@ use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
-    application, autoscaler, backups, broker, dependencies, deploys, disks, gateways, monitoring,
+    application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways, monitoring,
 };
 use super::store;
 
@@ -19,6 +19,7 @@ pub enum Defect {
     Disks(disks::Defect),
     Dependencies(dependencies::Defect),
     Deploys(deploys::Defect),
+    Devices(devices::Defect),
     Gateways(gateways::Defect),
     SlowerRelease,
 }
@@ -62,7 +63,8 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);
-            [&of_brokers[..], &[Defect::Gateways(gateways::Defect::Silent)]].concat()
+            let of_devices = devices::DEFECTS.map(Defect::Devices);
+            [&of_brokers[..], &of_devices, &[Defect::Gateways(gateways::Defect::Silent)]].concat()
         }
         RunCheck::Messages(MessageCheck::Reconnect(_), _) => {
             broker::RECONNECT_DEFECTS.map(Defect::Broker).into()

@@ -128,6 +128,7 @@ laws!(backups: services::backups::Setup, seeds 150, rare [296, 612]);
 laws!(brokers: services::broker::Setup, seeds 200);
 laws!(dependencies: services::dependencies::Setup, seeds 200);
 laws!(deploys: services::deploys::Setup, seeds 90);
+laws!(devices: services::devices::Setup, seeds 150);
 // Planning asks this machine whether it can cut the power.
 laws!(disks: services::disks::Setup, seeds 150, if firedrill_testkit::may_mount());
 laws!(gateways: services::gateways::Setup, seeds 30);

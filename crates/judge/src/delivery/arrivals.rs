@@ -11,6 +11,10 @@ use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
 use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
 
+/// A message may be on its way to a device for this long while the device goes offline. Real users leave at such
+/// moments too, but what happens then is no effect of a fault.
+const DEPARTURE: Duration = Duration::from_millis(250);
+
 /// The kinds of problems, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
@@ -103,6 +107,14 @@ impl Inspection<'_> {
 
     pub fn channel(&self) -> &[Publication<'_>] {
         self.facts.publications.channel(self.subscriber.key)
+    }
+
+    /// Reports all problems. `received`: when any subscriber first had each message.
+    pub fn check(&self, received: &[Option<Time>], mut report: impl FnMut(Problem)) -> Arrivals {
+        let arrivals = self.check_deliveries(&mut report);
+        self.check_losses(&arrivals, received, &mut report);
+        self.check_presence(&arrivals).into_iter().for_each(report);
+        arrivals
     }
 
     /// Reports the problems of the messages that have arrived.
@@ -202,8 +214,14 @@ impl Inspection<'_> {
             .unwrap_or(Time(u64::MAX))
     }
 
-    /// Reports the messages that have not arrived. `received`: when any subscriber first had each message.
-    pub fn check_losses(
+    /// Whether a direct message was on its way while its recipient went offline.
+    fn crosses_departure(&self, publication: &Publication, acknowledged: Time) -> bool {
+        let is_near = |left: &Time| publication.sent <= *left + DEPARTURE && *left <= acknowledged + DEPARTURE;
+        self.facts.subscriptions.is_direct && self.connections.departures.iter().any(is_near)
+    }
+
+    /// Reports the messages that have not arrived.
+    fn check_losses(
         &self,
         arrivals: &Arrivals,
         received: &[Option<Time>],
@@ -247,7 +265,12 @@ impl Inspection<'_> {
             if let Some(late) = filled_at.and_then(|at| self.lateness(publication, at)) {
                 report(late);
             }
+            // Where losses are allowed, those of offline users would hide the others.
+            let is_lost = self.facts.subscriptions.is_direct
+                && received[position].is_none()
+                && self.spec.guarantee != DeliveryGuarantee::AtMostOnce;
             let kind = match self.facts.subscriptions.drained {
+                _ if self.crosses_departure(publication, acknowledged) => continue,
                 end if (is_newcomer || is_unknown) && !end.is_some_and(is_over) => continue,
                 _ if is_in_gap && is_unknown => continue,
                 end if is_in_gap && has_history && !is_cut && filled_at.is_none() => {
@@ -259,7 +282,7 @@ impl Inspection<'_> {
                 _ if is_in_gap && !self.counts_gaps() => continue,
                 _ if is_in_gap => Kind::InGap,
                 _ if is_unknown => Kind::Partial,
-                Some(end) if is_over(end) && self.is_offline() => Kind::MissedOffline,
+                Some(end) if is_over(end) && self.is_offline() && !is_lost => Kind::MissedOffline,
                 Some(end) if is_over(end) && received[position].is_some() => Kind::Missed,
                 Some(end) if is_over(end) => Kind::Lost,
                 _ => Kind::Pending,
@@ -275,7 +298,7 @@ impl Inspection<'_> {
     }
 
     /// Reports a subscriber without evidence that it received messages both before and after the faults.
-    pub fn check_presence(&self, arrivals: &Arrivals) -> Option<Problem> {
+    fn check_presence(&self, arrivals: &Arrivals) -> Option<Problem> {
         if self.connections.is_newcomer {
             return self.check_newcomer(arrivals);
         }
@@ -345,6 +368,11 @@ impl Inspection<'_> {
 }
 
 impl Kind {
+    /// Whether one device can have this problem although another one has received the message in time.
+    pub fn is_about_a_device(self) -> bool {
+        self <= Kind::Refused || matches!(self, Kind::Duplicate | Kind::OutOfOrder)
+    }
+
     /// Whether this problem violates the check.
     pub fn violates(self, spec: &DeliveryCheck) -> bool {
         let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;

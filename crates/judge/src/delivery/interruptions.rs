@@ -58,6 +58,8 @@ impl Recovery<'_> {
 pub struct Observer<'a> {
     pub facts: &'a Facts<'a>,
     pub spec: &'a ReconnectCheck,
+    /// See [`Facts::online`].
+    pub online: &'a [(usize, &'a Subscriber, Connections<'a>)],
     /// The end of the load, after which no message is sent.
     pub load_end: Time,
 }
@@ -133,11 +135,10 @@ impl<'a> Observer<'a> {
     pub fn time_until_back(
         &self,
         window: Window<'a>,
-        all: &[Connections],
     ) -> Result<ReturnTime<Recovery<'a>>, NoStart<'a>> {
         let period = Period::after(self.facts.record, window.fault, self.spec.from, self.load_end)?;
         Ok(period.time_until_back(self.spec.within.0, |origin, next| {
-            let recovery = self.recovery(window, all, [origin, next]);
+            let recovery = self.recovery(window, [origin, next]);
             let certain = recovery.interruptions.iter().filter(|i| !i.is_local);
             let down_until = origin + certain.map(|i| i.least).max().unwrap_or_default();
             match recovery.longest().copied() {
@@ -152,15 +153,13 @@ impl<'a> Observer<'a> {
     fn recovery(
         &self,
         window: Window<'a>,
-        all: &[Connections],
         [origin, next]: [Time; 2],
     ) -> Recovery<'a> {
         let Window { fault, injected, .. } = window;
         let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
         let mut recovery =
             Recovery { fault, origin, disconnected: 0, helped_by: None, interruptions: vec![] };
-        let subscribers = self.facts.subscriptions.subscribers.iter().zip(all).enumerate();
-        for (number, (subscriber, connections)) in subscribers {
+        for &(number, subscriber, ref connections) in self.online {
             let ends = connections.ends().filter(|at| (injected.issued..next).contains(at));
             let measure =
                 |from, lost| self.interruption((number, subscriber, connections), from, lost);

@@ -9,6 +9,7 @@
 //! | `publications` | the messages of the history, by channel |
 //! | `connections` | when a subscriber was subscribed, and where |
 //! | `arrivals` | the problems of one subscriber |
+//! | `devices` | the users who get direct messages on several devices |
 //! | `newcomers` | what late joiners and the subscribers at restored and added nodes must receive |
 //! | `resuming` | which messages have tested the way back |
 //! | `stored` | the messages that the server's history lacks |
@@ -24,6 +25,7 @@
 mod arrivals;
 mod connections;
 mod cursors;
+mod devices;
 mod gaps;
 mod interruptions;
 mod newcomers;
@@ -47,8 +49,9 @@ use super::heals::Heals;
 use super::intervals::Intervals;
 use super::requirement::{Drill, Requirement, Subject};
 use super::spec::Since;
+use super::window::first_injection;
 use super::{Code, Finding, MISSED_START, Measurement};
-use firedrill_record::history::deliveries::{Subscriber, Subscriptions};
+use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{DelaySource, Record, Time};
@@ -83,6 +86,20 @@ pub struct DeliveryCheck {
     /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announced_gaps: Option<u64>,
+    /// With `conversations: direct`: which devices of its recipient a message must reach. Default: `any-device`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<Devices>,
+}
+
+/// The devices of its recipient that a direct message must reach.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Devices {
+    /// At least one of them.
+    AnyDevice,
+    /// All of them, also those that were disconnected when it was sent.
+    EveryDevice,
 }
 
 impl Default for DeliveryCheck {
@@ -92,6 +109,7 @@ impl Default for DeliveryCheck {
             order: Order::Publisher,
             within: Span::secs(5),
             announced_gaps: None,
+            to: None,
         }
     }
 }
@@ -206,6 +224,8 @@ struct Facts<'a> {
     record: &'a Record,
     heals: Heals,
     subscriptions: &'a Subscriptions,
+    /// The recipients of direct messages. Their numbers follow those of the subscribers, who are their devices.
+    users: Vec<Subscriber>,
     publications: Publications<'a>,
     /// The times in which the runner or the client program was slow.
     stalls: Intervals,
@@ -213,12 +233,12 @@ struct Facts<'a> {
 
 /// The restored and added nodes at which no new subscriber has received a message.
 pub(crate) fn untested_nodes(run: &Run) -> Vec<&str> {
-    let all = run
-        .subscriptions
-        .iter()
-        .filter(|all| all.additional.iter().any(|one| one.server.is_some()));
-    all.flat_map(|all| newcomers::untested(&Facts::new(run, &run.record, all)).into_keys())
-        .collect()
+    let Some(all) = &run.subscriptions else { return vec![] };
+    match all.is_direct {
+        true => devices::abandoned_nodes(all),
+        false if all.additional.iter().all(|one| one.server.is_none()) => vec![],
+        false => newcomers::untested(&Facts::new(run, &run.record, all)).into_keys().collect(),
+    }
 }
 
 impl<'a> Facts<'a> {
@@ -238,6 +258,7 @@ impl<'a> Facts<'a> {
             heals: Heals::of(run),
             record,
             subscriptions,
+            users: devices::users(subscriptions),
             publications: Publications::new(record),
             stalls,
         }
@@ -248,9 +269,36 @@ impl<'a> Facts<'a> {
         self.subscriptions.subscribers.iter().chain(&self.subscriptions.additional).enumerate()
     }
 
-    fn subscriber(&self, number: usize) -> &'a Subscriber {
+    /// The subscriber or the user with this number.
+    fn subscriber(&self, number: usize) -> &Subscriber {
         let Subscriptions { subscribers, additional, .. } = self.subscriptions;
-        subscribers.get(number).unwrap_or_else(|| &additional[number - subscribers.len()])
+        let other = |index: usize| {
+            additional.get(index).unwrap_or_else(|| &self.users[index - additional.len()])
+        };
+        subscribers.get(number).unwrap_or_else(|| other(number - subscribers.len()))
+    }
+
+    /// The number of user 0.
+    fn first_user(&self) -> usize {
+        self.subscriptions.subscribers.len() + self.subscriptions.additional.len()
+    }
+
+    /// Whether it suffices for this check that one device receives a message.
+    fn is_any_device(&self, spec: &DeliveryCheck) -> bool {
+        self.subscriptions.is_direct && spec.to != Some(Devices::EveryDevice)
+    }
+
+    /// Those who stay online, and must receive each new message: the subscribers, or the users if the server chooses
+    /// one of their devices.
+    fn online(&self) -> Vec<(usize, &Subscriber)> {
+        let before = first_injection(self.record).unwrap_or(Time(u64::MAX));
+        let is_for_one =
+            self.subscriptions.is_direct && !devices::reach_all_devices(self.subscriptions, before);
+        let (first, all) = match is_for_one {
+            true => (self.first_user(), &self.users),
+            false => (0, &self.subscriptions.subscribers),
+        };
+        (first..).zip(all).filter(|(_, one)| one.role == Role::Regular).collect()
     }
 
     /// Whether the runner or the client program was slow for more than a fifth of the load.

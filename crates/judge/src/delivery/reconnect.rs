@@ -11,12 +11,13 @@ use crate::spec::Since;
 use crate::window::{Window, first_injection};
 use crate::{Code, Measurement, describe};
 use firedrill_record::history::Time;
-use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent};
+use firedrill_record::history::deliveries::{Role, Subscriber, SubscriberEvent};
 use firedrill_record::quantity::Span;
 
 /// Returns the highest number of attempts to connect within one second after `from`, and when that second began.
 fn peak(facts: &Facts, from: Time) -> (usize, Time) {
-    let events = facts.subscriptions.subscribers.iter().flat_map(|s| &s.events);
+    let regular = facts.subscriptions.subscribers.iter().filter(|one| one.role == Role::Regular);
+    let events = regular.flat_map(|one| &one.events);
     let attempts =
         events.filter(|(at, event)| *at >= from && *event == SubscriberEvent::Connecting);
     let mut times: Vec<Time> = attempts.map(|(at, _)| *at).collect();
@@ -32,11 +33,12 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let record = facts.record;
     let last_sent = record.operations.last().map(|operation| operation.invoked);
     let load_end = record.load.and_then(|load| load.ended).or(last_sent).unwrap_or_default();
-    let observer = Observer { facts, spec, load_end };
-    let all: Vec<_> = facts.subscriptions.subscribers.iter().map(Connections::of).collect();
+    let online = facts.online().into_iter();
+    let online = &Vec::from_iter(online.map(|(number, one)| (number, one, Connections::of(one))));
+    let observer = Observer { facts, spec, online, load_end };
     let (mut times, mut unmeasured) = (vec![], None);
     for window in Window::all(record) {
-        match observer.time_until_back(window, &all) {
+        match observer.time_until_back(window) {
             Ok(time) => times.push(time),
             Err(no) => {
                 let summary = format!("{}: {no}", describe::fault(window.fault));
@@ -57,11 +59,11 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let too_slow = interruptions().filter(|(_, i)| i.least > within);
     let too_slow = too_slow.max_by_key(|(_, i)| (!i.is_local, i.to.is_none(), i.length));
     let has_received = |s: &Subscriber| s.deliveries.first().is_some_and(|d| d.at <= first_fault);
-    let summary = |recovery, longest| text::reconnection(spec, recovery, longest, attempts);
+    let summary = |recovery, longest| text::reconnection(facts, spec, recovery, longest, attempts);
     let has_interrupted = {
         let spec = &ReconnectCheck { from: Since::Injection, ..spec.clone() };
-        let observer = Observer { facts, spec, load_end };
-        let effects = Window::all(record).flat_map(|window| observer.time_until_back(window, &all));
+        let observer = Observer { facts, spec, online, load_end };
+        let effects = Window::all(record).flat_map(|window| observer.time_until_back(window));
         effects
             .map(|time| time.detail)
             .any(|e| e.disconnected > 0 || e.interruptions.iter().any(|i| i.least > UNINTERRUPTED))
@@ -76,7 +78,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
     let helped = deciding.and_then(|time| Some((time.detail.fault, time.detail.helped_by?)));
     let code = evaluation.code();
     let measured = match (code, too_slow, helped, unmeasured) {
-        _ if !facts.subscriptions.subscribers.iter().all(has_received) => {
+        _ if !online.iter().all(|(_, one, _)| has_received(one)) => {
             Measurement::new(Code::NoDeliveries, text::NOTHING_BEFORE_FAULT)
         }
         (Code::ReconnectTooSlow, Some((recovery, slow)), ..) => {
@@ -94,7 +96,7 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
             Measurement::new(Code::NotDrained, text::NOT_DRAINED)
         }
         (.., Some(unmeasured)) => unmeasured,
-        (Code::TooShort, ..) => Measurement::new(code, text::unfinished(recovery, longest)),
+        (Code::TooShort, ..) => Measurement::new(code, text::unfinished(facts, recovery, longest)),
         (Code::TooUncertain, ..) => {
             Measurement::new(code, summary(recovery, longest) + text::TOO_FEW_MESSAGES)
         }
@@ -105,13 +107,13 @@ pub fn judge(facts: &Facts, spec: &ReconnectCheck) -> Measurement {
         }
         _ => {
             let remarks =
-                text::without_disconnections(&recoveries) + &text::unstable(&all, &recoveries);
-            let delay = text::own_delay(facts, &all, longest);
+                text::without_disconnections(&recoveries) + &text::unstable(facts, &recoveries);
+            let delay = text::own_delay(facts, longest);
             Measurement::new(evaluation, summary(recovery, longest) + delay + &remarks)
         }
     };
     let measured = measured
-        .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(&all, recovery)))
+        .with_evidence(recoveries.iter().filter_map(|recovery| text::recovery(facts, recovery)))
         .with_evidence(text::unpublished(facts, longest))
         .with_evidence((attempts > 0).then(|| text::peak(attempts, peak_at)))
         .with_figure("peak_connections_per_s", attempts as f64);

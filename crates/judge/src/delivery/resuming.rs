@@ -22,7 +22,8 @@ fn absences(subscriber: &Subscriber) -> Vec<[Time; 2]> {
 
 /// Whether a regular subscriber was disconnected, and came back.
 pub(super) fn has_reconnection(facts: &Facts) -> bool {
-    facts.subscriptions.subscribers.iter().any(|subscriber| !absences(subscriber).is_empty())
+    let mut all = facts.subscriptions.subscribers.iter();
+    all.any(|one| one.role == Role::Regular && !absences(one).is_empty())
 }
 
 /// Whether faults have disconnected subscribers, and no message had to be replayed to any.
@@ -40,7 +41,7 @@ pub(super) fn is_untested(facts: &Facts) -> bool {
 pub(crate) fn faults_without_backlog(run: &Run) -> Vec<&FaultSpan> {
     let Some(subscriptions) = &run.subscriptions else { return vec![] };
     let facts = Facts::new(run, &run.record, subscriptions);
-    let offline = subscriptions.additional.iter().filter(|one| one.role == Role::Offline);
+    let offline = facts.subscribers().map(|(_, one)| one).filter(|one| one.role == Role::Offline);
     let all = Vec::from_iter(
         offline.flat_map(|one| absences(one).into_iter().map(|times| (one.key, times))),
     );

@@ -29,6 +29,11 @@ pub const NO_REPLAY: &str = "subscribers were disconnected, but no message was a
      one was away, so resuming is untested; raise `rate` or `reconnect.backoff`, set \
      `offline`, or allow losses with `guarantee: at-most-once`";
 
+pub const SHARED_LOGIN: &str = "; but firedrill's publishers or further subscribers have the same \
+     login, and acknowledged these messages: set `conversations: direct`";
+pub const MAY_BE_DIRECT: &str = "another connection with the same login acknowledged missing \
+     messages; if the server keeps a message only until one device has it, set `conversations: direct`";
+
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
 const IN_FLIGHT: Duration = Duration::from_millis(250);
 
@@ -36,8 +41,32 @@ pub fn other_model(check: &str, model: &str) -> String {
     format!("check `{check}` cannot judge a workload of model `{model}`; it judges {MODEL}")
 }
 
-pub fn channel(key: Key) -> String {
-    format!("channel {key}")
+pub fn channel(facts: &Facts, key: Key) -> String {
+    format!("{} {key}", if facts.subscriptions.is_direct { "user" } else { "channel" })
+}
+
+/// The word for the subscriber or the user with this number.
+fn noun(facts: &Facts, number: usize) -> &'static str {
+    match (facts.subscriptions.is_direct, number >= facts.first_user()) {
+        (false, _) => "subscriber",
+        (true, false) => "device",
+        (true, true) => "user",
+    }
+}
+
+/// Names a subscriber, a device or a user.
+fn name(facts: &Facts, number: usize) -> String {
+    let one = facts.subscriber(number);
+    let kind = match one.role {
+        Role::Regular => "",
+        Role::Offline => "offline ",
+        _ => "new ",
+    };
+    match noun(facts, number) {
+        "device" => format!("device {number} of {kind}user {}", one.key),
+        "user" => format!("{kind}user {}", one.key),
+        noun => format!("{kind}{noun} {number}"),
+    }
 }
 
 fn span(time: Duration) -> String {
@@ -86,12 +115,8 @@ fn relative_to(fault: Option<&FaultSpan>, at: Time) -> String {
 }
 
 /// Describes a subscriber at a time: `subscriber 3 (at n1)`.
-fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
-    let name = match connections.role {
-        Role::Regular => format!("subscriber {number}"),
-        Role::Offline => format!("offline subscriber {number}"),
-        _ => format!("new subscriber {number}"),
-    };
+fn subscriber(facts: &Facts, number: usize, at: Time) -> String {
+    let (name, connections) = (name(facts, number), Connections::of(facts.subscriber(number)));
     let Some(connection) = connections.latest(at) else { return name };
     let next = connections.all.iter().find(|next| next.from > at);
     let node = |word, node: Option<&str>| node.map(|n| format!(" {word} {n}")).unwrap_or_default();
@@ -108,9 +133,9 @@ fn subscriber(number: usize, connections: &Connections, at: Time) -> String {
     }
 }
 
-fn history(listing: &Listing) -> String {
+fn history(facts: &Facts, listing: &Listing) -> String {
     let node = listing.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-    format!("the history of {}{node}", channel(listing.key))
+    format!("the history of {}{node}", channel(facts, listing.key))
 }
 
 /// Describes a problem with its message, its subscriber and its fault.
@@ -118,10 +143,10 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
     let Problem { kind, at, .. } = *problem;
     let receiver = facts.subscriber(problem.subscriber);
     let connections = Connections::of(receiver);
-    let subscriber = subscriber(problem.subscriber, &connections, at);
+    let subscriber = subscriber(facts, problem.subscriber, at);
     let last_error =
         connections.last_error.map(|e| format!("; last error: {e}")).unwrap_or_default();
-    let own = channel(receiver.key);
+    let (own, is_direct) = (channel(facts, receiver.key), facts.subscriptions.is_direct);
     let name = problem.message.map(|(key, id)| message(key, id)).unwrap_or_default();
     let listing = problem.listing.and_then(|position| facts.subscriptions.stored.get(position));
     let other = problem.other.map(|id| message(receiver.key, id)).unwrap_or_default();
@@ -130,13 +155,17 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
             "has a damaged text".into()
         }
         Kind::Phantom if listing.is_some() => format!("has {name}, which was never sent"),
+        Kind::WrongChannel if listing.is_some() && is_direct => {
+            format!("has {name}, which was for another user")
+        }
         Kind::WrongChannel if listing.is_some() => format!("has {name} of another channel"),
         Kind::Refused if listing.is_some() => format!("has the refused {name}"),
         Kind::Duplicate if listing.is_some() => format!("has {name} twice"),
         Kind::OutOfOrder if listing.is_some() => format!("has {name} after the later {other}"),
         Kind::NeverReceived => {
             let before = if at > Time::ZERO { " before the first fault" } else { "" };
-            return format!("{subscriber} of {own} received nothing{before}{last_error}");
+            let of = if is_direct { String::new() } else { format!(" of {own}") };
+            return format!("{subscriber}{of} received nothing{before}{last_error}");
         }
         Kind::Untested => {
             return format!(
@@ -151,6 +180,10 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
             format!("received a damaged text at {at}; firedrill.log has the first one")
         }
         Kind::Phantom => format!("received {name} at {at}, which was never sent"),
+        Kind::WrongChannel if is_direct => {
+            format!("received {name} at {at}, which was for another user")
+        }
+        Kind::Lost if noun(facts, problem.subscriber) == "user" => format!("never received {name}"),
         Kind::WrongChannel => format!("of {own} received {name} of another channel at {at}"),
         Kind::Refused => format!("received the refused {name} at {at}"),
         Kind::Lost => format!("and all others never received {name}"),
@@ -194,14 +227,15 @@ pub fn problem(facts: &Facts, spec: &DeliveryCheck, problem: &Problem) -> String
     });
     let when = publication.map_or(at, |publication| publication.sent);
     let fault = relative_to(fault_of(facts, problem), when);
-    let subject = listing.map_or(subscriber, history);
+    let subject = listing.map_or(subscriber, |listing| history(facts, listing));
     format!("{subject} {what}{} ({fault})", origin.unwrap_or_default())
 }
 
 /// Counts one kind of problem.
-fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
+fn tally(facts: &Facts, spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
     let messages = count(tally.messages.len(), "message");
-    let subscribers = count(tally.subscribers, "subscriber");
+    let noun = noun(facts, tally.examples.first().map_or(0, |problem| problem.subscriber));
+    let (subscribers, is_direct) = (count(tally.subscribers, noun), facts.subscriptions.is_direct);
     Some(match kind {
         Kind::Phantom if tally.subscribers == 0 => {
             "the history has a text that was never sent".into()
@@ -215,6 +249,8 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
             format!("{messages} out of the publisher's order in the history")
         }
         Kind::Phantom => format!("{} of a text that was never sent", deliveries(tally.count)),
+        Kind::WrongChannel if is_direct => format!("{messages} received by another user"),
+        Kind::Lost if is_direct => format!("{messages} reached no device of the recipient"),
         Kind::WrongChannel => format!("{messages} received on another channel"),
         Kind::Refused => format!("{messages} received although refused"),
         Kind::Disconnected => format!("{subscribers} never got back"),
@@ -226,7 +262,7 @@ fn tally(spec: &DeliveryCheck, kind: Kind, tally: &Tally) -> Option<String> {
         Kind::Unstored => format!("{messages} missing from the server's history"),
         Kind::Unfilled => format!("{messages} in gaps that the history did not fill"),
         Kind::MissedOffline => {
-            format!("{messages} missed by {}", count(tally.subscribers, "offline subscriber"))
+            format!("{messages} missed by {}", count(tally.subscribers, &format!("offline {noun}")))
         }
         Kind::CursorReused => format!("{messages} with the cursor of an earlier one"),
         Kind::Partial => format!("{messages} of unknown outcome received by only some subscribers"),
@@ -259,7 +295,7 @@ fn promise(spec: &DeliveryCheck) -> String {
 pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
     let [mut violations, mut allowed] = [true, false].map(|violates| {
         let kinds = totals.problems.iter().filter(|(k, _)| k.violates(spec) == violates);
-        kinds.filter_map(|(kind, found)| tally(spec, *kind, found)).collect::<Vec<_>>()
+        kinds.filter_map(|(kind, found)| tally(facts, spec, *kind, found)).collect::<Vec<_>>()
     });
     if !totals.cycles.is_empty() {
         let channels = count(totals.cycles.len(), "channel");
@@ -282,9 +318,16 @@ pub fn summary(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> String {
         ));
     }
     let messages = count(facts.publications.acknowledged(), "acknowledged message");
-    let subscribers = count(facts.subscriptions.subscribers.len(), "subscriber");
+    let (subscribers, devices) = match (facts.users.len(), facts.is_any_device(spec)) {
+        (0, _) => (count(facts.subscriptions.subscribers.len(), "subscriber"), ""),
+        (users, true) => (count(users, "user"), ", on some device"),
+        (users, false) => (count(users, "user"), ", on every device"),
+    };
     let mut summary = match violations.is_empty() {
-        true => format!("{messages} delivered to {subscribers} {}", promise(spec)),
+        true => {
+            let separator = if devices.is_empty() { "" } else { "," };
+            format!("{messages} delivered to {subscribers}{devices}{separator} {}", promise(spec))
+        }
         false => format!("{}; in all {messages} for {subscribers}", violations.join("; ")),
     };
     if !allowed.is_empty() {
@@ -305,16 +348,16 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
             let at = sent[second].sent;
             let [first, second] = [first, second].map(|i| message(*key, sent[i].message));
             let observer = match number.checked_sub(facts.subscribers().count()) {
-                Some(position) => history(&facts.subscriptions.stored[position]) + " has",
+                Some(position) => history(facts, &facts.subscriptions.stored[position]) + " has",
                 None => {
-                    subscriber(number, &Connections::of(facts.subscriber(number)), at) + " received"
+                    subscriber(facts, number, at) + " received"
                 }
             };
             format!("{observer} {first} before {second} ({})", describe::place(facts.record, at))
         }));
     }
     lines.extend(totals.gaps.iter().take(EXAMPLES).map(|(number, at, signal)| {
-        let subscriber = subscriber(*number, &Connections::of(facts.subscriber(*number)), *at);
+        let subscriber = subscriber(facts, *number, *at);
         let fault = relative_to(latest_fault(facts.record, *at), *at);
         format!("{subscriber} was notified of a gap at {at}: {signal} ({fault})")
     }));
@@ -344,13 +387,13 @@ pub fn undisturbed(facts: &Facts) -> &'static str {
     }
 }
 
-pub fn incomplete_history(listing: &Listing) -> String {
+pub fn incomplete_history(facts: &Facts, listing: &Listing) -> String {
     match &listing.stored {
-        Stored::Unreadable(error) => format!("{} could not be read: {error}", history(listing)),
+        Stored::Unreadable(error) => format!("{} could not be read: {error}", history(facts, listing)),
         stored => format!(
             "{} lacks messages, but it seems cut at {}, because a further one does not make it \
              longer; add or correct `next`, or raise the limit in the request",
-            history(listing),
+            history(facts, listing),
             stored.messages().len()
         ),
     }
@@ -372,6 +415,7 @@ pub fn lag(phase: When, percentiles: &[String]) -> String {
 }
 
 pub fn reconnection(
+    facts: &Facts,
     spec: &ReconnectCheck,
     recovery: &Recovery,
     longest: &Interruption,
@@ -382,13 +426,14 @@ pub fn reconnection(
         Since::Injection => format!("fault {}", recovery.fault.number()),
         Since::Heal => format!("the heal of fault {}", recovery.fault.number()),
     };
+    let noun = noun(facts, longest.subscriber);
     let result = match longest.to {
         Some(_) => {
-            format!("all subscribers received again {} after {origin}", span(longest.length))
+            format!("all {noun}s received again {} after {origin}", span(longest.length))
         }
         None => {
             let open = recovery.interruptions.iter().filter(|i| i.to.is_none()).count();
-            format!("{} never received again after {origin}", count(open, "subscriber"))
+            format!("{} never received again after {origin}", count(open, noun))
         }
     };
     format!("{result}, limit {}; at most {attempts} connections/s", spec.within)
@@ -405,17 +450,20 @@ pub fn without_disconnections(recoveries: &[&Recovery]) -> String {
 }
 
 /// Names a subscriber that is disconnected much more often than the faults explain.
-pub fn unstable(all: &[Connections], recoveries: &[&Recovery]) -> String {
-    let most = all.iter().map(|connections| connections.ends().count()).zip(0..).max();
+pub fn unstable(facts: &Facts, recoveries: &[&Recovery]) -> String {
+    let all = facts.subscriptions.subscribers.iter().zip(0..);
+    let all = all.filter(|(one, _)| one.role == Role::Regular);
+    let most = all.map(|(one, number)| (Connections::of(one).ends().count(), number)).max();
     most.filter(|(ends, _)| *ends > 5 * recoveries.len())
-        .map(|(ends, number)| format!("; subscriber {number} was disconnected {ends} times"))
+        .map(|(ends, number)| format!("; {} was disconnected {ends} times", name(facts, number)))
         .unwrap_or_default()
 }
 
 /// Says if firedrill's own trouble has lengthened an interruption.
-pub fn own_delay(facts: &Facts, all: &[Connections], longest: &Interruption) -> &'static str {
+pub fn own_delay(facts: &Facts, longest: &Interruption) -> &'static str {
     let (from, to) = (longest.from, longest.from + longest.length);
-    let has_failed = all[longest.subscriber].local_failure.is_some_and(|(at, _)| at <= to);
+    let connections = Connections::of(facts.subscriber(longest.subscriber));
+    let has_failed = connections.local_failure.is_some_and(|(at, _)| at <= to);
     match has_failed || facts.stalled(from, to) * 2 > longest.length {
         true => "; this includes a delay of the runner or the client program",
         false => "",
@@ -424,10 +472,10 @@ pub fn own_delay(facts: &Facts, all: &[Connections], longest: &Interruption) -> 
 
 /// Says if a subscriber received nothing because publishing failed.
 pub fn unpublished(facts: &Facts, silence: &Interruption) -> Option<String> {
-    let key = facts.subscriptions.subscribers[silence.subscriber].key;
+    let key = facts.subscriber(silence.subscriber).key;
     let later = facts.publications.since(key, silence.from);
     (silence.to.is_none() && later.iter().all(|publication| publication.acknowledged.is_none()))
-        .then(|| format!("no message to {} was acknowledged after {}", channel(key), silence.from))
+        .then(|| format!("no message to {} was acknowledged after {}", channel(facts, key), silence.from))
 }
 
 pub fn storm(spec: &ReconnectCheck, attempts: usize) -> String {
@@ -435,25 +483,26 @@ pub fn storm(spec: &ReconnectCheck, attempts: usize) -> String {
     format!("subscribers tried {attempts} connections in one second, limit {limit}")
 }
 
-pub fn unfinished(recovery: &Recovery, longest: &Interruption) -> String {
+pub fn unfinished(facts: &Facts, recovery: &Recovery, longest: &Interruption) -> String {
     format!(
-        "the load ended before subscriber {} received again after fault {}; let it run longer",
-        longest.subscriber,
+        "the load ended before {} received again after fault {}; let it run longer",
+        name(facts, longest.subscriber),
         recovery.fault.number()
     )
 }
 
 /// Describes the effect of one fault.
-pub fn recovery(all: &[Connections], recovery: &Recovery) -> Option<String> {
+pub fn recovery(facts: &Facts, recovery: &Recovery) -> Option<String> {
     let Interruption { subscriber: number, from, to, length, .. } = *recovery.longest()?;
-    let connections = &all[number];
+    let connections = Connections::of(facts.subscriber(number));
     let result = match (to, connections.last_error) {
         (Some(_), _) => format!("received again last, after {}", span(length)),
         (None, Some(error)) => format!("did not receive again; last error: {error}"),
         (None, None) => "did not receive again".into(),
     };
-    let (fault, slowest) = (describe::fault(recovery.fault), subscriber(number, connections, from));
-    let disconnected = format!("{} of {}", recovery.disconnected, count(all.len(), "subscriber"));
+    let (fault, slowest) = (describe::fault(recovery.fault), subscriber(facts, number, from));
+    let all = count(recovery.interruptions.len(), noun(facts, number));
+    let disconnected = format!("{} of {all}", recovery.disconnected);
     Some(format!("{fault}: {disconnected} disconnected; {slowest} {result}"))
 }
 

@@ -74,7 +74,8 @@ impl Totals {
 /// Whether the system has taken this subscriber for a member of its channel. It may know only the regular ones.
 pub fn is_member(facts: &Facts, subscriber: &Subscriber) -> bool {
     let (first_fault, first) = (first_injection(facts.record), subscriber.deliveries.first());
-    subscriber.role != Role::Offline
+    facts.subscriptions.is_direct
+        || subscriber.role != Role::Offline
         || first.is_some_and(|first| first_fault.is_none_or(|at| first.at <= at))
 }
 
@@ -97,13 +98,23 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
                     Some(received[position].map_or(delivery.at, |at| at.min(delivery.at)));
             }
         }
+        let user = facts.users.get(key as usize).filter(|_| facts.is_any_device(spec));
+        if let Some(subscriber) = user {
+            let (number, connections) = (facts.first_user() + key as usize, Connections::of(subscriber));
+            Inspection { facts, spec, number, subscriber, connections }.check(&received, |problem| {
+                if !problem.kind.is_about_a_device() {
+                    totals.add(problem);
+                }
+            });
+        }
         for &(number, subscriber) in subscribers.iter().filter(|(_, one)| is_member(facts, one)) {
             let connections = Connections::of(subscriber);
             let inspection = Inspection { facts, spec, number, subscriber, connections };
-            let mut report = |problem| totals.add(problem);
-            let arrivals = inspection.check_deliveries(&mut report);
-            inspection.check_losses(&arrivals, &received, &mut report);
-            inspection.check_presence(&arrivals).into_iter().for_each(report);
+            let arrivals = inspection.check(&received, |problem| {
+                if user.is_none() || problem.kind.is_about_a_device() {
+                    totals.add(problem);
+                }
+            });
             if spec.order == Order::Total {
                 graph.add(number, &arrivals.order);
             }

@@ -25,10 +25,13 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
     let summary = || text::summary(facts, spec, &totals);
     let unsure = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
     let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
-    let measured = if let Some((kind, tally)) = violations().find(is_certain) {
+    let taken = taken_by_own_connections(facts, violations());
+    let measured = if taken == Taken::All && totals.cycles.is_empty() && !has_too_many_gaps {
+        Measurement::new(Code::SharedLogin, summary() + text::SHARED_LOGIN)
+    } else if let Some((kind, tally)) = violations().find(is_certain) {
         about(facts, Measurement::new(code(*kind), summary()), tally.examples.first())
     } else if let Some((key, _)) = totals.cycles.first() {
-        Measurement::new(Code::OrdersDiffer, summary()).about(text::channel(*key))
+        Measurement::new(Code::OrdersDiffer, summary()).about(text::channel(facts, *key))
     } else if let Some((_, at, _)) =
         totals.gaps.first().filter(|_| has_too_many_gaps && !is_overloaded)
     {
@@ -44,7 +47,7 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
     } else if let Some(problem) = unsure(Kind::Untested) {
         Measurement::new(Code::TooShort, text::problem(facts, spec, problem))
     } else if let Some(listing) = stored::incomplete(facts).filter(|_| !may_lose) {
-        Measurement::new(Code::HistoryUnread, text::incomplete_history(listing))
+        Measurement::new(Code::HistoryUnread, text::incomplete_history(facts, listing))
     } else if !may_lose && resuming::is_untested(facts) {
         Measurement::new(Code::ResumeUntested, text::NO_REPLAY)
     } else {
@@ -53,11 +56,40 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
         Measurement::new(Claim::violations(violations().count()).judge(Code::LostMessage), summary)
     };
     with_figures(
-        measured.with_evidence(text::evidence(facts, spec, &totals)),
+        measured
+            .with_evidence(text::evidence(facts, spec, &totals))
+            .with_evidence((taken == Taken::Some).then(|| text::MAY_BE_DIRECT.to_string())),
         facts,
         &totals,
         may_lose,
     )
+}
+
+/// How many of the violations are messages that another connection with the subscribers' login has acknowledged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Taken {
+    None,
+    Some,
+    /// Each of them is, and no regular subscriber has received any of these messages.
+    All,
+}
+
+fn taken_by_own_connections<'a>(
+    facts: &Facts,
+    violations: impl Iterator<Item = (&'a Kind, &'a Tally)> + Clone,
+) -> Taken {
+    let is_missing = |kind: &Kind| matches!(kind, Kind::Lost | Kind::Missed | Kind::MissedOffline);
+    let missing = violations.clone().filter(|(kind, _)| is_missing(kind));
+    let missing = HashSet::from_iter(missing.flat_map(|(_, tally)| &tally.messages));
+    let acknowledged = HashSet::from_iter(&facts.subscriptions.acknowledged);
+    if missing.is_disjoint(&acknowledged) {
+        return Taken::None;
+    }
+    let mut deliveries = facts.subscriptions.subscribers.iter().flat_map(|one| &one.deliveries);
+    let is_explained = violations.into_iter().all(|(kind, _)| is_missing(kind))
+        && missing.is_subset(&acknowledged)
+        && !deliveries.any(|one| missing.contains(&(one.key, one.message)));
+    if is_explained { Taken::All } else { Taken::Some }
 }
 
 fn code(kind: Kind) -> Code {
@@ -85,7 +117,7 @@ fn code(kind: Kind) -> Code {
 fn about(facts: &Facts, measured: Measurement, problem: Option<&Problem>) -> Measurement {
     let Some(problem) = problem else { return measured };
     let key = facts.subscriber(problem.subscriber).key;
-    let mut measured = measured.about(text::channel(key)).during(text::fault_of(facts, problem));
+    let mut measured = measured.about(text::channel(facts, key)).during(text::fault_of(facts, problem));
     let publication =
         problem.message.and_then(|(key, message)| facts.publications.get(key, message));
     measured.operations.extend(publication.map(|publication| publication.operation.id));

@@ -21,7 +21,8 @@ fn offline_users(run: &Run, passed: &[Passed]) -> Option<String> {
     });
     let forbids_losses = guarantees.map(|one| one != DeliveryGuarantee::AtMostOnce).max()?;
     let faults = Some(faults_without_backlog(run)).filter(|faults| !faults.is_empty())?;
-    let all = run.subscriptions.as_ref()?.additional.iter();
+    let subscriptions = run.subscriptions.as_ref()?;
+    let all = subscriptions.subscribers.iter().chain(&subscriptions.additional);
     let offline = Vec::from_iter(all.filter(|one| one.role == Role::Offline));
     let has_left =
         |one: &&Subscriber| one.events.iter().any(|(_, event)| *event == SubscriberEvent::Left);

@@ -36,6 +36,10 @@ pub struct Subscriptions {
     pub subscribers: Vec<Subscriber>,
     /// The subscribers that firedrill has added, each with its [`Role`]. Their numbers follow those of the others.
     pub additional: Vec<Subscriber>,
+    /// Whether each channel is a user who gets direct messages, and its subscribers are the devices of that user.
+    pub is_direct: bool,
+    /// The messages that a connection has answered with an acknowledgement, if all connections have the same login.
+    pub acknowledged: Vec<(Key, Message)>,
     /// The cursors that came with messages: for each message the first one, and one that differs.
     pub cursors: Vec<Cursor>,
     /// What the servers had stored at the end. Empty if the client cannot read that.
@@ -220,6 +224,13 @@ pub enum Entry {
         /// The number of subscribers of each.
         each: u32,
     },
+    /// The second line, if the subscribers of each channel are the devices of one user.
+    Direct {
+        /// The users from this channel on go offline, so their devices have the role [`Role::Offline`].
+        offline_from: Key,
+    },
+    /// See [`Subscriptions::acknowledged`].
+    Acknowledged(Vec<(Key, Message)>),
     /// The next of the [`Subscriptions::additional`], with the role [`Role::Newcomer`].
     Newcomer {
         /// Its channel.
@@ -287,6 +298,12 @@ impl Subscriptions {
                 let create = |n| Subscriber { key: n / each, ..Subscriber::default() };
                 self.subscribers = numbers.map(create).collect();
             }
+            Entry::Direct { offline_from } => {
+                self.is_direct = true;
+                let offline = self.subscribers.iter_mut().filter(|one| one.key >= offline_from);
+                offline.for_each(|device| device.role = Role::Offline);
+            }
+            Entry::Acknowledged(messages) => self.acknowledged.extend(messages),
             Entry::Newcomer { key, server } => {
                 let (role, server) = (Role::Newcomer, Some(server));
                 self.additional.push(Subscriber { key, role, server, ..Subscriber::default() });

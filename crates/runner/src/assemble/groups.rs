@@ -47,6 +47,7 @@ fn client(spec: ClientSpec, run: String) -> GroupClient {
         ClientSpec::Store | ClientSpec::Etcd(_) | ClientSpec::Redis(_) | ClientSpec::Exec(_)
     );
     let options = DriverOptions {
+        users: None,
         model: Model::Set,
         keys: 1,
         timeout: TIMEOUT,

@@ -28,7 +28,7 @@ pub(super) fn options(
     variables.extend(client.write_captures().chain(client.session_values()));
     variables.extend(client.has_run().then_some("attempt"));
     variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
-    variables.extend(["cursor", "subscriber"].iter().filter(|_| client.publish.is_some()));
+    variables.extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));
     let converter = Converter { client, prefix, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
     both.map_err(|error| ClientError { client: workload.client.name(), error })
@@ -68,7 +68,7 @@ impl Converter<'_> {
             let name = path.split('?').next().filter(|path| !path.is_empty()).unwrap_or("/");
             requests.push(Request {
                 // Without a login, there is only one request, and errors need not name it.
-                name: client.login.as_ref().map(|_| format!("GET {name}")),
+                name: (!client.login.is_empty()).then(|| format!("GET {name}")),
                 place: Some("request".into()),
                 path: self.templates.path(path),
                 headers: self.headers(&HttpRequest::default())?,
@@ -76,7 +76,9 @@ impl Converter<'_> {
                 ..Request::get("")
             });
         }
-        let login = client.login.as_deref().map(convert).transpose()?;
+        // Unlike the steps of `prepare`, those of the login follow redirects.
+        let step = |one: &At<HttpRequest>| Ok(Step { request: convert(one)?, ..self.step(one)? });
+        let login = client.login.steps.iter().map(step).collect::<Result<_, Error>>()?;
         Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls: tls(client) })
     }
 
@@ -88,11 +90,9 @@ impl Converter<'_> {
         // With HTTP/2, servers take the host from the URL.
         let own = client.all_requests().flat_map(|(_, request)| request.headers.keys());
         let sets_host = client.headers.keys().chain(own).any(|h| h.eq_ignore_ascii_case("host"));
-        let login = client.login.as_deref().map(|login| self.step(login)).transpose()?;
         Ok(Api {
             keys: workload.keys.value,
-            users: client.users,
-            login_captures: login.map(|step| step.captures).unwrap_or_default(),
+            users: super::messages::users(workload),
             resends: workload.resends(),
             has_labels: false,
             prepare: steps(&client.prepare)?,
@@ -106,6 +106,7 @@ impl Converter<'_> {
     fn is_credential(&self, name: &str, source: &AnswerSelector) -> bool {
         is_secret(name)
             || self.client.is_in_header(name)
+            || matches!(source, AnswerSelector::Cookie(_))
             || matches!(source, AnswerSelector::Json(path) if is_secret(path))
     }
 
@@ -206,7 +207,7 @@ impl Converter<'_> {
         };
         let mut all = self.client.all_requests();
         let place = all.find(|(_, other)| other.value == *request).map(|(place, _)| place);
-        let returns_secret = matches!(place.as_deref(), Some("login" | "operations.grant"))
+        let returns_secret = place.as_ref().is_some_and(|at| at.starts_with("login") || at == "operations.grant")
             || request.capture.iter().any(|(name, source)| self.is_credential(name, source));
         Ok(Request {
             name: Some(request.name()),
@@ -218,6 +219,7 @@ impl Converter<'_> {
             body,
             status: request.status.as_ref().unwrap_or(&self.client.status).0.clone(),
             contains: request.contains.as_ref().map(|text| templates.plain(text)),
+            refused: self.refusal(request),
             weight: request.weight.unwrap_or(1),
             ..Request::get("")
         })
@@ -246,6 +248,8 @@ fn selector(source: &AnswerSelector) -> Result<Selector, Error> {
     match source {
         AnswerSelector::Json(path) => Selector::json(path),
         AnswerSelector::Header(name) => Ok(Selector::header(name)),
+        AnswerSelector::Cookie(name) => Ok(Selector::cookie(name)),
+        AnswerSelector::Regex(pattern) => Selector::regex(pattern),
         AnswerSelector::Body => Ok(Selector::body()),
     }
 }

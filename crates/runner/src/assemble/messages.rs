@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::drill::subscribers::Messaging;
 use firedrill_judge::delivery::{DeliveryCheck, MessageCheck};
 use firedrill_scenario::{self as scenario, Scenario};
+use firedrill_workload::client::{Recipients, Users};
 use firedrill_workload::{Model, messages};
 
 /// The options of the subscribers. `None`: the model has none.
@@ -25,6 +26,7 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         heartbeat: reconnect.heartbeat.0,
         seed,
         offline: offline(workload),
+        is_direct: workload.is_direct(),
     };
     let is_direct = matches!(workload.client.value, scenario::ClientSpec::Exec(_))
         || workload.http().is_some_and(|client| client.node_access().is_none());
@@ -35,6 +37,12 @@ pub(super) fn options(scenario: &Scenario, seed: u64) -> Option<Messaging> {
         is_proxied: !scenario.target.abilities().has_containers && !is_direct,
         subscribers,
     })
+}
+
+/// The users of the client, if it logs in as several.
+pub(super) fn users(workload: &scenario::Workload) -> Option<Users> {
+    let recipients = Recipients { count: workload.keys.value, devices: workload.subscribers() };
+    Some(Users { count: workload.users()?, recipients: workload.is_direct().then_some(recipients) })
 }
 
 /// How long before a fault subscribers go offline: long enough for this many messages to their channel, within limits.
@@ -49,6 +57,7 @@ fn offline(workload: &scenario::Workload) -> messages::Offline {
     let lead = LEAD_MESSAGES * f64::from(workload.keys.value) / workload.rate.peak();
     messages::Offline {
         each: workload.offline_subscribers(),
+        users: workload.offline_users(),
         lead: Duration::from_secs_f64(lead.clamp(LEAD_SECONDS.0, LEAD_SECONDS.1)),
         length: declared.and_then(|users| Some(users.length?.0)),
         is_declared: declared.is_some(),

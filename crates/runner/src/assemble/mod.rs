@@ -104,10 +104,10 @@ fn workload_driver(
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
-    let (resends, run) = (workload.resends(), run.into());
+    let (resends, users, run) = (workload.resends(), messages::users(&workload), run.into());
     make_driver(
         workload.client.value,
-        DriverOptions { model, keys, timeout, resends, has_labels, run },
+        DriverOptions { model, keys, timeout, resends, users, has_labels, run },
     )
 }
 
@@ -128,6 +128,7 @@ struct DriverOptions {
     /// Whether writes are sent again.
     #[cfg_attr(not(feature = "nats"), expect(dead_code))]
     resends: bool,
+    users: Option<firedrill_workload::client::Users>,
     /// Whether the elements of sets are stored as texts.
     #[cfg_attr(
         not(any(feature = "etcd", feature = "mysql", feature = "postgres", feature = "redis")),
@@ -142,7 +143,7 @@ struct DriverOptions {
 fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
     let salt = rand::random(); // distinguishes the writes of different runs
     Box::new(move |book: &AddressBook| {
-        let DriverOptions { model, keys, timeout, run, .. } = options.clone();
+        let DriverOptions { model, keys, timeout, users, run, .. } = options.clone();
         let driver: Arc<dyn Driver> = match client.clone() {
             ClientSpec::Store => {
                 let opening = (model == Model::Bank).then_some((keys, Model::OPENING_BALANCE));
@@ -199,7 +200,7 @@ fn make_driver(client: ClientSpec, options: DriverOptions) -> MakeDriver {
                     timeout,
                     run,
                 };
-                Arc::new(exec::Exec::new(options).with_env(env.collect()))
+                Arc::new(exec::Exec::new(options).with_env(env.collect()).with_users(users))
             }
             // Validation has already rejected this client, with its line in the scenario.
             absent => {

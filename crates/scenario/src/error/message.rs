@@ -34,7 +34,7 @@ pub enum MessageError {
     FrameWithoutAck,
     #[error("`publish` has both a `frame` and the fields of a request")]
     FrameWithRequest,
-    #[error("`ack` and `refused` have no effect without `frame`")]
+    #[error("`ack` has no effect without `frame`")]
     AckWithoutFrame,
     #[error("`{{{0}}}` is a placeholder of subscribers, and cannot be captured")]
     ReservedCapture(String),
@@ -64,6 +64,16 @@ pub enum MessageError {
     CaptureWithoutPath,
     #[error("`{0}` is for `users`, which is not set")]
     WithoutUsers(&'static str),
+    #[error("`first_cursor` must be a number or a text")]
+    FirstCursor,
+    #[error("nothing in the connection names its user, so senders would log in as the recipient")]
+    SenderIsRecipient,
+    #[error("{users} users leave no sender, because the first {keys} are the recipients")]
+    NoSenders { users: u32, keys: u32 },
+    #[error("`to` is about the devices of a user, but the conversations are rooms")]
+    DevicesInRooms,
+    #[error("with one recipient, no user would stay online")]
+    OnlyUserOffline,
 }
 
 impl MessageError {
@@ -85,6 +95,12 @@ impl MessageError {
             }
             Self::FrameWithoutAck => "for example `ack: {path: $.ack, equals: \"{id}\"}`",
             Self::FrameWithRequest => "keep one of them",
+            Self::SenderIsRecipient => {
+                "put `{user}` into `url`, `login` or `send`, and `{key}` into `publish`"
+            }
+            Self::NoSenders { .. } => "raise `users`, or use fewer `keys`",
+            Self::DevicesInRooms => "set `workload.conversations: direct`, or leave `to` out",
+            Self::OnlyUserOffline => "set `keys` to 2 or more, or `offline: none`",
             Self::ReservedCapture(_) => "choose another name",
             Self::CursorWithoutPath => "for example `receive: {value: $.text, cursor: $.id}`",
             Self::CursorNotSent => "put `{cursor}` into its URL or a frame, or set `receive.query`",

@@ -9,6 +9,10 @@ use firedrill_core::model::Model;
 pub enum OperationError {
     #[error("expected a JSONPath, such as `$.id`, or `{{header: NAME}}`, or `body`, found `{0}`")]
     InvalidSelector(String),
+    #[error("expected exactly one of `header`, `cookie` and `regex`")]
+    NotOneSelector,
+    #[error("invalid regular expression: {0}")]
+    InvalidRegex(String),
     #[error(
         "invalid JSONPath `{0}`; write it like `$.items[*].text`, and a name with other characters \
          than letters, digits and `_` like `$['next-page']`"
@@ -96,7 +100,7 @@ impl OperationError {
                 "use `lost-writes` or the check of the model, or leave out `visible_within`"
             }
             Self::LinearizableWithPages => "use the check `set` or `log`",
-            Self::InvalidSelector(_) | Self::InvalidJsonPath(_) | Self::InvalidNext => return None,
+            Self::InvalidSelector(_) | Self::NotOneSelector | Self::InvalidRegex(_) | Self::InvalidJsonPath(_) | Self::InvalidNext => return None,
         };
         Some(help.to_string())
     }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{OF_SUBSCRIBERS, is_only_placeholder, json_texts, placeholders};
 use super::results::Written;
-use super::{Errors, HttpClient, HttpRequest, Selector, literal_text, path_error, split_url};
+use super::{Errors, HttpClient, HttpRequest, Login, Selector, literal_text, path_error, split_url};
 use crate::bounds;
 use crate::error::{MessageError as Invalid, OperationError, RuleError};
 use crate::fault::{At, Place};
@@ -41,6 +41,9 @@ pub struct Receive {
     pub value: Option<JsonPath>,
     /// The value for `{cursor}`; the last one if there are several. Default: the ID of a server-sent event.
     pub cursor: Option<JsonPath>,
+    /// The value for `{cursor}` before the first message, such as 0. Default: an empty text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_cursor: Option<Json>,
     /// A parameter of the query in which to send the cursor, and which is left out while there is none.
     pub query: Option<String>,
     /// The type of the server-sent events that have messages; `message` for events without one. Default: any.
@@ -119,6 +122,10 @@ impl fmt::Display for Condition {
 pub struct Reply {
     /// The frames that need an answer.
     pub to: At<Condition>,
+    /// The parts of the frame that each need an answer, such as `$.messages[*]`. The paths of `capture` then start at
+    /// such a part. Default: the whole frame.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_each: Option<JsonPath>,
     /// The answer. Default: none.
     pub send: Option<At<Json>>,
     /// Values of the frame, by the names of their placeholders in later frames and in the URL. They outlast the
@@ -167,10 +174,12 @@ pub struct WebsocketFields {
     /// The headers of all requests, including the one that opens the WebSocket.
     #[serde(default)]
     pub headers: BTreeMap<String, At<Secret>>,
-    /// The request with which each publisher and subscriber logs in. Each keeps its own cookies and captured values.
-    pub login: Option<Box<At<HttpRequest>>>,
+    /// The request, or the list of requests, with which each publisher and subscriber logs in. Each keeps its own
+    /// cookies and captured values.
+    #[serde(default, skip_serializing_if = "Login::is_empty")]
+    pub login: Login<HttpRequest>,
     /// The number of users. Each publisher and subscriber is one of them, and `{user}` is its number from 0. 1 to
-    /// 10000.
+    /// 10000. Default with `conversations: direct`: `keys` recipients and 50 senders.
     #[serde(default, deserialize_with = "bounds::optional_integer::<_, 1, 10000>")]
     #[schemars(range(min = 1, max = 10000))]
     pub users: Option<u32>,
@@ -292,15 +301,15 @@ impl HttpClient {
         else {
             return vec![(place, Invalid::MissingRequests.into())];
         };
-        match (&publish.frame, &publish.ack, &publish.refused) {
+        match (&publish.frame, &publish.ack) {
             (Some(frame), ..) if self.frames.is_none() => {
                 refuse(frame.place, Invalid::FrameWithoutWebsocket.into())
             }
-            (Some(frame), None, _) => refuse(frame.place, Invalid::FrameWithoutAck.into()),
+            (Some(frame), None) => refuse(frame.place, Invalid::FrameWithoutAck.into()),
             (Some(frame), ..) if !publish.is_only_frame() => {
                 refuse(frame.place, Invalid::FrameWithRequest.into())
             }
-            (None, Some(condition), _) | (None, _, Some(condition)) => {
+            (None, Some(condition)) => {
                 refuse(condition.place, Invalid::AckWithoutFrame.into());
             }
             _ => {}
@@ -325,7 +334,7 @@ impl HttpClient {
             refuse(selector.place, Invalid::ReservedCapture(name.clone()).into());
         }
         let mut known: Vec<&str> = self.captures().map(|(name, _)| name).collect();
-        known.extend(["id", "key", "run", "value", "attempt"].iter().chain(OF_SUBSCRIBERS));
+        known.extend(["id", "uuid", "key", "run", "value", "attempt"].iter().chain(OF_SUBSCRIBERS));
         known.extend(self.session_values());
         let texts = self.subscription_texts();
         for (text, _) in texts.iter().filter(|(_, is_strict)| *is_strict) {
@@ -343,11 +352,22 @@ impl HttpClient {
         let of_keys = self.captures().filter_map(|(name, is_for_key)| is_for_key.then_some(name));
         let of_keys: Vec<&str> = of_keys.chain(["key"]).collect();
         let subscribes_by_key = of_keys.iter().any(|name| subscription_uses(name));
+        let of_users = self.prepare.iter().filter(|step| step.for_each.is_some_and(|e| e.user));
+        let mut of_users = of_users.flat_map(|step| step.capture.keys().map(String::as_str));
+        let logs_in = |name: &str| {
+            subscription_uses(name)
+                || self.login.steps.iter().any(|step| step.uses(name) != Some(false))
+        };
+        let subscribes_by_user = self.is_direct && (logs_in("user") || of_users.any(logs_in));
+        if self.is_direct && is_known && publish.frame.is_some() && !subscribes_by_user {
+            refuse(place, Invalid::SenderIsRecipient.into());
+        }
         let publishes_by_key = of_keys.iter().any(|name| publish.uses(name) != Some(false))
             || (publish.frame.is_some() || self.frames.is_none())
                 && of_keys.iter().any(|n| common.contains(n))
             || publish.frame.is_some() && subscribes_by_key;
-        let reads_by_key = self.history.iter().all(|history| {
+        // The recipient reads its own history.
+        let reads_by_key = self.history.iter().filter(|_| !self.is_direct).all(|history| {
             of_keys.iter().any(|name| {
                 history.uses(name) != Some(false)
                     || self.is_in_header(name)
@@ -356,7 +376,7 @@ impl HttpClient {
         });
         for (name, is_by_key) in [
             ("publish", publishes_by_key),
-            ("subscribe", subscribes_by_key),
+            ("subscribe", subscribes_by_key || subscribes_by_user),
             ("history", reads_by_key),
         ] {
             if keys > 1 && is_known && !is_by_key {
@@ -365,9 +385,12 @@ impl HttpClient {
         }
         let receive = self.receive.as_deref().cloned().unwrap_or_default();
         let sends_cursor = subscription_uses("cursor") || receive.query.is_some();
-        if self.frames.is_some() && sends_cursor && receive.cursor.is_none() {
+        let is_number_or_text = |first: &Json| matches!(first, Json::Number(_) | Json::Text(_));
+        if receive.first_cursor.as_ref().is_some_and(|first| !is_number_or_text(first)) {
+            refuse(self.receive.as_ref().map_or(place, |at| at.place), Invalid::FirstCursor.into());
+        } else if self.frames.is_some() && sends_cursor && receive.cursor.is_none() {
             refuse(place, Invalid::CursorWithoutPath.into());
-        } else if receive.cursor.is_some() && !sends_cursor && is_known {
+        } else if (receive.cursor.is_some() || receive.first_cursor.is_some()) && !sends_cursor && is_known {
             refuse(
                 self.receive.as_ref().map_or(place, |at| at.place),
                 Invalid::CursorNotSent.into(),

@@ -69,7 +69,7 @@ impl Role {
             "dequeue" => read(&["value", "not_found", "fail", "unknown"], &[]),
             "elements" => read(&["values", "next", "not_found", "fail"], &[]),
             "read-log" => read(&["values", "next", "not_found", "fail"], &["from", "after"]),
-            "publish" => write(&["fail", "unknown", "frame", "ack", "refused"], resent, value),
+            "publish" => write(&["fail", "unknown", "frame", "ack"], resent, value),
             "subscribe" => write(&["interval"], OF_SUBSCRIBERS, &[]),
             "history" => write(&["values", "next", "not_found"], &[], &[]),
             "prepare" => Role { fields: &["capture", "for_each"], ..Role::default() },
@@ -81,10 +81,16 @@ impl Role {
     }
 }
 
+/// The names in braces in a text. `{cursor+1}` counts as `cursor`, and `{base64(...)}` as the names inside it.
+fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
+    let parts = text.split('{').skip(1).filter(|rest| !rest.starts_with("base64("));
+    let names = parts.filter_map(|rest| Some(rest.split_once('}')?.0));
+    names.map(|name| if name == "cursor+1" { "cursor" } else { name })
+}
+
 /// The names of the placeholders in a text.
 pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    let names = text.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-    names.filter(|name| is_name(name))
+    names_in_braces(text).filter(|name| is_name(name))
 }
 
 fn is_name(name: &str) -> bool {
@@ -179,14 +185,14 @@ impl HttpClient {
             requests.iter().enumerate().map(move |(i, request)| (format!("{list}.{i}"), request))
         });
         let operations = self.operations.iter().map(|(name, r)| (format!("operations.{name}"), r));
+        let login = self.login.paths().into_iter().zip(&self.login.steps);
         let single = [
-            ("login", &self.login),
             ("publish", &self.publish),
             ("subscribe", &self.subscribe),
             ("history", &self.history),
         ];
         let single = single.into_iter().filter_map(|(name, r)| Some((name.into(), r.as_deref()?)));
-        listed.chain(operations).chain(single)
+        listed.chain(operations).chain(login).chain(single)
     }
 
     /// The names of the captured values, in order, and whether each key has its own.
@@ -208,7 +214,7 @@ impl HttpClient {
 
     pub(super) fn session_captures(&self) -> impl Iterator<Item = (&String, &At<super::Selector>)> {
         let replies = self.frames.iter().flat_map(|frames| &frames.replies);
-        let of_login = self.login.iter().flat_map(|login| &login.capture);
+        let of_login = self.login.steps.iter().flat_map(|login| &login.capture);
         of_login.chain(replies.flat_map(|reply| &reply.capture))
     }
 
@@ -217,8 +223,14 @@ impl HttpClient {
         let of_prepare = self.prepare.iter().flat_map(|request| &request.capture);
         let writes = ["insert", "grant"].into_iter().filter_map(|name| self.operations.get(name));
         let all = of_prepare.chain(self.session_captures()).chain(writes.flat_map(|w| &w.capture));
-        let mut names = vec![];
-        for (name, selector) in all {
+        // A later request of the login may renew a value, such as a CSRF token.
+        let renewals = self.login.steps.iter().enumerate().flat_map(|(index, step)| {
+            let earlier = &self.login.steps[..index];
+            let is_known = |name: &String| earlier.iter().any(|one| one.capture.contains_key(name));
+            step.capture.iter().filter(move |(name, _)| is_known(name)).map(|(_, at)| at.place)
+        });
+        let (renewals, mut names) = (Vec::from_iter(renewals), vec![]);
+        for (name, selector) in all.filter(|(_, selector)| !renewals.contains(&selector.place)) {
             let is_taken =
                 BUILT_IN.contains(&name.as_str()) || name == "user" && self.users.is_some();
             if !is_name(name) || is_taken {
@@ -257,7 +269,7 @@ impl HttpClient {
     /// Checks the fields and the placeholders of all requests.
     pub(super) fn validate_roles(&self, errors: &mut Errors) {
         self.validate_captures(errors);
-        let mut captured: Vec<(&str, ForEach)> = vec![];
+        let (mut captured, mut of_login): (Vec<(&str, ForEach)>, _) = (vec![], vec![]);
         for (path, request) in self.all_requests() {
             let (list, name) = path.split_once('.').unwrap_or((&path, ""));
             let purpose = if list == "operations" { name } else { list };
@@ -267,7 +279,10 @@ impl HttpClient {
             }
             let role = Role::of(purpose);
             let mut refuse = |error: Invalid| errors.push((request.place, error.into()));
-            for field in request.special_fields().filter(|field| !role.fields.contains(field)) {
+            let is_used = |field: &&str| {
+                role.fields.contains(field) || *field == "refused" && purpose != "subscribe"
+            };
+            for field in request.special_fields().filter(|field| !is_used(field)) {
                 refuse(Invalid::UnusedField { field, purpose: purpose.into() });
             }
             if let Some(field) = role.required_field.or(request
@@ -301,7 +316,11 @@ impl HttpClient {
             known.extend(
                 self.session_values().filter(|name| *name == "user" || !is_step && list != "login"),
             );
-            known.extend(["id"].iter().chain(role.placeholders));
+            known.extend(["id", "uuid"].iter().chain(role.placeholders));
+            if list == "login" {
+                known.extend(&of_login);
+                of_login.extend(request.capture.keys().map(String::as_str));
+            }
             known.extend(
                 has_key.then_some("key").into_iter().chain(self.has_run().then_some("run")),
             );
@@ -322,7 +341,7 @@ impl HttpClient {
         }
         let known =
             Vec::from_iter(self.captures().map(|(name, _)| name).chain(self.session_values()));
-        let known = [&known[..], &["id", "key", "run"]].concat();
+        let known = [&known[..], &["id", "uuid", "key", "run"]].concat();
         for header in self.headers.values().filter(|_| self.has_run()) {
             let mut names = literal_text(header).into_iter().flat_map(placeholders);
             let unknown = names.find(|name| !known.contains(name));
@@ -339,9 +358,7 @@ impl HttpClient {
 
     fn validate_placeholders(&self, request: &HttpRequest, known: &[&str], errors: &mut Errors) {
         for (_, path) in request.paths() {
-            let mut names =
-                path.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
-            let unknown = names.find(|name| !known.contains(name));
+            let unknown = names_in_braces(path).find(|name| !known.contains(name));
             errors.extend(unknown.map(|name| (path.place, self.unknown(name, known))));
         }
         if !self.has_run() {

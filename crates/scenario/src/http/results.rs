@@ -17,6 +17,10 @@ pub enum Selector {
     Json(String),
     /// The header with this name.
     Header(String),
+    /// The value of the cookie with this name.
+    Cookie(String),
+    /// The matches of a regular expression in the body, or those of its first group.
+    Regex(String),
     /// The body as text.
     Body,
 }
@@ -40,6 +44,8 @@ impl Serialize for Selector {
         match self {
             Selector::Json(path) => serializer.serialize_str(path),
             Selector::Header(name) => serializer.collect_map([("header", name)]),
+            Selector::Cookie(name) => serializer.collect_map([("cookie", name)]),
+            Selector::Regex(pattern) => serializer.collect_map([("regex", pattern)]),
             Selector::Body => serializer.serialize_str("body"),
         }
     }
@@ -75,17 +81,35 @@ impl<'de, T: Deserialize<'de>> Visitor<'de> for WrittenVisitor<T> {
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct HeaderSelector {
+struct SelectorFields {
     /// The name of a header of the answer.
-    header: String,
+    header: Option<String>,
+    /// The name of a cookie that the user has after the answer.
+    cookie: Option<String>,
+    /// A regular expression for the body. If it has a group, the first one is the value.
+    regex: Option<String>,
 }
 
 impl<'de> Deserialize<'de> for Selector {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Selector, D::Error> {
-        Ok(match Written::deserialize(deserializer)? {
-            Written::Text(selector) => selector,
-            Written::Map(HeaderSelector { header }) => Selector::Header(header),
-        })
+        let SelectorFields { header, cookie, regex } = match Written::deserialize(deserializer)? {
+            Written::Text(selector) => return Ok(selector),
+            Written::Map(fields) => fields,
+        };
+        match (header, cookie, regex) {
+            (Some(name), None, None) => Ok(Selector::Header(name)),
+            (None, Some(name), None) => Ok(Selector::Cookie(name)),
+            (None, None, Some(pattern)) => match regex::Regex::new(&pattern) {
+                Ok(_) => Ok(Selector::Regex(pattern)),
+                Err(error) => {
+                    // The lines before the last one repeat the pattern.
+                    let cause = error.to_string().lines().last().unwrap_or_default().to_string();
+                    Err(OperationError::InvalidRegex(cause.trim_start_matches("error: ").into()))
+                }
+            },
+            _ => Err(OperationError::NotOneSelector),
+        }
+        .map_err(D::Error::custom)
     }
 }
 
@@ -96,9 +120,9 @@ impl JsonSchema for Selector {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "A part of the answer: a JSONPath such as `$.id`, `{header: NAME}`, or \
-                `body`.",
-            "anyOf": [{"type": "string"}, generator.subschema_for::<HeaderSelector>()]
+            "description": "A part of the answer: a JSONPath such as `$.id`, `{header: NAME}`, \
+                `{cookie: NAME}`, `{regex: PATTERN}`, or `body`.",
+            "anyOf": [{"type": "string"}, generator.subschema_for::<SelectorFields>()]
         })
     }
 }

@@ -3,7 +3,7 @@
 use super::Rules;
 use crate::error::{MessageError, OperationError, RuleError};
 use crate::fault::{At, Place};
-use crate::{ClientSpec, Workload};
+use crate::{ClientSpec, Offline, Workload};
 use firedrill_core::model::Model;
 use firedrill_judge::RunCheck;
 use firedrill_judge::delivery::{MessageCheck, Order};
@@ -30,6 +30,11 @@ impl Rules<'_> {
                     if check.order == Order::Total && workload.subscribers() == 1 =>
                 {
                     MessageError::TotalOrderOfOne
+                }
+                (RunCheck::Messages(MessageCheck::Delivery(check), _), Some(workload))
+                    if check.to.is_some() && !workload.is_direct() =>
+                {
+                    MessageError::DevicesInRooms
                 }
                 (
                     RunCheck::Record(ScopedCheck {
@@ -73,8 +78,13 @@ impl Rules<'_> {
             ("subscribers", workload.subscribers.map(|at| at.place)),
             ("reconnect", workload.reconnect.as_ref().map(|at| at.place)),
             ("offline", workload.offline.map(|at| at.place)),
+            ("conversations", workload.conversations.map(|at| at.place)),
         ];
         if workload.model != Model::Messages {
+            if matches!(&workload.client.value, ClientSpec::Exec(exec) if exec.users.is_some()) {
+                let error = MessageError::OtherModel { field: "users", model: workload.model };
+                self.refuse_message(workload.client.place, error);
+            }
             for (field, place) in places.into_iter().filter_map(|(f, place)| Some((f, place?))) {
                 self.refuse_message(
                     place,
@@ -87,6 +97,14 @@ impl Rules<'_> {
         if found > u64::from(MAX_SUBSCRIBERS) {
             let error = MessageError::TooManySubscribers { found, max: MAX_SUBSCRIBERS };
             self.refuse_message(places[0].1.unwrap_or(workload.keys.place), error);
+        }
+        let keys = workload.keys.value;
+        if let Some(users) = workload.users().filter(|users| workload.is_direct() && *users <= keys) {
+            self.refuse_message(workload.client.place, MessageError::NoSenders { users, keys });
+        }
+        let declared = workload.offline.filter(|offline| offline.value != Offline::None);
+        if let Some(offline) = declared.filter(|_| workload.is_direct() && keys == 1) {
+            self.refuse_message(offline.place, MessageError::OnlyUserOffline);
         }
         if let Some(reconnect) = workload.reconnect.as_ref().filter(|r| r.backoff > r.max_backoff())
         {

@@ -16,6 +16,7 @@
 mod alias;
 mod answer;
 mod balancer;
+mod base64_text;
 mod connection;
 mod credentials;
 mod destination;
@@ -46,6 +47,7 @@ mod values;
 #[cfg(feature = "websocket")]
 mod websocket;
 
+use std::collections::HashSet;
 use std::num::NonZeroU64;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -60,12 +62,12 @@ use sha2::{Digest, Sha256};
 use super::subscriber::{History, Server, Subscriber, Texts};
 use super::tls;
 use super::{Client, ClientError, Driver, root_cause};
-use crate::client::{RunState, Subscriptions};
+use crate::client::{Answers, RunState, Subscriptions, Users};
 use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
 use connection::Connection;
 use firedrill_core::secret::Secret;
-use firedrill_record::history::{Key, Process};
+use firedrill_record::history::{Key, Message, Process};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
 use operations::Data;
 use prepare::Steps;
@@ -136,9 +138,11 @@ struct Service {
     texts: Texts,
     variables: Variables,
     is_always_http2: bool,
-    login: Option<Request>,
-    login_captures: Vec<Capture>,
-    users: Option<u32>,
+    login: Vec<Step>,
+    users: Option<Users>,
+    answers: Answers,
+    /// See [`Subscriptions::acknowledged`].
+    acknowledged: Mutex<HashSet<(Key, Message)>>,
     resends: bool,
     /// The health check of an avoided node: the first request that changes nothing, without a login. If all requests
     /// may change something, it is an OPTIONS request, for which services run no handler of their own.
@@ -174,7 +178,6 @@ impl Http {
         let Api {
             keys,
             users,
-            login_captures,
             resends,
             has_labels,
             prepare,
@@ -204,7 +207,7 @@ impl Http {
         let first = first.or(operations.as_ref().map(|all| &all.read.request));
         let first = first.or(messaging.as_ref().map(Messaging::probe));
         let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
-        let is_strict = requests.len() == 1 && first.is_safe() && login.is_none();
+        let is_strict = requests.len() == 1 && first.is_safe() && login.is_empty();
         let probe = match is_strict {
             true => first.clone(),
             false => Request {
@@ -242,8 +245,9 @@ impl Http {
             variables,
             is_always_http2: http2 == Some(true),
             login,
-            login_captures,
             users,
+            answers: Answers::default(),
+            acknowledged: Mutex::default(),
             resends,
             probe,
             is_strict,
@@ -251,7 +255,7 @@ impl Http {
             tls: Arc::new(tls),
             name,
         });
-        let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup, users));
+        let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup, users.map(|users| users.count)));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
         let (idle, sessions) = Default::default();
         Ok(Http { service, balancer, renewal: None, keys, sessions, steps, idle, pinned, settings })
@@ -267,7 +271,8 @@ impl Http {
     fn new_user(&self, process: Process) -> User {
         let home = usize::try_from(process).unwrap_or(0) % self.service.nodes.len();
         let idle = self.idle.lock().pop();
-        let new = || Session::new(home).of_user(self.sessions.fetch_add(1, Ordering::Relaxed));
+        let user = |users: Users| users.of_publisher(self.sessions.fetch_add(1, Ordering::Relaxed));
+        let new = || Session::new(home).of_user(self.service.users.map_or(0, user));
         self.user_of(idle.unwrap_or_else(|| Arc::new(new())), true)
     }
 
@@ -278,6 +283,7 @@ impl Http {
         User {
             connection: Connection::new(service, session),
             next_request: None,
+            answer: None,
             service: Arc::clone(service),
             position: balancer.next_position(),
             balancer: Arc::clone(balancer),
@@ -356,11 +362,12 @@ impl Service {
 
     /// Whether this URL is that of the login. Many services redirect to it when a session has ended.
     fn is_login_page(&self, url: &Url, server: Option<&str>, placeholders: Placeholders) -> bool {
-        let login =
-            self.login.as_ref().and_then(|login| self.url(server, login, placeholders).ok());
-        login
-            .and_then(|login| Url::parse(&login).ok())
-            .is_some_and(|login| login.path() == url.path())
+        // A login of several requests may also load ordinary pages: the start page, and those after its last form.
+        let last = self.login.iter().rposition(|step| !step.request.method.is_safe());
+        let steps = self.login.iter().take(last.map_or(usize::MAX, |index| index + 1));
+        let urls = steps.filter_map(|step| self.url(server, &step.request, placeholders).ok());
+        (self.login.len() == 1 || url.path() != "/")
+            && urls.filter_map(|login| Url::parse(&login).ok()).any(|one| one.path() == url.path())
     }
 }
 
@@ -438,6 +445,10 @@ impl Driver for Http {
     fn run_state(&self) -> Option<&dyn RunState> {
         Some(self)
     }
+
+    fn answers(&self) -> Option<Answers> {
+        Some(self.service.answers.clone())
+    }
 }
 
 impl Subscriptions for Http {
@@ -447,7 +458,9 @@ impl Subscriptions for Http {
 
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
-        let mut member = messages::Member::new(&self.service, messaging, key, ("", number))?;
+        let user = self.service.users.map(|users| users.of_subscriber(number, key));
+        let mut member =
+            messages::Member::new(&self.service, messaging, key, number.to_string(), user)?;
         if messaging.receive.gap.is_some() {
             member.history = self.history_of(Arc::clone(&member.connection.session));
         }
@@ -466,6 +479,10 @@ impl Subscriptions for Http {
     fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
         let at = |node: &NodeId| Some((node.clone(), self.reader(self.user_at(node)?)?));
         self.service.nodes.iter().filter_map(at).collect()
+    }
+
+    fn acknowledged(&self) -> Vec<(Key, Message)> {
+        self.service.acknowledged.lock().iter().copied().collect()
     }
 }
 

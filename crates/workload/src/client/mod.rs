@@ -20,6 +20,7 @@
 
 pub mod access;
 pub mod addresses;
+mod answers;
 mod catch_up;
 #[cfg(feature = "etcd")]
 pub mod etcd;
@@ -65,11 +66,14 @@ pub mod subscriber;
     feature = "redis"
 ))]
 mod tls_stream;
+mod users;
 #[cfg(any(feature = "mqtt", feature = "nats"))]
 mod wire;
 
 pub use crate::error::ClientError;
+pub use answers::Answers;
 pub use catch_up::MAX_LAG;
+pub use users::{Recipients, Users};
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
 
@@ -79,7 +83,7 @@ use futures::future::BoxFuture;
 
 use crate::error::{Error, MessagingError};
 use firedrill_record::history::protection::AccessCall;
-use firedrill_record::history::{Call, Key, MemberStatus, Members, Outcome, Process};
+use firedrill_record::history::{Call, Key, MemberStatus, Members, Message, Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use subscriber::{History, Server, Subscriber};
 
@@ -194,6 +198,10 @@ pub trait Driver: Send + Sync {
     fn run_state(&self) -> Option<&dyn RunState> {
         None
     }
+    /// The answers that have acknowledged its writes, if they have a content of the system's own.
+    fn answers(&self) -> Option<Answers> {
+        None
+    }
     /// The users of the system, if this client manages them itself.
     fn accounts(&self) -> Option<Arc<dyn access::Accounts>> {
         None
@@ -269,6 +277,10 @@ pub trait Subscriptions: Send + Sync {
     }
     /// Like [`Subscriptions::history`], at each node that may have a history of its own.
     fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        vec![]
+    }
+    /// The messages that a publisher's or a subscriber's connection has answered, if all have the same login.
+    fn acknowledged(&self) -> Vec<(Key, Message)> {
         vec![]
     }
 }

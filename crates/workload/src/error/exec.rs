@@ -46,7 +46,9 @@ pub enum ExecError {
     InvalidResponse { message: String, line: String },
     #[error("response to request {found}, expected {expected}")]
     WrongId { found: u64, expected: u64 },
-    #[error("expected exactly one of ok, fail, unknown, leader, standings, unsupported: `{line}`")]
+    #[error(
+        "expected exactly one of ok, fail, unknown, leader, standings, texts, unsupported: `{line}`"
+    )]
     NotOneResult { line: String },
     #[error("the response does not match the request: `{line}`")]
     Mismatch { line: String },
@@ -54,11 +56,15 @@ pub enum ExecError {
     UnknownMember { command: String, member: NodeId },
     #[error("unexpected response of `{command}` to `prepare`: {response}")]
     UnexpectedPrepareResponse { command: String, response: String },
+    #[error("`{command}` failed to prepare: {reason}")]
+    NotPrepared { command: String, reason: String },
+    /// `output`: the line of its standard error that is most likely the cause.
     #[error(
-        "`{command}` failed to prepare: {error} (see its log){}",
+        "`{command}` failed to prepare: {error} (see its log){}{}",
+        .output.as_ref().map(|line| format!("; it wrote `{line}`")).unwrap_or_default(),
         if let ExecError::Timeout(limit) = &**.error { advice(limit) } else { String::new() }
     )]
-    Prepare { command: String, error: Box<ExecError> },
+    Prepare { command: String, error: Box<ExecError>, output: Option<String> },
 }
 
 fn start_remedy(error: &io::Error) -> &'static str {

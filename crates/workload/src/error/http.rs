@@ -25,6 +25,8 @@ pub enum HttpError {
     Status(u16),
     #[error("no {} in the answer", quote(.0))]
     MissingText(String),
+    #[error("refused: {0}")]
+    Refused(String),
     #[error("redirect to the login")]
     RedirectToLogin,
     #[error("more than {0} redirects")]

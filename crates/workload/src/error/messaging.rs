@@ -17,6 +17,8 @@ pub enum MessagingError {
     ClosedWith(String),
     #[error("firedrill ended the subscription, because its test was over")]
     Superseded,
+    #[error("the client's library connects again")]
+    LibraryReconnects,
     #[error("no answer to a ping within {}", Span(*.0))]
     NoPong(Duration),
     #[error("the subscription was not confirmed within {}", Span(*.0))]
@@ -36,7 +38,8 @@ pub enum MessagingError {
     NothingFound(Option<String>),
     #[error("the server answered with status {0} instead of opening a WebSocket")]
     NoUpgrade(u16),
-    #[error("{0}; `{{cursor}}` was empty: to leave it out then, use `receive.query`")]
+    #[error("{0}; `{{cursor}}` was empty: set `receive.first_cursor`, or to leave it out then, use \
+         `receive.query`")]
     EmptyCursor(Box<Error>),
     #[error(
         "`receive.cursor` matches nothing, so subscribers cannot resume; a message came in \

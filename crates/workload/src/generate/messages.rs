@@ -14,6 +14,11 @@ use firedrill_record::quantity::Ratio;
 const PUBLISHERS_PER_CHANNEL: u32 = 3;
 const PUBLISHERS: u32 = 16;
 
+/// The number of publishers of a drill with this many channels, unless all of one channel are busy.
+pub fn publishers(keys: u32) -> u32 {
+    keys * PUBLISHERS_PER_CHANNEL.max(PUBLISHERS / keys)
+}
+
 #[derive(Debug, Clone, Default)]
 struct Channel {
     /// The next message of each publisher that is not busy, the least recently used first.
@@ -47,7 +52,7 @@ impl ModelGenerator for Messages {
         let (key, keys) = (self.next_key, self.channels.len() as u32);
         self.next_key = (key + 1) % keys;
         let channel = &mut self.channels[key as usize];
-        let has_enough = channel.publishers >= PUBLISHERS_PER_CHANNEL.max(PUBLISHERS / keys);
+        let has_enough = channel.publishers >= publishers(keys) / keys;
         let idle = if has_enough { channel.idle.pop_front() } else { None };
         let message = idle.unwrap_or_else(|| {
             channel.publishers += 1;

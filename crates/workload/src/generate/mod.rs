@@ -34,6 +34,7 @@ use super::{Model, Share};
 use application::{GrowingCounters, GrowingLists};
 use firedrill_record::history::{Call, Key, Outcome, Process};
 use firedrill_record::quantity::Ratio;
+pub use messages::publishers;
 
 /// The share of each kind of call.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

@@ -63,7 +63,7 @@ impl Member {
         }
     }
 
-    /// Subscribes again after each disconnection, unless the inbox is leaving.
+    /// Subscribes again after each disconnection, at any server, unless the inbox is leaving.
     pub async fn stay_subscribed(&mut self) {
         let Options { backoff: first, max_backoff, jitter, seed, .. } = self.options;
         let mut backoff = first;
@@ -72,6 +72,7 @@ impl Member {
             if self.inbox.leaving.is_cancelled() {
                 return;
             }
+            self.inbox.only_server = None;
             if self.inbox.end(error) {
                 backoff = first;
             }

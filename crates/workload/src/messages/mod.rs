@@ -8,6 +8,9 @@
 //! each restored or added server, *late joiners* each channel, and *offline* ones are away during faults. They follow
 //! the drill's timeline on each tick, and never delay a fault. A client's `History` reads stored messages, after a gap
 //! and at the end.
+//!
+//! With direct messages, an additional subscriber would be a further device, which takes messages and keeps its user
+//! online. So there is none. The last users go offline with all their devices instead, and return at restored servers.
 
 mod attempt;
 mod history;
@@ -50,14 +53,21 @@ pub struct Options {
     pub heartbeat: Duration,
     /// The seed of the jitter.
     pub seed: u64,
-    /// The further subscribers that go offline.
+    /// Who goes offline.
     pub offline: Offline,
+    /// Whether the subscribers of a channel are the devices of one user.
+    pub is_direct: bool,
 }
 
 impl Options {
     /// The number of all subscribers.
     pub fn subscribers(&self) -> u32 {
         self.keys.saturating_mul(self.each)
+    }
+
+    /// The number of the subscribers that stay online. Those of the users who go offline follow them.
+    pub fn online(&self) -> u32 {
+        self.keys.saturating_sub(self.offline.users).saturating_mul(self.each)
     }
 
     /// How long a subscriber may need to notice a dead connection and to replace it, if the system works.

@@ -239,6 +239,7 @@ impl Newcomers {
                 }
             };
             member.inbox.only_server.clone_from(&only_server);
+            member.inbox.may_reconnect = false;
             member.inbox.has_comparable_cursors = trial.is_for_cursors;
             let mut has_subscribed = false;
             while !has_subscribed {

@@ -1,17 +1,21 @@
 //! The subscribers that go offline shortly before a fault, and return after it. The others have read each message
 //! before the fault, so only these notice if the system forgets what it had stored.
 //!
-//! Invariant: a subscriber leaves only after it has caught up, so each absence has a cursor or a session to resume.
+//! Invariant: a subscriber of a room leaves only after it has caught up, so each absence has a cursor or a session to
+//! resume. The devices of a user leave together.
 
+use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::attempt::Member;
 use super::publishers::Publishers;
-use firedrill_record::history::Time;
+use firedrill_record::history::{Key, Time};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a subscriber may take to leave in an orderly way.
@@ -24,6 +28,8 @@ const POSTPONEMENT: Duration = Duration::from_secs(1);
 pub struct Offline {
     /// How many there are for each channel. With 0, there are no late joiners either.
     pub each: u32,
+    /// With direct messages: the number of users who go offline with all their devices. They have the last channels.
+    pub users: u32,
     /// How long before a fault they leave.
     pub lead: Duration,
     /// How long they stay away. `None`: until the others have recovered.
@@ -87,10 +93,19 @@ impl Absence {
     }
 }
 
+/// What a device that goes offline needs to know.
+pub(super) struct Device {
+    pub user: Key,
+    /// The numbers of all devices of its user.
+    pub all: Range<u32>,
+    /// The names of the servers that the latest heal has restored.
+    pub restored: Arc<Mutex<Vec<String>>>,
+}
+
 /// Runs a subscriber that leaves and returns as `absences` says.
 pub(super) async fn come_and_go(
     mut member: Member,
-    options: Offline,
+    (options, device): (Offline, Option<Device>),
     mut absences: watch::Receiver<Absence>,
     publishers: Publishers,
 ) {
@@ -103,13 +118,22 @@ pub(super) async fn come_and_go(
                 let next = absences.wait_for(|next| next.since.is_some() && next.number > last);
                 let Ok(next) = next.await.map(|next| next.number) else { return };
                 let status = recording.status(number);
-                if (status.can_resume || options.is_declared)
-                    && publishers.have_reached(&status, status.subscribed_at)
-                {
+                let has_message = |number| recording.status(number).last_message.is_some();
+                let may_leave = match &device {
+                    Some(device) => device.all.clone().any(has_message),
+                    None => {
+                        (status.can_resume || options.is_declared)
+                            && publishers.have_reached(&status, status.subscribed_at)
+                    }
+                };
+                // A device that lacks its user's first message may be about to get it, and its cursor with it.
+                if !may_leave || status.last_message.is_none() {
+                    sleep(POLL).await;
+                }
+                if may_leave {
                     last = next;
                     break;
                 }
-                sleep(POLL).await;
             }
             leaving.cancel();
             if is_orderly {
@@ -130,5 +154,10 @@ pub(super) async fn come_and_go(
         if let Ok(Err(_)) = timeout(length, absences.wait_for(is_over)).await {
             return;
         }
+        // All devices of a user go to one server, so that no other one hides a server that delivers nothing.
+        member.inbox.only_server = device.as_ref().and_then(|device| {
+            let restored = device.restored.lock();
+            restored.get((device.user as usize).checked_rem(restored.len())?).cloned()
+        });
     }
 }

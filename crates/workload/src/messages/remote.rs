@@ -61,7 +61,7 @@ impl SubscriberShare {
         let recording = Arc::new(Recording::new(options.keys, options.each, sink, clock));
         let (mut tasks, mut reported) = (JoinSet::new(), vec![]);
         tasks.spawn(Arc::clone(&recording).run());
-        for number in (0..options.subscribers()).filter(|number| share.has(*number)) {
+        for number in (0..options.online()).filter(|number| share.has(*number)) {
             let key = number / options.each;
             let mut member = Member::new(driver, (number, key), options, &recording)?;
             fill_gaps(&mut member, key).map(|task| tasks.spawn(task));

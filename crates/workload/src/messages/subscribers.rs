@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -13,7 +14,7 @@ use super::Options;
 use super::attempt::{Member, START_INTERVAL};
 use super::history::{fill_gaps, record_stored};
 use super::newcomers::Newcomers;
-use super::offline::{Absence, Faults, come_and_go};
+use super::offline::{Absence, Device, Faults, come_and_go};
 use super::publishers::Publishers;
 use super::recording::Recording;
 use super::remote::{Collector, RemoteSubscribers};
@@ -42,6 +43,10 @@ pub struct Subscribers {
     absences: watch::Sender<Absence>,
     /// Whether the first late joiner has started.
     has_joiner: AtomicBool,
+    /// Whether each subscriber has to receive a new message: in rooms, and if one has reached all devices of a user.
+    reaches_all: AtomicBool,
+    /// See [`Device::restored`].
+    restored: Arc<Mutex<Vec<String>>>,
     tasks: JoinSet<()>,
     remote: Option<Arc<dyn RemoteSubscribers>>,
 }
@@ -73,7 +78,7 @@ impl Subscribers {
     ) -> Result<Subscribers, Error> {
         // So the driver knows whose sessions it has to remove.
         drop(driver.subscriber(options.subscribers().saturating_sub(1), options.keys - 1)?);
-        let mut all = Subscribers::start_from(options.subscribers(), options, driver, sink, clock)?;
+        let mut all = Subscribers::start_from(options.online(), options, driver, sink, clock)?;
         let collector = Collector { recording: Arc::clone(&all.recording), each: options.each };
         let started = all.remote.insert(remote).start(options, collector).await;
         started.map_err(|error| Error::InGenerator(error.to_string()))?;
@@ -88,7 +93,11 @@ impl Subscribers {
         clock: Clock,
     ) -> Result<Subscribers, Error> {
         let recording = Arc::new(Recording::new(options.keys, options.each, sink, clock));
-        let mut tasks = JoinSet::new();
+        if options.is_direct {
+            let offline_from = options.keys - options.offline.users;
+            recording.flush(|_| Some(Entry::Direct { offline_from }));
+        }
+        let (mut tasks, restored) = (JoinSet::new(), Arc::default());
         tasks.spawn(Arc::clone(&recording).run());
         let (publishers, absences) =
             (Publishers::new(Arc::clone(driver), clock), watch::Sender::default());
@@ -100,8 +109,13 @@ impl Subscribers {
         for (number, key) in regular.chain(offline) {
             let mut member = Member::new(&**driver, (number, key), options, &recording)?;
             fill_gaps(&mut member, key).map(|task| tasks.spawn(task));
-            let absent = (number >= options.subscribers())
-                .then(|| (options.offline, absences.subscribe(), publishers.clone()));
+            let device = options.is_direct.then(|| Device {
+                user: key,
+                all: key * options.each..(key + 1) * options.each,
+                restored: Arc::clone(&restored),
+            });
+            let absent = (number >= options.online())
+                .then(|| ((options.offline, device), absences.subscribe(), publishers.clone()));
             tasks.spawn(async move {
                 sleep(START_INTERVAL * number).await;
                 match absent {
@@ -113,7 +127,10 @@ impl Subscribers {
             });
         }
         let newcomers = Arc::new(Newcomers::new(options, driver, &recording, &publishers));
-        tasks.spawn(Arc::clone(&newcomers).run());
+        if !options.is_direct {
+            tasks.spawn(Arc::clone(&newcomers).run());
+        }
+        let reaches_all = (!options.is_direct).into();
         let (options, driver, has_joiner) = (options.clone(), Arc::clone(driver), false.into());
         Ok(Subscribers {
             options,
@@ -123,6 +140,8 @@ impl Subscribers {
             driver,
             absences,
             has_joiner,
+            reaches_all,
+            restored,
             tasks,
             remote: None,
         })
@@ -130,6 +149,7 @@ impl Subscribers {
 
     /// Lets the offline subscribers leave and return, and sends the late joiners. Call it several times a second.
     pub fn follow(&self, faults: Faults) {
+        self.compare_devices();
         let (before, lead) = (*self.absences.borrow(), self.options.offline.lead);
         let now = before.after(faults, self.recording.clock.now(), lead, |at| self.are_back(at));
         self.absences.send_if_modified(|absence| std::mem::replace(absence, now) != now);
@@ -150,6 +170,19 @@ impl Subscribers {
         }
     }
 
+    /// Notes whether the server sends a message to all devices of its recipient, or chooses one.
+    fn compare_devices(&self) {
+        if !self.reaches_all.load(Ordering::Relaxed) {
+            let all = self.recording.observations.lock();
+            let agree = |devices: &[Status]| {
+                let first = devices[0].last_message;
+                first.is_some() && devices.iter().all(|other| other.last_message == first)
+            };
+            let mut users = all.statuses.chunks(self.options.each as usize);
+            self.reaches_all.store(users.any(agree), Ordering::Relaxed);
+        }
+    }
+
     /// Returns how much longer the load may have to continue after a heal: until the subscribers are back, the offline
     /// ones have returned, and new ones have tested the channels and the restored nodes. `None`: it need not.
     pub fn time_to_recover(&self, healed_at: Time, within: Duration) -> Option<Duration> {
@@ -164,8 +197,7 @@ impl Subscribers {
             recovered_at.is_some() && self.are_back(healed_at) && self.have_tested_nodes(within);
         let are_additional_done = || {
             let has_returned = |_, status: &Status| {
-                status.last_message.is_none()
-                    || self.publishers.have_reached(status, status.subscribed_at)
+                self.is_refused(status) || self.publishers.have_reached(status, status.subscribed_at)
             };
             self.all_of(self.offline_numbers(), has_returned)
                 && self.newcomers.have_late_joiners_received(within)
@@ -175,9 +207,15 @@ impl Subscribers {
         left(healed_at).filter(|_| !are_others_done).max(for_additional)
     }
 
-    /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none.
+    /// Sends new subscribers and publishers to the nodes of a fault that was healed; to all, if it names none. With
+    /// direct messages, the offline users return there.
     pub fn test_restored(&self, nodes: &[NodeId]) {
-        self.newcomers.add_restored(nodes);
+        if !self.options.is_direct {
+            return self.newcomers.add_restored(nodes);
+        }
+        let servers = self.driver.servers().into_iter();
+        let restored = servers.filter(|one| one.node.as_ref().is_some_and(|n| nodes.contains(n)));
+        *self.restored.lock() = restored.map(|server| server.name).collect();
     }
 
     /// Whether the restored and added nodes have served their new clients, or have had `within` for that.
@@ -204,26 +242,44 @@ impl Subscribers {
         most > 0
     }
 
-    /// Whether this holds for each of these subscribers, with its channel.
-    fn all_of(&self, mut numbers: Range<u32>, mut holds: impl FnMut(Key, &Status) -> bool) -> bool {
+    /// Whether this holds for each of these subscribers, with its channel. If the server chooses one device for a
+    /// message, it suffices that it holds for one of each user.
+    fn all_of(&self, numbers: Range<u32>, mut holds: impl FnMut(Key, &Status) -> bool) -> bool {
         let key = |number: u32| match number.checked_sub(self.options.subscribers()) {
             Some(index) => index / self.options.offline.each,
             None => number / self.options.each,
         };
-        let all = self.recording.observations.lock();
-        numbers.all(|number| holds(key(number), &all.statuses[number as usize]))
+        let (size, all) = (self.group_size(), self.recording.observations.lock());
+        numbers.step_by(size).all(|first| {
+            all.statuses[first as usize..][..size].iter().any(|status| holds(key(first), status))
+        })
+    }
+
+    /// The number of subscribers of which one has to receive a message.
+    fn group_size(&self) -> usize {
+        if self.reaches_all.load(Ordering::Relaxed) { 1 } else { self.options.each as usize }
     }
 
     fn offline_numbers(&self) -> Range<u32> {
-        let first = self.options.subscribers();
-        first..first + self.options.keys * self.options.offline.each
+        let Options { keys, offline, .. } = &self.options;
+        self.options.online()..self.options.subscribers() + keys * offline.each
+    }
+
+    /// Whether the system does not know an offline subscriber, as it may not know any additional one.
+    fn is_refused(&self, status: &Status) -> bool {
+        !self.options.is_direct && status.last_message.is_none()
     }
 
     /// Describes why some subscribers cannot show how the system delivers: they have no message, or cannot resume.
     pub fn without_messages(&self) -> Option<Error> {
-        let all = self.recording.observations.lock();
+        self.compare_devices();
+        let (size, all) = (self.group_size(), self.recording.observations.lock());
         let statuses = &all.statuses[..self.recording.subscribers];
-        let silent = || (0..).zip(statuses).filter(|(_, status)| status.last_message.is_none());
+        let is_silent = |number: u32| {
+            let group = &statuses[number as usize / size * size..][..size];
+            group.iter().all(|status| status.last_message.is_none())
+        };
+        let silent = || (0..).zip(statuses).filter(|(number, _)| is_silent(*number));
         let Some((number, status)) = silent().next() else {
             return statuses.iter().find_map(|status| status.mistake.clone());
         };
@@ -245,7 +301,7 @@ impl Subscribers {
 
     /// Whether each subscriber has received a message that was sent after this time, and after its last reconnection.
     pub fn are_back(&self, since: Time) -> bool {
-        self.all_of(0..self.options.subscribers(), |_, status| {
+        self.all_of(0..self.options.online(), |_, status| {
             self.publishers.have_reached(status, status.subscribed_at.max(Some(since)))
         })
     }
@@ -269,9 +325,8 @@ impl Subscribers {
             has_had_time && status.open_gaps == 0 && self.publishers.have_reached(status, last(key))
         };
         let are_done = || {
-            let is_idle =
-                |key, status: &Status| status.last_message.is_none() || is_done(key, status);
-            self.all_of(0..self.options.subscribers(), is_done)
+            let is_idle = |key, status: &Status| self.is_refused(status) || is_done(key, status);
+            self.all_of(0..self.options.online(), is_done)
                 && self.all_of(self.offline_numbers(), is_idle)
                 && self.newcomers.have_late_joiners_subscribed()
         };
@@ -288,6 +343,9 @@ impl Subscribers {
         }
         let at = clock.now();
         self.disconnect().await?;
+        let subscriptions = self.driver.subscriptions().into_iter();
+        let acknowledged = Vec::from_iter(subscriptions.flat_map(|all| all.acknowledged()));
+        self.recording.flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
         record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
         Ok(())

@@ -126,6 +126,7 @@ impl Server {
             heartbeat: 3 * SECOND,
             seed: 1,
             offline: Offline::default(),
+            is_direct: false,
         };
         let (driver, sink): (Arc<dyn Driver>, _) =
             (Arc::new(server.clone()), Arc::new(server.clone()));

@@ -157,11 +157,6 @@ impl Simulation for Setup {
     }
 
     fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {
-        let injected_at = run.record.faults[0].injected.as_ref().unwrap().issued;
-        for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
-            subscriber.events.retain(|(at, _)| *at < injected_at);
-            subscriber.deliveries.retain(|delivery| delivery.at < injected_at);
-        }
-        "subscribers that go blind"
+        super::blind_subscribers(run)
     }
 }

@@ -1,5 +1,5 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, gateways, and releases. They share their platform. Most also share their faults, which never
+//! dependencies, deploys, devices, gateways, and releases. They share their platform. Most also share their faults, which never
 //! overlap.
 
 pub mod application;
@@ -8,11 +8,14 @@ pub mod backups;
 pub mod broker;
 pub mod dependencies;
 pub mod deploys;
+pub mod devices;
 pub mod disks;
 pub mod gateways;
 pub mod monitoring;
 mod platform;
 pub mod releases;
+
+use firedrill::history::run::Run;
 
 use super::dice::Dice;
 use super::drill::Interference;
@@ -108,4 +111,14 @@ fn truth_of_time(time: Millis, limit: Millis, margin: Millis) -> Truth {
 
 fn stricter(limit: Millis) -> Millis {
     (limit * 0.6).ceil()
+}
+
+/// Removes all that the regular subscribers have observed since the first fault, and names this change.
+fn blind_subscribers(run: &mut Run) -> &'static str {
+    let injected_at = run.record.faults[0].injected.as_ref().unwrap().issued;
+    for subscriber in &mut run.subscriptions.as_mut().unwrap().subscribers {
+        subscriber.events.retain(|(at, _)| *at < injected_at);
+        subscriber.deliveries.retain(|delivery| delivery.at < injected_at);
+    }
+    "subscribers that go blind"
 }

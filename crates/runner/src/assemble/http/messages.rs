@@ -22,7 +22,7 @@ impl Converter<'_> {
             (Some(frame), Some(ack)) => Publish::Frame {
                 frame: self.frame(frame)?,
                 ack: self.condition(ack),
-                refused: publish.refused.as_ref().map(|refused| self.condition(refused)),
+                refused: self.refusal(publish),
             },
             _ => Publish::Request(self.operation("publish", publish)?.request),
         };
@@ -30,6 +30,7 @@ impl Converter<'_> {
         let receive = Receive {
             value: receive.value.map(|path| self.templates.json_path(&path.0)),
             cursor: receive.cursor.map(|path| self.templates.json_path(&path.0)),
+            first_cursor: receive.first_cursor.and_then(|first| serde_json::to_value(first).ok()),
             query: receive.query,
             event: receive.event,
             gap: client.gap.as_ref().map(|gap| self.condition(gap)),
@@ -76,6 +77,7 @@ impl Converter<'_> {
         let reply = |reply: &scenario::FrameReply| {
             Ok(FrameReply {
                 to: self.condition(&reply.to),
+                for_each: reply.for_each.as_ref().map(|path| self.templates.json_path(&path.0)),
                 send: reply.send.as_ref().map(|frame| self.frame(frame)).transpose()?,
                 captures: reply.capture.iter().filter_map(capture).collect(),
             })
@@ -97,6 +99,10 @@ impl Converter<'_> {
         }
     }
 
+    pub(super) fn refusal(&self, request: &HttpRequest) -> Option<Condition> {
+        Some(Condition { is_error_code: true, ..self.condition(request.refused.as_ref()?) })
+    }
+
     fn condition(&self, condition: &scenario::FrameCondition) -> Condition {
         let fields = &condition.0;
         Condition {
@@ -104,6 +110,7 @@ impl Converter<'_> {
             equals: condition.expected().map(|text| self.templates.plain(&text)),
             contains: fields.contains.as_ref().map(|text| self.templates.plain(text)),
             event: fields.event.clone(),
+            is_error_code: false,
             description: condition.to_string(),
         }
     }

@@ -15,12 +15,14 @@ use rustix::process::{
 };
 use tokio::io::AsyncWriteExt;
 use tokio::process::{Child as Process, ChildStderr, ChildStdin, ChildStdout, Command};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::protocol::{Request, Response};
 use crate::error::ExecError;
-use firedrill_core::runtime;
+use firedrill_core::{runtime, transcript};
+use firedrill_record::shorten;
 use firedrill_core::secret::Secret;
 use firedrill_record::inventory::AddressBook;
 
@@ -32,6 +34,12 @@ const STARTUP_ALLOWANCE: Duration = Duration::from_secs(5);
 
 /// The delay between two checks whether the program has started.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long a process outside the child's group may keep its standard error open.
+const STDERR_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How many lines of a child's standard error the transcript shows.
+const SHOWN_LINES: usize = 40;
 
 /// Why a request has no response.
 #[derive(Debug)]
@@ -73,6 +81,8 @@ pub(super) struct Child {
     pub(super) last_id: u64,
     /// Why the child can answer no more requests.
     broken: Option<ExecError>,
+    /// The task that reads its standard error, and returns the line that most likely names an error.
+    stderr: Option<JoinHandle<Option<String>>>,
 }
 
 impl Child {
@@ -110,9 +120,16 @@ impl Child {
         // The pipe does not block. After an error, the first request reports that the child has ended.
         let sent = rustix::io::write(&input, greeting.as_bytes()).unwrap_or(0);
         let greeting = greeting.into_bytes().split_off(sent);
-        runtime::spawn(forward_stderr(stderr, label.to_string()));
+        let stderr = Some(runtime::spawn(forward_stderr(stderr, label.to_string())));
         let output = FramedRead::new(output, LinesCodec::new_with_max_length(MAX_LINE_LENGTH));
-        Ok(Child { process, input, output, greeting, updates, last_id: 0, broken: None })
+        Ok(Child { process, input, output, greeting, updates, last_id: 0, broken: None, stderr })
+    }
+
+    /// Kills the child, and returns the line of its standard error that most likely says why it has failed.
+    pub(super) async fn last_error_line(mut self) -> Option<String> {
+        let stderr = self.stderr.take()?;
+        drop(self);
+        tokio::time::timeout(STDERR_TIMEOUT, stderr).await.ok()?.ok()?
     }
 
     /// How much longer the next answer may take, because the program may still be starting.
@@ -207,13 +224,22 @@ impl Drop for Child {
     }
 }
 
-/// Copies the child's standard error to the log.
-async fn forward_stderr(stderr: ChildStderr, label: String) {
-    let mut lines = FramedRead::new(stderr, LinesCodec::new_with_max_length(8 << 10));
-    while let Some(line) = lines.next().await {
-        match line {
-            Ok(line) => tracing::info!(client = %label, "{line}"),
-            Err(e) => tracing::info!(client = %label, "(lost a log line: {e})"),
+/// Copies the child's standard error to the log and the transcript. Returns its last line that names an error, or else
+/// its last line. Indented lines belong to a stack trace.
+async fn forward_stderr(stderr: ChildStderr, label: String) -> Option<String> {
+    let mut lines = FramedRead::new(stderr, LinesCodec::new_with_max_length(8 << 10)).enumerate();
+    let mut cause = (false, None);
+    while let Some((index, line)) = lines.next().await {
+        let line = line.unwrap_or_else(|error| format!("(lost a log line: {error})"));
+        tracing::info!(client = %label, "{line}");
+        // Each worker of version 1 has a child, and they all write the same.
+        if index < SHOWN_LINES && transcript::claim(&format!("exec ! {index}"), &line) {
+            transcript::print([format!("exec ! {}", transcript::mask(&line))]);
+        }
+        let is_error = line.to_lowercase().contains("error");
+        if line.starts_with(|c: char| !c.is_whitespace()) && (is_error || !cause.0) {
+            cause = (is_error, Some(line));
         }
     }
+    cause.1.map(|line| shorten::text(&transcript::mask(&line), 200))
 }

@@ -18,14 +18,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::Mutex;
 
 use super::access::Credential;
-use super::subscriber::{Route, Server, Subscriber, Texts};
+use super::subscriber::{History, Route, Server, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
-use crate::client::{Leadership, Replicas, RunState, Subscriptions};
+use crate::client::{Leadership, Replicas, RunState, Subscriptions, Users};
 use crate::error::{Error, ExecError};
 use child::{AddressUpdates, Child, NoResponse};
 use firedrill_core::secret::Secret;
@@ -70,7 +70,7 @@ pub struct Options {
 #[derive(Debug)]
 pub struct Exec {
     options: Arc<Options>,
-    env: BTreeMap<String, Secret>,
+    settings: Settings,
     /// The child that answers requests about the system. It is started when it is first needed.
     control: Mutex<Option<Child>>,
     lacks_leader_support: AtomicBool,
@@ -84,16 +84,23 @@ pub struct Exec {
     texts: Texts,
 }
 
+/// What each child gets in addition to the options.
+#[derive(Debug, Clone, Default)]
+struct Settings {
+    env: BTreeMap<String, Secret>,
+    users: Option<Users>,
+}
+
 impl Options {
     fn start_child(
         &self,
-        env: &BTreeMap<String, Secret>,
+        Settings { env, users }: &Settings,
         version: u32,
         process: Option<Process>,
     ) -> Result<Child, ExecError> {
         let Options { command, book, model, keys, timeout, run } = self;
-        let (edition, endpoints) = book.read();
-        let hello = Hello::line(version, process, &endpoints, *timeout, *model, *keys);
+        let ((edition, endpoints), users) = (book.read(), users.map(|users| users.count));
+        let hello = Hello::line(version, process, &endpoints, *timeout, *model, (*keys, users));
         let updates = AddressUpdates { book: book.clone(), sent_edition: edition };
         let label = process.map_or_else(|| "exec".to_string(), |p| format!("exec {p}"));
         Child::start(command, env, hello, updates, run, &label)
@@ -115,7 +122,7 @@ impl Exec {
         let options = Arc::new(options);
         Exec {
             options,
-            env: BTreeMap::new(),
+            settings: Settings::default(),
             control: Mutex::default(),
             lacks_leader_support: AtomicBool::default(),
             status_reporter: Mutex::default(),
@@ -128,27 +135,44 @@ impl Exec {
 
     /// Sets additional environment variables for the child processes.
     #[must_use]
-    pub fn with_env(self, env: BTreeMap<String, Secret>) -> Exec {
-        Exec { env, ..self }
+    pub fn with_env(mut self, env: BTreeMap<String, Secret>) -> Exec {
+        self.settings.env = env;
+        self
+    }
+
+    /// Tells each publisher and subscriber which user it is.
+    #[must_use]
+    pub fn with_users(mut self, users: Option<Users>) -> Exec {
+        self.settings.users = users;
+        self
+    }
+
+    /// The program for the model `messages`.
+    fn program(&self) -> Option<subscriber::Program> {
+        Some(subscriber::Program {
+            multiplexer: self.multiplexer.get()?.clone(),
+            texts: self.texts.clone(),
+            users: self.settings.users,
+            has_history: self.prepared.get().is_some_and(|prepared| prepared.history),
+        })
     }
 
     fn start(&self, process: Option<Process>) -> Result<Child, ExecError> {
-        self.options.start_child(&self.env, SEQUENTIAL, process)
+        self.options.start_child(&self.settings, SEQUENTIAL, process)
     }
 
     /// A driver for a system that another one has prepared.
     fn copy(
         &self,
         book: &AddressBook,
-        is_multiplexed: bool,
-        texts: Texts,
+        (is_multiplexed, texts, history): (bool, Texts, bool),
     ) -> Result<Arc<dyn Driver>, ClientError> {
-        let mut copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() })
-            .with_env(self.env.clone());
-        copy.texts = texts;
+        let mut copy = Exec::new(Options { book: book.clone(), ..(*self.options).clone() });
+        (copy.settings, copy.texts) = (self.settings.clone(), texts);
+        copy.prepared = Prepared { history, ..Prepared::default() }.into();
         if is_multiplexed {
-            let (options, env) = (Arc::clone(&copy.options), self.env.clone());
-            let start = move || options.start_child(&env, MULTIPLEXED, None);
+            let (options, settings) = (Arc::clone(&copy.options), self.settings.clone());
+            let start = move || options.start_child(&settings, MULTIPLEXED, None);
             let child = start().map_err(client_error)?;
             _ = copy.multiplexer.set(Arc::new(Multiplexer::new(
                 child,
@@ -166,8 +190,8 @@ impl Exec {
             return Err(ExecError::UnknownVersion { command, version });
         }
         if let Some(child) = self.control.lock().await.take_if(|_| version == MULTIPLEXED) {
-            let (options, env) = (Arc::clone(&self.options), self.env.clone());
-            let restart = move || options.start_child(&env, MULTIPLEXED, None);
+            let (options, settings) = (Arc::clone(&self.options), self.settings.clone());
+            let restart = move || options.start_child(&settings, MULTIPLEXED, None);
             let create = || Arc::new(Multiplexer::new(child, self.options.timeout, restart));
             self.multiplexer.get_or_init(create);
         }
@@ -203,10 +227,10 @@ impl Exec {
 impl Driver for Exec {
     fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
         let limit = self.options.timeout + GRACE;
+        if let Some(program) = self.program().filter(|_| self.options.model == Model::Messages) {
+            return Ok(Box::new(subscriber::Publisher { program, limit }));
+        }
         Ok(match self.multiplexer.get().cloned() {
-            Some(multiplexer) if self.options.model == Model::Messages => {
-                Box::new(subscriber::Publisher { multiplexer, texts: self.texts.clone(), limit })
-            }
             Some(multiplexer) => Box::new(MultiplexedWorker { multiplexer, process, limit }),
             None => {
                 Box::new(Worker { child: self.start(Some(process)).map_err(client_error)?, limit })
@@ -237,12 +261,17 @@ impl Driver for Exec {
                         }
                     }
                 }
+                Ok(Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason))) => {
+                    Err(client_error(ExecError::NotPrepared { command, reason: reason.to_string() }))
+                }
                 Ok(other) => {
                     let response = format!("{other:?}");
                     Err(client_error(ExecError::UnexpectedPrepareResponse { command, response }))
                 }
                 Err(NoResponse { error, was_sent: true }) => {
-                    Err(client_error(ExecError::Prepare { command, error: error.into() }))
+                    let child = self.control.lock().await.take();
+                    let output = OptionFuture::from(child.map(Child::last_error_line)).await.flatten();
+                    Err(client_error(ExecError::Prepare { command, error: error.into(), output }))
                 }
                 Err(failure) => Err(client_error(failure.error)),
             }
@@ -306,7 +335,7 @@ impl Leadership for Exec {
                     self.lacks_leader_support.store(true, Ordering::Relaxed);
                     None
                 }
-                Response::Outcome(_) | Response::Standings(_) | Response::Prepared(_) => None,
+                _ => None,
             }
         })
     }
@@ -382,28 +411,31 @@ impl Subscriptions for Exec {
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         let needs_version = || ExecError::NeedsVersion2(self.options.command.join(" "));
         Ok(Box::new(subscriber::Listener {
-            multiplexer: self.multiplexer.get().cloned().ok_or_else(needs_version)?,
-            texts: self.texts.clone(),
+            program: self.program().ok_or_else(needs_version)?,
             route: Route::new(&self.options.book, None, number),
             number,
             key,
             cursor: serde_json::Value::Null,
         }))
     }
+
+    fn history(&self) -> Option<Box<dyn History>> {
+        self.program()?.history(None)
+    }
 }
 
 impl RunState for Exec {
     fn for_copy(&self, book: &AddressBook) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        Some(self.copy(book, self.multiplexer.get().is_some(), self.texts.clone()))
+        Some(self.copy(book, serde_json::from_value(self.state()).ok()?))
     }
 
     fn state(&self) -> serde_json::Value {
-        serde_json::json!((self.multiplexer.get().is_some(), &self.texts))
+        let has_history = self.program().is_some_and(|program| program.has_history);
+        serde_json::json!((self.multiplexer.get().is_some(), &self.texts, has_history))
     }
 
     fn resume(&self, state: serde_json::Value) -> Option<Result<Arc<dyn Driver>, ClientError>> {
-        let (is_multiplexed, texts) = serde_json::from_value(state).ok()?;
-        Some(self.copy(&self.options.book, is_multiplexed, texts))
+        Some(self.copy(&self.options.book, serde_json::from_value(state).ok()?))
     }
 }
 

@@ -121,9 +121,19 @@ pub(super) struct Stream {
     /// Closed when the request has its answer, or the child has failed.
     pub(super) events: mpsc::UnboundedReceiver<Event>,
     answer: oneshot::Receiver<Result<Envelope, NoResponse>>,
+    is_cancelled: bool,
 }
 
 impl Stream {
+    /// Asks the child to end the request. Its events still arrive until it has.
+    pub(super) fn cancel(&mut self) {
+        let mut state = self.requests.state.lock();
+        if state.sent.contains_key(&self.id) && !std::mem::replace(&mut self.is_cancelled, true) {
+            state.cancelled.push(self.id);
+            self.requests.has_queued.notify_one();
+        }
+    }
+
     /// Returns the answer, after the last event.
     pub(super) async fn end(&mut self, request: &Request<'_>) -> Result<Response, ExecError> {
         let answer = (&mut self.answer).await.map_err(|_| ExecError::Ended)?;
@@ -133,12 +143,10 @@ impl Stream {
 
 impl Drop for Stream {
     fn drop(&mut self) {
-        let mut state = self.requests.state.lock();
-        state.streams.remove(&self.id);
-        if state.sent.contains_key(&self.id) {
-            state.cancelled.push(self.id);
-            self.requests.has_queued.notify_one();
-        }
+        // First, so that the request is not sent after the check of `cancel`.
+        self.answer.close();
+        self.requests.state.lock().streams.remove(&self.id);
+        self.cancel();
     }
 }
 
@@ -177,7 +185,7 @@ impl Multiplexer {
         state.queued.insert(id, (request.line(id, None), caller));
         state.streams.insert(id, sender);
         self.requests.has_queued.notify_one();
-        Stream { requests: Arc::clone(&self.requests), id, events, answer }
+        Stream { requests: Arc::clone(&self.requests), id, events, answer, is_cancelled: false }
     }
 
     /// Returns the delay that the child may have added to calls since the last call of this method.

@@ -30,6 +30,8 @@ pub(super) struct Hello<'a> {
     timeout_ms: u64,
     model: Model,
     keys: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    users: Option<u32>,
 }
 
 impl Hello<'_> {
@@ -40,10 +42,10 @@ impl Hello<'_> {
         endpoints: &BTreeMap<NodeId, Endpoints>,
         timeout: std::time::Duration,
         model: Model,
-        keys: u32,
+        (keys, users): (u32, Option<u32>),
     ) -> String {
         let timeout_ms = timeout.as_millis() as u64;
-        let hello = Hello { version, process, endpoints, timeout_ms, model, keys };
+        let hello = Hello { version, process, endpoints, timeout_ms, model, keys, users };
         #[derive(Serialize)]
         struct Greeting<'a> {
             hello: Hello<'a>,
@@ -78,12 +80,24 @@ pub(super) enum Request<'a> {
     Subscribe { subscribe: Subscription<'a> },
     /// End the subscription whose request has this ID. Only in version 2.
     Cancel { cancel: u64 },
+    /// Read the stored messages of a channel. Only in version 2.
+    History { history: Channel },
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Publication<'a> {
     pub(super) key: Key,
     pub(super) value: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) user: Option<u32>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct Channel {
+    pub(super) key: Key,
+    /// The user who reads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) user: Option<u32>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -94,6 +108,11 @@ pub(super) struct Subscription<'a> {
     pub(super) cursor: &'a Value,
     /// The node that a load balancer would choose.
     pub(super) node: Option<&'a NodeId>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) user: Option<u32>,
+    /// With direct messages: its number among the devices of its user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) device: Option<u32>,
 }
 
 /// What happens to a subscription.
@@ -111,6 +130,12 @@ pub(super) enum Event {
     Gap {
         reason: String,
     },
+    /// The client's library has lost its connection, or an attempt has failed. It will try again by itself.
+    Disconnected {
+        reason: Option<String>,
+    },
+    /// That library begins an attempt.
+    Connecting,
 }
 
 impl Event {
@@ -185,6 +210,8 @@ pub(super) struct Prepared {
     pub(super) members: Option<Vec<NodeId>>,
     /// Whether the child can remove the data of the run.
     pub(super) cleanup: bool,
+    /// Whether it can read the stored messages.
+    pub(super) history: bool,
     /// The version of the protocol that the child chooses.
     pub(super) version: Option<u32>,
 }
@@ -195,6 +222,8 @@ pub(super) enum Response {
     Outcome(Outcome),
     Leader(Option<NodeId>),
     Standings(BTreeMap<NodeId, MemberStatus>),
+    /// The texts of the stored messages, the oldest first.
+    Texts(Vec<String>),
     /// The data is prepared, and the child reports more about itself.
     Prepared(Prepared),
     /// The child does not support this kind of request.
@@ -217,6 +246,9 @@ struct Answered {
     members: Option<Vec<NodeId>>,
     #[serde(default)]
     cleanup: bool,
+    #[serde(default)]
+    history: bool,
+    texts: Option<Vec<String>>,
     version: Option<u32>,
 }
 
@@ -261,14 +293,15 @@ impl Envelope {
             fields.unknown.map(|reason| Response::Outcome(Outcome::Unknown(reason.into()))),
             fields.leader.map(Response::Leader),
             fields.standings.map(Response::Standings),
+            fields.texts.map(Response::Texts),
             unsupported,
         ];
         let mut found = found.into_iter().flatten();
         let (Some(response), None) = (found.next(), found.next()) else {
             return Err(ExecError::NotOneResult { line: excerpt });
         };
-        let Answered { members, cleanup, version, .. } = fields;
-        let prepared = Prepared { members, cleanup, version };
+        let Answered { members, cleanup, history, version, .. } = fields;
+        let prepared = Prepared { members, cleanup, history, version };
         let response = match response {
             Response::Outcome(Outcome::Ok(Reply::Done)) if prepared != Prepared::default() => {
                 Response::Prepared(prepared)
@@ -298,7 +331,9 @@ impl Response {
             (Request::Standings { .. }, response) => {
                 matches!(response, Response::Standings(_) | Response::Unsupported)
             }
-            (_, Response::Standings(_)) => false,
+            (Request::History { .. }, Response::Outcome(outcome)) => !outcome.is_ok(),
+            (Request::History { .. }, response) => matches!(response, Response::Texts(_)),
+            (_, Response::Standings(_) | Response::Texts(_)) => false,
             (Request::Leader { .. }, response) => {
                 !matches!(response, Response::Outcome(Outcome::Ok(_)))
             }
@@ -371,7 +406,7 @@ mod tests {
         let second = std::time::Duration::from_secs(1);
         let (n1, deadline_ms) = (NodeId::new("n1"), Some(1_798_296_094_123));
         let lines = [
-            Hello::line(SEQUENTIAL, Some(3), &nodes, second, Model::Register, 5),
+            Hello::line(SEQUENTIAL, Some(3), &nodes, second, Model::Register, (5, None)),
             READ.line_with(8, Context { process: Some(3), deadline_ms, endpoints: None }),
             Request::Ping { ping: true }.line(9, None),
             READ.line(1, None),

@@ -1,7 +1,8 @@
 //! Publishers and subscribers in a client program, which must use version 2 of the protocol.
 //!
-//! The request `subscribe` stays open for one connection, and the program sends events with its ID meanwhile. firedrill
-//! keeps the cursor and decides when to connect again.
+//! The request `subscribe` stays open, and the program sends events with its ID meanwhile. If it answers the request
+//! when its connection ends, firedrill decides when to connect again, and passes the last cursor. Or its library
+//! reconnects by itself, and the program reports each change of state.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -12,16 +13,45 @@ use serde_json::Value;
 
 use super::multiplexer::Multiplexer;
 use super::outcome;
-use super::protocol::{Event, Publication, Request, Response, Subscription};
-use crate::client::Client;
-use crate::client::subscriber::{Inbox, Route, Subscriber, Texts};
-use crate::error::Error;
+use super::protocol::{Channel, Event, Publication, Request, Response, Subscription};
+use crate::client::subscriber::{History, Inbox, Route, Subscriber, Texts};
+use crate::client::{Client, Users};
+use crate::error::{Error, MessagingError};
+use firedrill_record::history::deliveries::{Listing, Stored};
 use firedrill_record::history::{Call, Key, Outcome};
 use firedrill_record::inventory::NodeId;
 
-pub(super) struct Publisher {
+/// How long a program may take to read the stored messages of a channel.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A running client program, and what its requests have in common.
+#[derive(Clone)]
+pub(super) struct Program {
     pub multiplexer: Arc<Multiplexer>,
     pub texts: Texts,
+    pub users: Option<Users>,
+    pub has_history: bool,
+}
+
+impl Program {
+    /// A reader of the stored messages. `user`: `None` for the one who reads at the end.
+    pub fn history(self, user: Option<u32>) -> Option<Box<dyn History>> {
+        self.has_history.then(|| Box::new(Reader { program: self, user }) as _)
+    }
+}
+
+/// The error for an answer that has no result.
+fn failure(request: &'static str, response: Response) -> Error {
+    match response {
+        Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason)) => {
+            Error::external(reason)
+        }
+        other => Error::UnexpectedResponse { request, detail: format!("{other:?}") },
+    }
+}
+
+pub(super) struct Publisher {
+    pub program: Program,
     pub limit: Duration,
 }
 
@@ -31,9 +61,11 @@ impl Client for Publisher {
             let Call::Append { key, message } = *call else {
                 return Outcome::Fail(format!("not a message: {call:?}").into());
             };
-            let publish = Publication { key, value: &self.texts.text(key, message) };
+            let Program { multiplexer, texts, users, .. } = &self.program;
+            let user = users.map(|users| users.of_publisher(message.sender));
+            let publish = Publication { key, value: &texts.text(key, message), user };
             let (request, process) = (Request::Publish { publish }, Some(message.sender));
-            outcome(self.multiplexer.send(&request, process, self.limit).await)
+            outcome(multiplexer.send(&request, process, self.limit).await)
         })
     }
     /// Unknown, because a child does not report which node it uses.
@@ -42,51 +74,148 @@ impl Client for Publisher {
     }
 }
 
+struct Reader {
+    program: Program,
+    user: Option<u32>,
+}
+
+impl History for Reader {
+    fn read(&mut self, key: Key, _: bool) -> BoxFuture<'_, Result<Listing, Error>> {
+        Box::pin(async move {
+            let Program { multiplexer, texts, users, .. } = &self.program;
+            let user = self.user.or(users.map(|users| users.of_history(key)));
+            let request = Request::History { history: Channel { key, user } };
+            let response = multiplexer.send(&request, None, HISTORY_TIMEOUT).await;
+            let stored = match response.map_err(|failure| failure.error)? {
+                Response::Texts(stored) => stored,
+                other => return Err(failure("`history`", other)),
+            };
+            let found = stored.iter().flat_map(|text| texts.find(text));
+            let (own, strays): (Vec<_>, _) = found.partition(|(other, _)| *other == key);
+            let mut listing = Listing::new(key, Stored::All(own.iter().map(|one| one.1).collect()));
+            listing.strays = strays;
+            Ok(listing)
+        })
+    }
+}
+
 pub(super) struct Listener {
-    pub multiplexer: Arc<Multiplexer>,
-    pub texts: Texts,
+    pub program: Program,
     pub route: Route,
     pub number: u32,
     pub key: Key,
     pub cursor: Value,
 }
 
+/// The state of a subscription, as the record has it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// The attempt that the request has begun. The program may report it, too.
+    Requested,
+    Connecting,
+    Subscribed,
+    Disconnected,
+}
+
 impl Listener {
+    fn user(&self) -> Option<u32> {
+        self.program.users.map(|users| users.of_subscriber(self.number, self.key))
+    }
+
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
         let node = self.route.choose(inbox).ok().and_then(|server| server.node);
-        let (subscriber, key, cursor) = (self.number, self.key, &self.cursor.clone());
-        let subscribe = Subscription { subscriber, key, cursor, node: node.as_ref() };
+        let recipients = self.program.users.and_then(|users| users.recipients);
+        let subscribe = Subscription {
+            subscriber: self.number,
+            key: self.key,
+            cursor: &self.cursor.clone(),
+            node: node.as_ref(),
+            user: self.user(),
+            device: recipients.map(|recipients| self.number % recipients.devices),
+        };
         let request = Request::Subscribe { subscribe };
-        let mut stream = self.multiplexer.open(&request);
-        while let Some(event) = stream.events.recv().await {
-            match event {
-                Event::Subscribed { node } => {
-                    node.iter().for_each(|node| inbox.connect_to(node));
-                    inbox.confirm();
+        let (mut stream, mut state) = (self.program.multiplexer.open(&request), State::Requested);
+        let (leaving, mut is_leaving) = (inbox.leaving(), false);
+        loop {
+            tokio::select! {
+                biased;
+                () = leaving.cancelled(), if !is_leaving => {
+                    is_leaving = true;
+                    stream.cancel();
                 }
-                Event::Message { value, cursor } => {
-                    inbox.receive(&self.texts, &value);
-                    inbox.end_batch((!cursor.is_null()).then(|| cursor.to_string()).as_deref());
-                    if !cursor.is_null() {
-                        self.cursor = cursor;
-                    }
-                }
-                Event::Gap { reason } => inbox.announce_gap(&reason),
+                event = stream.events.recv() => match event {
+                    // Closing the connection is no disconnection by the system.
+                    Some(Event::Connecting | Event::Disconnected { .. }) if is_leaving => {}
+                    Some(event) => state = self.record(event, state, inbox)?,
+                    None => return Err(failure("`subscribe`", stream.end(&request).await?)),
+                },
             }
         }
-        Err(match stream.end(&request).await? {
-            Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason)) => {
-                Error::external(reason)
+    }
+
+    /// Records an event, with the changes of state that it implies, and returns the new state. Fails if the
+    /// subscription has to end.
+    fn record(&mut self, event: Event, state: State, inbox: &mut Inbox) -> Result<State, Error> {
+        let end = |inbox: &mut Inbox, reason: Option<String>| {
+            let error = reason.map_or(MessagingError::LibraryReconnects.into(), Error::external);
+            if !inbox.may_reconnect {
+                return Err(error);
             }
-            other => {
-                Error::UnexpectedResponse { request: "`subscribe`", detail: format!("{other:?}") }
+            inbox.end(error);
+            inbox.await_library();
+            Ok(())
+        };
+        let begin = |inbox: &mut Inbox| {
+            inbox.begin();
+            inbox.await_library();
+        };
+        let is_life = matches!(event, Event::Subscribed { .. } | Event::Message { .. });
+        if is_life && state == State::Disconnected {
+            begin(inbox);
+        }
+        match (event, state) {
+            (Event::Subscribed { node }, _) => {
+                node.iter().for_each(|node| inbox.connect_to(node));
+                inbox.confirm();
             }
-        })
+            (Event::Message { value, cursor }, _) => {
+                inbox.receive(&self.program.texts, &value);
+                inbox.end_batch((!cursor.is_null()).then(|| cursor.to_string()).as_deref());
+                if !cursor.is_null() {
+                    self.cursor = cursor;
+                }
+            }
+            (Event::Gap { reason }, _) => {
+                inbox.announce_gap(&reason);
+                return Ok(state);
+            }
+            (Event::Disconnected { .. }, State::Disconnected) => return Ok(state),
+            (Event::Disconnected { reason }, _) => {
+                return end(inbox, reason).map(|()| State::Disconnected);
+            }
+            (Event::Connecting, State::Requested) => return Ok(State::Connecting),
+            (Event::Connecting, _) => {
+                if state != State::Disconnected {
+                    end(inbox, None)?;
+                }
+                begin(inbox);
+                return Ok(State::Connecting);
+            }
+        }
+        Ok(State::Subscribed)
     }
 }
 
 impl Subscriber for Listener {
     fn listen<'a>(&'a mut self, inbox: &'a mut Inbox) -> BoxFuture<'a, Result<Infallible, Error>> {
         Box::pin(self.run(inbox))
+    }
+
+    fn leaves_by_itself(&self) -> bool {
+        true
+    }
+
+    fn history(&mut self) -> Option<Box<dyn History>> {
+        self.program.clone().history(self.user())
     }
 }

@@ -3,6 +3,7 @@
 //! Invariant: an answer that lacks the list or the field that a JSONPath names is an error, and not an empty result.
 //! Otherwise an error page with status 200 would look like lost data.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 
 use flate2::read::MultiGzDecoder;
@@ -10,8 +11,9 @@ use jsonpath_rust::parser::model::{self, JpQuery, Segment};
 use jsonpath_rust::parser::parse_json_path;
 use jsonpath_rust::query::js_path_process;
 use memchr::memmem;
+use regex::Regex;
 use reqwest::Url;
-use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
+use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue, SET_COOKIE};
 use serde_json::Value;
 
 use super::transport::Response;
@@ -39,6 +41,8 @@ pub(super) struct Answer {
     pub(super) headers: HeaderMap,
     /// Decompressed. Empty if it is long, and the request does not need it.
     pub(super) body: Vec<u8>,
+    /// The cookies that the user has after it, if the request has credentials in its answer.
+    pub(super) cookies: Option<HeaderValue>,
     pub(super) shown: Shown,
     json: std::sync::OnceLock<Option<Value>>,
 }
@@ -77,7 +81,7 @@ impl Answer {
                 .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
         let (status, url) = (response.status(), response.from.url.clone());
-        Ok(Answer { status, url, headers, body, shown: Shown::No, json: Default::default() })
+        Ok(Answer { status, url, headers, body, cookies: None, shown: Shown::No, json: Default::default() })
     }
 
     /// Adds what firedrill takes from it to the transcript, if that has shown it.
@@ -90,6 +94,14 @@ impl Answer {
     /// The JSONPath at which it has a text.
     pub(super) fn path_of(&self, text: &str) -> Option<String> {
         paths::of_text(self.json()?, |found| found.contains(text))
+    }
+
+    /// The names and values of the cookies that it sets, and then of those that the user has.
+    fn cookies(&self) -> impl Iterator<Item = (&str, &str)> {
+        let new = self.headers.get_all(SET_COOKIE).into_iter();
+        let new = new.filter_map(|header| header.to_str().ok()?.split(';').next());
+        let kept = self.cookies.iter().filter_map(|header| header.to_str().ok());
+        new.chain(kept.flat_map(|all| all.split(';'))).filter_map(|one| one.trim().split_once('='))
     }
 
     /// The body as JSON. JSON lines are an array.
@@ -186,6 +198,8 @@ enum Source {
     /// The query, and each of its beginnings that consists only of names.
     Json(JpQuery, Vec<JpQuery>),
     Header(String),
+    Cookie(String),
+    Regex(Regex),
     Body,
 }
 
@@ -225,6 +239,17 @@ impl Selector {
     /// The values of a header.
     pub fn header(name: &str) -> Selector {
         Selector { text: format!("{{header: {name}}}"), source: Source::Header(name.into()) }
+    }
+
+    /// The value of a cookie.
+    pub fn cookie(name: &str) -> Selector {
+        Selector { text: format!("{{cookie: {name}}}"), source: Source::Cookie(name.into()) }
+    }
+
+    /// The matches of a regular expression in the body, or those of its first group.
+    pub fn regex(pattern: &str) -> Result<Selector, Error> {
+        let source = Source::Regex(Regex::new(pattern).map_err(Error::external)?);
+        Ok(Selector { text: format!("{{regex: {pattern}}}"), source })
     }
 
     /// The lines of the body.
@@ -274,6 +299,13 @@ impl Selector {
                 let names = Vec::from_iter(answer.headers.keys().map(|name| name.as_str()));
                 format!("; the headers are {}", names.join(", "))
             }
+            (Source::Cookie(_), _) => {
+                let names = BTreeSet::from_iter(answer.cookies().map(|(name, _)| name));
+                match Vec::from_iter(names).join(", ") {
+                    names if names.is_empty() => "; the user has no cookie".into(),
+                    names => format!("; the cookies are {names}"),
+                }
+            }
             _ => String::new(),
         };
         AnswerError::NoMatch { selector: self.text(), hint }
@@ -294,6 +326,13 @@ impl Selector {
                 let values = answer.headers.get_all(name).into_iter();
                 values.map(|value| text(value.as_bytes()).into()).collect()
             }
+            Source::Cookie(name) => {
+                Vec::from_iter(answer.cookies().find(|one| one.0 == name).map(|one| one.1.into()))
+            }
+            Source::Regex(pattern) => {
+                let value = |found: regex::Captures| Some(found.get(1).or(found.get(0))?.as_str().into());
+                pattern.captures_iter(&text(&answer.body)).filter_map(value).collect()
+            }
             Source::Body => {
                 let body = text(&answer.body);
                 body.lines().map(str::trim).filter(|l| !l.is_empty()).map(Value::from).collect()
@@ -312,7 +351,7 @@ impl Selector {
         let is_present = match (&self.source, answer.json()) {
             _ if !found.is_empty() => true,
             (Source::Json(query, parents), Some(json)) => has_container(query, parents, json),
-            (source, _) => matches!(source, Source::Body),
+            (source, _) => matches!(source, Source::Body | Source::Regex(_)),
         };
         if is_present { Ok(found) } else { Err(self.no_match(answer, true)) }
     }
@@ -341,6 +380,8 @@ impl Selector {
     pub(super) fn single(&self, mut found: Vec<Value>) -> Result<Option<Value>, AnswerError> {
         match found.len() {
             0 | 1 => Ok(found.pop()),
+            // A page may have several forms, each with a valid token.
+            _ if matches!(self.source, Source::Regex(_)) => Ok(found.into_iter().next()),
             _ => Err(AnswerError::SeveralMatches(self.text())),
         }
     }
@@ -400,6 +441,7 @@ impl Answer {
             url: "http://api/v1/list?from=a&limit=2".parse().unwrap(),
             headers: headers.iter().map(header).collect::<HeaderMap>(),
             body: body.into(),
+            cookies: None,
             shown: Shown::No,
             json: Default::default(),
         }

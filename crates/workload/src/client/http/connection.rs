@@ -9,10 +9,12 @@ use memchr::memmem;
 use reqwest::Url;
 
 use super::alias::Alias;
-use super::answer::Answer;
+use super::answer::{Answer, excerpt};
 use super::destination::{Destination, invalid};
 use super::exchange::{Exchange, without_values};
+use super::frames::{Frame, Matcher};
 use super::next_page::Page;
+use reqwest::cookie::CookieStore;
 use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
@@ -32,6 +34,8 @@ pub(super) struct Connection {
     service: Arc<Service>,
     /// Whether the last request was the login, so that the operation itself was not sent.
     pub(super) is_logging_in: bool,
+    /// The index of the login's last request.
+    pub(super) login_step: usize,
     /// Whether the server closed the connection with its last answer.
     pub(super) is_closed: bool,
 }
@@ -59,6 +63,10 @@ impl RequestError {
     pub(super) fn status(&self) -> Option<u16> {
         self.answer.as_ref().map(|answer| answer.status)
     }
+    /// Whether the answer matches the request's `refused`.
+    pub(super) fn is_refused(&self) -> bool {
+        matches!(self.error.without_context(), Error::Http(HttpError::Refused(_)))
+    }
     /// Whether the client or the server has given up waiting.
     pub(super) fn is_timeout(&self) -> bool {
         matches!(self.error.without_context(), Error::Timeout)
@@ -77,12 +85,12 @@ impl Connection {
     pub(super) fn new(service: &Arc<Service>, session: Arc<Session>) -> Connection {
         let (transport, service) = (Transport::new(), Arc::clone(service));
         let (latest, is_logging_in, is_closed) = (None, false, false);
-        Connection { transport, latest, session, service, is_logging_in, is_closed }
+        Connection { transport, latest, session, service, is_logging_in, login_step: 0, is_closed }
     }
 
     /// Adds the user and the captured values of the session.
     pub(super) fn own<'a>(&'a self, placeholders: Placeholders<'a>) -> Placeholders<'a> {
-        let user = self.service.users.map(|users| self.session.user % users.max(1));
+        let user = self.service.users.map(|_| self.session.user);
         Placeholders { user, session: Some(&self.session.values), ..placeholders }
     }
 
@@ -183,7 +191,7 @@ impl Connection {
             Err(failure) if failure.status() == Some(UNAUTHORIZED) => {
                 self.end_session();
                 let may_repeat = !request.may_change() || request.has_failed(UNAUTHORIZED);
-                if !was_logged_in || !may_repeat || self.service.login.is_none() {
+                if !was_logged_in || !may_repeat || self.service.login.is_empty() {
                     return Err(failure);
                 }
                 self.log_in(server, placeholders).await?;
@@ -199,14 +207,13 @@ impl Connection {
         placeholders: Placeholders<'_>,
     ) -> Result<(), RequestError> {
         let service = Arc::clone(&self.service);
-        if let Some(login) = &service.login {
-            // An expired token must not be sent with the login.
-            service
-                .login_captures
-                .iter()
-                .for_each(|capture| self.session.values.remove(&capture.name));
-            let mut answer = self.send(server, login, placeholders, None).await?;
-            for capture in &service.login_captures {
+        // An expired token must not be sent with the login.
+        let captures = service.login.iter().flat_map(|step| &step.captures);
+        captures.for_each(|capture| self.session.values.remove(&capture.name));
+        for (index, step) in service.login.iter().enumerate() {
+            self.login_step = index;
+            let mut answer = self.send(server, &step.request, placeholders, None).await?;
+            for capture in &step.captures {
                 match capture.find(&answer) {
                     Ok(value) => self.session.capture(&capture.name, value),
                     Err(error) => {
@@ -251,7 +258,7 @@ impl Connection {
                 self.end_session();
             }
             let answer = self.read(response, true, exchange).await?;
-            if !is_refused || !was_logged_in || self.service.login.is_none() {
+            if !is_refused || !was_logged_in || self.service.login.is_empty() {
                 return Err(self.reject(answer, HttpError::Status(status)));
             }
         }
@@ -267,7 +274,7 @@ impl Connection {
         headers: &[(&str, &str)],
     ) -> Result<(Response, Arc<Destination>, Option<Exchange>), RequestError> {
         self.is_logging_in =
-            self.service.login.as_ref().is_some_and(|login| std::ptr::eq(login, request));
+            self.service.login.iter().any(|step| std::ptr::eq(&step.request, request));
         let sent = self.fill(server, request, placeholders, page, headers);
         let sent = sent.map_err(RequestError::unsent)?;
         let exchange = Exchange::new(request, &sent, &self.session, page.is_some());
@@ -309,9 +316,12 @@ impl Connection {
         let url = &to.url;
         self.is_closed = closes_connection(response.message.version(), response.headers());
         let keeps_body =
-            request.purpose != Purpose::Page || request.contains.is_some() || self.is_logging_in;
+            request.purpose != Purpose::Page || request.contains.is_some() || request.refused.is_some() || self.is_logging_in;
         let placeholders = self.own(placeholders);
         let mut answer = self.read(response, keeps_body, exchange).await?;
+        if request.returns_secret {
+            answer.cookies = self.session.cookies(&answer.url);
+        }
         let status = answer.status;
         let is_login_page = |to: &Url| {
             let is_moved = !self.is_logging_in && to.path() != url.path();
@@ -335,6 +345,14 @@ impl Connection {
             // Not proof that nothing was stored, so the write is not sent again.
             self.end_session();
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
+        }
+        let refused = Matcher::optional(request.refused.as_ref(), placeholders);
+        if let Some(refused) = refused.map_err(RequestError::lost)? {
+            let text = String::from_utf8_lossy(&answer.body);
+            if Frame::split(&text, None).any(|frame| refused.matches(&frame)) {
+                let reason = excerpt(self.session.redact(&text).as_bytes(), request.returns_secret);
+                return Err(self.reject(answer, HttpError::Refused(reason)));
+            }
         }
         if !request.accepts(status) {
             return Err(self.reject(answer, HttpError::Status(status)));

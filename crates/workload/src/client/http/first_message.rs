@@ -15,7 +15,11 @@ impl Http {
     pub(super) async fn test_publishing(&self, messaging: &Arc<Messaging>) -> Result<(), Error> {
         let mut user = self.new_user(0);
         let text = user.publish_remark(messaging, 0, "starts").await?;
-        user.test_history(messaging, &text).await
+        // A sender of direct messages may not read those of the recipient.
+        let mut reader = self.user_of(Arc::default(), false);
+        let is_direct = self.service.users.is_some_and(|users| users.recipients.is_some());
+        let reader = if is_direct { &mut reader } else { &mut user };
+        reader.test_history(messaging, &text).await
     }
 }
 

@@ -7,7 +7,7 @@ use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
 use super::answer::{excerpt, query_json};
-use super::paths;
+use super::{base64_text, paths};
 use super::session::Session;
 use super::template::{Placeholders, Template, text_of};
 use crate::client::subscriber::{Inbox, Texts};
@@ -28,6 +28,8 @@ pub struct Condition {
     pub contains: Option<Template>,
     /// The type of a server-sent event.
     pub event: Option<String>,
+    /// Whether a match of 0 or of an empty text counts as `false`, too, as an error code does.
+    pub is_error_code: bool,
     /// The condition as reports show it.
     pub description: String,
 }
@@ -39,6 +41,8 @@ pub struct Receive {
     pub value: Option<Template>,
     /// The JSONPath of the cursor. Its last match counts.
     pub cursor: Option<Template>,
+    /// The cursor before the first message. `None`: an empty text.
+    pub first_cursor: Option<Value>,
     /// The parameter of the query in which to send the cursor, if there is one.
     pub query: Option<String>,
     /// The type of the server-sent events that have messages. `None`: any.
@@ -78,6 +82,12 @@ impl<'a> Frame<'a> {
         found.flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice))
     }
 
+    /// The matches of a path, each as a frame of its own.
+    #[cfg(feature = "websocket")]
+    pub fn parts(&self, path: &JpQuery) -> Vec<Frame<'a>> {
+        self.find(path).map(|part| Frame { documents: vec![part.clone()], ..*self }).collect()
+    }
+
     /// The end of the error for a path that matches nothing in it.
     pub fn hint(&self, path: &JpQuery, wants_written: bool) -> String {
         self.documents
@@ -100,6 +110,7 @@ pub(super) struct Matcher {
     equals: Option<String>,
     contains: Option<String>,
     event: Option<String>,
+    is_error_code: bool,
 }
 
 impl Matcher {
@@ -110,6 +121,7 @@ impl Matcher {
             equals: fill(&condition.equals),
             contains: fill(&condition.contains),
             event: condition.event.clone(),
+            is_error_code: condition.is_error_code,
         })
     }
 
@@ -130,9 +142,13 @@ impl Matcher {
     }
 
     pub fn matches(&self, frame: &Frame) -> bool {
+        let is_true = |value: &Value| {
+            let is_no_error = self.is_error_code && matches!(&*text_of(value), "" | "0");
+            !value.is_null() && *value != false && !is_no_error
+        };
         let has_value = match (&self.path, &self.equals) {
             (Some(path), Some(text)) => frame.find(path).any(|value| text_of(value) == *text),
-            (Some(path), None) => frame.find(path).any(|value| !value.is_null() && *value != false),
+            (Some(path), None) => frame.find(path).any(is_true),
             (None, Some(text)) => {
                 frame.text.trim().trim_end_matches(SEPARATOR) == text.trim_end_matches(SEPARATOR)
             }
@@ -152,6 +168,8 @@ pub(super) struct Reader {
     gap: Option<(Matcher, String)>,
     /// Whether the first frame with a message was valid JSON.
     expects_json: Option<bool>,
+    /// Whether the first message was in base64.
+    expects_base64: Option<bool>,
     /// The cursor of the last message.
     pub cursor: Option<Value>,
     session: Arc<Session>,
@@ -170,6 +188,7 @@ impl Reader {
             gap: gap.zip(receive.gap.as_ref().map(|gap| gap.description.clone())),
             event: receive.event.clone(),
             expects_json: None,
+            expects_base64: None,
             cursor: None,
             session: Arc::clone(session),
         })
@@ -184,11 +203,20 @@ impl Reader {
             return inbox.ignore(|| format!("event: {}", frame.event.unwrap_or_default()));
         }
         let (mut has_own, mut has_any) = (false, false);
+        let expects_base64 = &mut self.expects_base64;
+        let mut decode = |text: &str| {
+            if *expects_base64 == Some(false) || texts.find(text).next().is_some() {
+                expects_base64.get_or_insert(false);
+                return None;
+            }
+            base64_text::decode(text, texts.run()).inspect(|_| *expects_base64 = Some(true))
+        };
         match &self.value {
-            None => has_own = inbox.search(texts, frame.text),
+            None => has_own = inbox.search(texts, decode(frame.text).as_deref().unwrap_or(frame.text)),
             Some(path) => frame.find(path).filter(|value| !value.is_null()).for_each(|value| {
                 has_any = true;
-                has_own |= inbox.receive(texts, &text_of(value));
+                let text = text_of(value);
+                has_own |= inbox.receive(texts, &decode(&text).unwrap_or(text));
             }),
         }
         // A frame before the first message may only be an echo, so that message clears the mistake.

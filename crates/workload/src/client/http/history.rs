@@ -17,7 +17,7 @@ use super::operations::{Pages, Query};
 use super::prepare::Attempts;
 use super::session::Session;
 use super::template::text_of;
-use super::{Http, User};
+use super::{Http, User, base64_text};
 use crate::client::subscriber::{History, Texts};
 use crate::error::{Error, MappingError};
 use firedrill_record::history::deliveries::{DAMAGED, Listing, Stored};
@@ -120,7 +120,9 @@ impl Http {
 
     pub(super) fn reader(&self, user: User) -> Option<Box<dyn History>> {
         let messaging = self.service.messaging.clone().filter(|m| m.history.is_some())?;
-        Some(Box::new(Reader { user, publisher: self.user_of(Arc::default(), false), messaging }))
+        let sender = self.service.users.map_or(0, |users| users.of_publisher(0));
+        let publisher = self.user_of(Arc::new(Session::default().of_user(sender)), false);
+        Some(Box::new(Reader { user, publisher, messaging }))
     }
 }
 
@@ -131,7 +133,14 @@ impl User {
         let limit = self.service.timeout.max(SLOW_REQUEST_LIMIT);
         let Pages { values, answer } =
             self.read_pages(Query { read, key, arguments: &[], is_list: true, limit }).await?;
-        let pages = values.iter().map(|page| page.iter().map(text_of).collect()).collect();
+        let run = self.service.texts.run();
+        let mut pages: Vec<Vec<_>> =
+            values.iter().map(|page| page.iter().map(text_of).collect()).collect();
+        if !pages.iter().flatten().any(|text| text.contains(run)) {
+            for text in pages.iter_mut().flatten() {
+                *text = base64_text::decode(text, run).unwrap_or_default();
+            }
+        }
         Ok(Answers { pages, answer })
     }
 
@@ -179,6 +188,9 @@ impl Reader {
     async fn read_stored(&mut self, key: Key, is_final: bool) -> Result<Listing, Error> {
         let (service, messaging) = (Arc::clone(&self.user.service), Arc::clone(&self.messaging));
         let (read, texts) = (messaging.history.as_ref().ok_or(Error::Unsupported)?, &service.texts);
+        if let Some(users) = service.users.filter(|_| is_final) {
+            self.user.log_in_as(users.of_history(key));
+        }
         let mut answers =
             self.user.read_history(read, key).await.map_err(|failure| failure.error)?;
         let mut is_cut = false;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 use super::connection::{Connection, RequestError};
 use super::frames::{Condition, Reader, Receive};
@@ -73,6 +73,8 @@ pub struct Frames {
 pub struct FrameReply {
     /// The frames.
     pub to: Condition,
+    /// The JSONPath of the parts that each need an answer. `None`: the whole frame.
+    pub for_each: Option<Template>,
     /// The answer.
     pub send: Option<Template>,
     /// The values to keep, each with its name and its JSONPath.
@@ -140,10 +142,11 @@ impl Member {
         service: &Arc<Service>,
         messaging: &Arc<Messaging>,
         key: Key,
-        (prefix, number): (&str, u32),
+        name: String,
+        user: Option<u32>,
     ) -> Result<Member, Error> {
-        let name = format!("{prefix}{number}");
-        let connection = Connection::new(service, Arc::new(Session::default().of_user(number)));
+        let session = Session::default().of_user(user.unwrap_or_default());
+        let connection = Connection::new(service, Arc::new(session));
         let arguments = &[("subscriber", name.as_str().into())];
         let placeholders = connection.own(service.placeholders_with(key, arguments));
         Ok(Member {
@@ -157,9 +160,19 @@ impl Member {
         })
     }
 
-    fn arguments(&self, value: String) -> [(&'static str, Value); 3] {
-        let cursor = self.reader.cursor.clone().unwrap_or_else(|| "".into());
-        [("cursor", cursor), ("subscriber", self.name.as_str().into()), ("value", value.into())]
+    fn cursor(&self) -> Option<&Value> {
+        self.reader.cursor.as_ref().or(self.messaging.receive.first_cursor.as_ref())
+    }
+
+    fn arguments(&self, value: String) -> [(&'static str, Value); 4] {
+        let cursor = self.cursor().cloned().unwrap_or_else(|| "".into());
+        // It has the type of the cursor, because large numbers often come as texts.
+        let next = text_of(&cursor).parse().ok().and_then(|number: i128| match &cursor {
+            Value::String(_) => Some((number + 1).to_string().into()),
+            _ => Number::from_i128(number + 1).map(Value::from),
+        });
+        let (next, name) = (next.unwrap_or_else(|| "".into()), self.name.as_str().into());
+        [("cursor", cursor), ("cursor+1", next), ("subscriber", name), ("value", value.into())]
     }
 
     /// Calls a function with the placeholders of a new frame. `value` is the text of a message, if it has one.
@@ -189,7 +202,7 @@ impl Member {
         let (service, messaging) = (Arc::clone(&self.service), Arc::clone(&self.messaging));
         let arguments = &self.arguments(String::new());
         let placeholders = service.placeholders_with(self.key, arguments);
-        let query = messaging.receive.query.clone().zip(self.reader.cursor.as_ref());
+        let query = messaging.receive.query.clone().zip(self.cursor());
         let page = query.map(|(name, cursor)| Page::Query(name, text_of(cursor)));
         let request = &messaging.subscribe;
         self.connection.open_stream(server, request, placeholders, page.as_ref(), headers).await
@@ -202,7 +215,7 @@ impl Member {
             return failure.error;
         }
         let may_need_cursor = failure.status() == Some(400)
-            && self.reader.cursor.is_none()
+            && self.cursor().is_none()
             && self.messaging.subscribe.path.uses("cursor");
         let place = if self.connection.is_logging_in { "login" } else { "subscribe" };
         let (place, error) = (place.into(), failure.error.into());

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::Routing;
-use super::answer::Capture;
 use super::messages::Messaging;
 use super::operations::Operations;
 use super::prepare::Step;
 use super::request::Request;
+use crate::client::Users;
 use crate::client::tls::Tls;
 
 /// What to send, and where.
@@ -17,8 +17,8 @@ pub struct Options {
     pub routing: Routing,
     /// The requests, at least one unless there are [`Api::operations`].
     pub requests: Vec<Request>,
-    /// The request with which each user logs in.
-    pub login: Option<Request>,
+    /// The requests with which each user logs in, each with the values that the session keeps.
+    pub login: Vec<Step>,
     /// The time limit of an operation, including a login.
     pub timeout: Duration,
     /// How to verify the service. `None`: no request uses TLS.
@@ -30,10 +30,8 @@ pub struct Options {
 pub struct Api {
     /// The number of keys.
     pub keys: u32,
-    /// The number of users. `None`: there is no `{user}`.
-    pub users: Option<u32>,
-    /// The values that each session keeps of its login.
-    pub login_captures: Vec<Capture>,
+    /// The users. `None`: there is no `{user}`.
+    pub users: Option<Users>,
     /// Whether writes are sent again, so that `{id}` has to follow from the value.
     pub resends: bool,
     /// Whether the elements of sets are labels, which a search can find.

@@ -24,7 +24,7 @@ use firedrill_record::history::Key;
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// A request of `prepare` or `cleanup`.
+/// A request of `prepare`, `login` or `cleanup`.
 #[derive(Debug, Clone)]
 pub struct Step {
     /// The request.
@@ -35,6 +35,12 @@ pub struct Step {
     pub is_for_each_user: bool,
     /// The values to keep.
     pub captures: Vec<Capture>,
+}
+
+impl From<Request> for Step {
+    fn from(request: Request) -> Step {
+        Step { request, is_for_each_key: false, is_for_each_user: false, captures: vec![] }
+    }
 }
 
 /// The steps before and after a drill, and how far they got.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use reqwest::Method;
 
+use super::frames::Condition;
 use super::template::{Placeholders, Template};
 
 /// The statuses that send a client to another URL.
@@ -51,6 +52,8 @@ pub struct Request {
     pub purpose: Purpose,
     /// A text that the answer must contain.
     pub contains: Option<Template>,
+    /// The answers that refuse it, whatever their status.
+    pub refused: Option<Condition>,
     /// Its share of all requests, in relation to the other weights.
     pub weight: u32,
 }
@@ -71,6 +74,7 @@ impl Request {
             fail: vec![0..=u16::MAX],
             purpose: Purpose::Page,
             contains: None,
+            refused: None,
             weight: 1,
         }
     }

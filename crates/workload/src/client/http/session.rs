@@ -23,7 +23,7 @@ pub(super) struct Session {
     /// Whether it uses no other node.
     pub(super) is_pinned: bool,
     pub(super) is_logged_in: AtomicBool,
-    /// It belongs to this user, modulo their number.
+    /// The number of its user.
     pub(super) user: u32,
     /// The values that its login and its frames have given it.
     pub(super) values: Variables,

@@ -12,7 +12,7 @@ use super::values::Item;
 use crate::client::ClientError;
 use crate::client::subscriber::Texts;
 use crate::error::MappingError;
-use firedrill_record::history::Key;
+use firedrill_record::history::{Key, Message};
 use firedrill_record::inventory::AddressBook;
 
 #[derive(Serialize, Deserialize)]
@@ -24,6 +24,8 @@ pub(super) struct State {
     load: Option<Load>,
     #[serde(default)]
     reach: Reach,
+    #[serde(default)]
+    acknowledged: HashSet<(Key, Message)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,6 +47,7 @@ impl Http {
             frames: frames.unwrap_or_default(),
             load: None,
             reach: service.reach.lock().clone(),
+            acknowledged: service.acknowledged.lock().clone(),
         }
     }
 
@@ -80,6 +83,7 @@ impl Http {
     /// Adds what another driver has found during the load, which the final reads depend on.
     pub(super) fn add_findings(&self, state: State) {
         self.service.reach.lock().extend(state.reach);
+        self.service.acknowledged.lock().extend(state.acknowledged);
         let Some((data, load)) = self.service.data.as_ref().zip(state.load) else { return };
         for (key, items) in load.acknowledged {
             data.acknowledged.lock().entry(key).or_default().extend(items);

@@ -2,10 +2,15 @@
 
 use std::collections::HashMap;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use parking_lot::RwLock;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use firedrill_record::history::Key;
+
+/// The start of `{base64(TEXT)}`.
+const BASE64: &str = "{base64(";
 
 /// Encodes a text for its place in a request.
 pub type Encode = fn(&str) -> String;
@@ -68,6 +73,14 @@ pub(super) struct Placeholders<'a> {
 }
 
 impl Placeholders<'_> {
+    /// A UUID of version 4 that follows from the run and the ID.
+    fn uuid(&self) -> String {
+        let run = self.variables.get("run", self.key).unwrap_or_default();
+        let hash = Sha256::digest(format!("{run}{}", self.id));
+        let hex = String::from_iter(hash[..16].iter().map(|byte| format!("{byte:02x}")));
+        format!("{}-{}-4{}-a{}-{}", &hex[..8], &hex[8..12], &hex[13..16], &hex[17..20], &hex[20..])
+    }
+
     fn get(&self, name: &str) -> Option<Value> {
         let argument = self.arguments.iter().find(|(other, _)| *other == name);
         let of_user = |user| match name {
@@ -88,7 +101,7 @@ pub(super) fn text_of(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), String::from)
 }
 
-/// A text with placeholders: `{id}`, `{key}`, and those of variables.
+/// A text with placeholders: `{id}`, `{uuid}`, `{key}`, those of variables, and `{base64(TEXT)}`.
 #[derive(Clone, Default)]
 pub struct Template(Vec<Part>);
 
@@ -96,8 +109,11 @@ pub struct Template(Vec<Part>);
 enum Part {
     Text(String),
     Id,
+    Uuid,
     Key,
     Variable(String, Encode),
+    /// A text in base64.
+    Base64(Template, Encode),
     /// A whole JSON value, so that a number stays a number.
     Json(String),
 }
@@ -108,11 +124,23 @@ impl Template {
     pub fn parse(text: &str, variables: &[&str], [literal, value]: [Encode; 2]) -> Template {
         let (mut parts, mut done) = (vec![], 0);
         for (start, _) in text.match_indices('{') {
+            if start < done {
+                continue;
+            }
+            let inner = text[start..].strip_prefix(BASE64).and_then(|rest| rest.split_once(")}"));
+            if let Some((inner, _)) = inner {
+                let encoded = Template::parse(inner, variables, [str::to_string; 2]);
+                parts.extend([Part::Text(literal(&text[done..start])), Part::Base64(encoded, value)]);
+                done = start + BASE64.len() + inner.len() + 2;
+                continue;
+            }
             let Some((name, _)) = text[start + 1..].split_once('}') else { break };
             let part = match name {
                 "id" => Part::Id,
                 "key" => Part::Key,
                 _ if variables.contains(&name) => Part::Variable(name.into(), value),
+                // After the variables, because a scenario may capture a value of this name.
+                "uuid" => Part::Uuid,
                 _ => continue,
             };
             parts.extend([Part::Text(literal(&text[done..start])), part]);
@@ -148,7 +176,8 @@ impl Template {
     pub(super) fn is_complete(&self, placeholders: Placeholders) -> bool {
         self.0.iter().all(|part| match part {
             Part::Variable(name, _) | Part::Json(name) => placeholders.get(name).is_some(),
-            Part::Text(_) | Part::Id | Part::Key => true,
+            Part::Base64(inner, _) => inner.is_complete(placeholders),
+            Part::Text(_) | Part::Id | Part::Uuid | Part::Key => true,
         })
     }
 
@@ -159,6 +188,10 @@ impl Template {
             match part {
                 Part::Text(text) => filled += text,
                 Part::Id => filled += &placeholders.id.to_string(),
+                Part::Uuid => filled += &placeholders.uuid(),
+                Part::Base64(inner, encode) => {
+                    filled += &encode(&BASE64_STANDARD.encode(inner.fill(placeholders)));
+                }
                 Part::Key => filled += &placeholders.key.to_string(),
                 Part::Variable(name, encode) => {
                     filled.extend(placeholders.get(name).map(|value| encode(&text_of(&value))));
@@ -188,6 +221,20 @@ impl std::fmt::Debug for Template {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn uuid_follows_from_the_id_and_base64_has_placeholders() {
+        let fill = |text: &str, id, attempt| {
+            let (variables, arguments) = (&Variables::default(), &[("value", "?>?".into())]);
+            let values =
+                Placeholders { id, attempt, key: 2, user: None, session: None, arguments, variables };
+            Template::parse(text, &["value"], [str::to_string, |text| text.replace('/', "%2F")]).fill(values)
+        };
+        let uuid = fill("{uuid}", 7, 1);
+        assert_eq!(Vec::from_iter(uuid.split('-').map(str::len)), [8, 4, 4, 4, 12]);
+        assert!(uuid == fill("{uuid}", 7, 2) && uuid != fill("{uuid}", 8, 1));
+        assert_eq!(fill("a={base64({value}{key})}&{key}", 0, 0), "a=Pz4%2FMg==&2");
+    }
 
     #[test]
     fn placeholders_are_replaced_outside_secrets() {

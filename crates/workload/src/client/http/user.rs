@@ -12,7 +12,7 @@ use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
 use super::next_page::Page;
 use super::reach::Reach;
-use super::request::Request;
+use super::request::{Purpose, Request};
 use super::session::Session;
 use super::template::Placeholders;
 use super::{Http, Service};
@@ -24,11 +24,16 @@ use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_record::inventory::NodeId;
 
+/// The bytes of an answer that are searched for tokens before its start is kept.
+const ANSWER_START: usize = 2048;
+
 /// The client of one process.
 pub(super) struct User {
     pub(super) connection: Connection,
     /// The index of the request for the next call.
     pub(super) next_request: Option<usize>,
+    /// The status and the start of the answer to its last write.
+    pub(super) answer: Option<String>,
     pub(super) service: Arc<Service>,
     pub(super) balancer: Arc<Balancer>,
     pub(super) position: Position,
@@ -48,6 +53,16 @@ impl Http {
 }
 
 impl User {
+    /// Continues as another user, at the same node.
+    pub(super) fn log_in_as(&mut self, user: u32) {
+        let current = &self.connection.session;
+        if current.user != user {
+            let mut session = Session::new(current.home).of_user(user);
+            session.is_pinned = current.is_pinned;
+            self.connection = Connection::new(&self.service, Arc::new(session));
+        }
+    }
+
     /// Returns the server for the next request.
     pub(super) fn server(&self) -> Server {
         let Session { home, is_pinned, .. } = *self.connection.session;
@@ -92,8 +107,14 @@ impl User {
         if self.balancer.finish(&mut self.position, &server, is_open) || is_lost {
             self.connection.close();
         }
+        if let Some(answer) = result.as_ref().ok().filter(|_| request.purpose == Purpose::Write) {
+            let start = String::from_utf8_lossy(&answer.body[..answer.body.len().min(ANSWER_START)]);
+            let start = self.connection.session.redact(&start);
+            self.answer = Some(format!("status {} {start}", answer.status));
+        }
         result.map_err(|failure| {
-            let login = self.service.login.as_ref().filter(|_| self.connection.is_logging_in);
+            let login = self.service.login.get(self.connection.login_step);
+            let login = login.filter(|_| self.connection.is_logging_in).map(|step| &step.request);
             let mut failure = failure.in_request(login.unwrap_or(request));
             if let Some(node) = server.node {
                 failure.error = failure.error.at_server(node);
@@ -108,7 +129,7 @@ impl User {
     /// The outcome of an operation whose last request did not succeed.
     pub(super) fn outcome(&self, request: &Request, failure: RequestError) -> Outcome {
         let is_uncertain = match failure.status() {
-            Some(status) => !request.has_failed(status),
+            Some(status) => !request.has_failed(status) && !failure.is_refused(),
             None => failure.is_lost,
         };
         match is_uncertain && request.may_change() && !self.connection.is_logging_in {
@@ -131,11 +152,17 @@ impl Client for User {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let service = Arc::clone(&self.service);
-            if let Some(data) = &service.data {
-                return self.operate(data, call).await;
-            }
-            if let (Some(messaging), Call::Append { key, message }) = (&service.messaging, call) {
-                return self.publish(messaging.probe(), *key, *message).await;
+            let outcome = match (&service.data, &service.messaging, call) {
+                (Some(data), ..) => Some(self.operate(data, call).await),
+                (_, Some(messaging), Call::Append { key, message }) => {
+                    Some(self.publish(messaging.probe(), *key, *message).await)
+                }
+                _ => None,
+            };
+            if let Some(outcome) = outcome {
+                let answer = self.answer.take().filter(|_| outcome.is_ok());
+                answer.iter().for_each(|answer| service.answers.add(call, answer));
+                return outcome;
             }
             let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
             let (Call::Read { key }, Some(request)) = (call, service.requests.all().get(index))

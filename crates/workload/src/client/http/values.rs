@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use parking_lot::RwLock;
 
+use super::base64_text;
 use firedrill_record::history::{Key, Message};
 
 /// A value of this run.
@@ -86,6 +87,8 @@ impl Values {
     /// Classifies a text that was read from `key`. `None`: it is not from this run. With `learns`, the text around a
     /// trial value becomes an expected one.
     pub(super) fn find(&self, text: &str, key: Key, learns: bool) -> Option<Found> {
+        let decoded = (!text.contains(&self.mark)).then(|| base64_text::decode(text, &self.mark));
+        let text = decoded.as_ref().map_or(Some(text), Option::as_deref)?;
         let (_, rest) = text.split_once(&self.mark)?;
         let Some((written_to, item)) = parse(rest) else { return Some(Found::Damaged) };
         let frame = frame(text, &self.text(written_to, item));

@@ -20,13 +20,13 @@ use super::frames::{Frame, Matcher, compile};
 use super::messages::{FrameReply, Member, Messaging, Publish};
 use super::session::Session;
 use super::transport::Upgraded;
-use super::{Service, balancer, root_cause};
+use super::{Service, balancer, base64_text, root_cause};
 use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
 use crate::client::subscriber::{History, Inbox, Route, Server, Subscriber};
 use crate::error::{Error, MessagingError};
 use firedrill_core::transcript;
-use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
+use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
 
 /// The library's default of 128 KiB is too much for thousands of connections.
 const READ_BUFFER: usize = 2048;
@@ -140,10 +140,37 @@ impl Socket {
         }
     }
 
-    /// Keeps what the replies that fit a frame capture, and sends the first answer among them.
+    /// Answers a frame as the replies say that fit it: as a whole, and then for each of its parts.
     async fn answer(&mut self, frame: &Frame<'_>, member: &mut Member) -> Result<(), Error> {
         let replies = self.replies.iter().filter(|(to, _)| to.matches(frame));
-        let replies = Vec::from_iter(replies.map(|(_, reply)| reply));
+        let (whole, for_parts): (Vec<_>, _) =
+            replies.map(|(_, reply)| reply).partition(|reply| reply.for_each.is_none());
+        let mut answers = Vec::from_iter(self.fill_answer(&whole, frame, member)?);
+        for reply in for_parts {
+            let path = member
+                .with_placeholders(String::new(), |values| compile(reply.for_each.as_ref(), values));
+            for part in path?.iter().flat_map(|path| frame.parts(path)) {
+                answers.extend(self.fill_answer(&[reply], &part, member)?);
+            }
+        }
+        let Service { users, texts, acknowledged, .. } = &*member.service;
+        if !answers.is_empty() && users.is_none_or(|users| users.count == 1) {
+            let decoded = base64_text::decode(frame.text, texts.run());
+            acknowledged.lock().extend(texts.find(decoded.as_deref().unwrap_or(frame.text)));
+        }
+        for answer in answers {
+            self.send(answer).await?;
+        }
+        Ok(())
+    }
+
+    /// Keeps what these replies capture from a frame, and returns the first answer among them.
+    fn fill_answer(
+        &self,
+        replies: &[&FrameReply],
+        frame: &Frame,
+        member: &Member,
+    ) -> Result<Option<String>, Error> {
         for (name, path) in replies.iter().flat_map(|reply| &reply.captures) {
             let path =
                 member.with_placeholders(String::new(), |values| compile(Some(path), values))?;
@@ -156,10 +183,8 @@ impl Socket {
             });
             found.into_iter().for_each(|value| self.session.capture(name, value.clone()));
         }
-        let Some(answer) = replies.iter().find_map(|reply| reply.send.as_ref()) else {
-            return Ok(());
-        };
-        self.send(member.with_placeholders(String::new(), |values| answer.fill(values))).await
+        let answer = replies.iter().find_map(|reply| reply.send.as_ref());
+        Ok(answer.map(|answer| member.with_placeholders(String::new(), |v| answer.fill(v))))
     }
 }
 
@@ -231,6 +256,8 @@ pub(super) struct Link {
     socket: Socket,
     /// The last frame that was no answer to the message.
     ignored: Utf8Bytes,
+    /// The last answer to a message.
+    answer: Utf8Bytes,
 }
 
 impl Sender {
@@ -243,10 +270,12 @@ impl Sender {
     }
 
     async fn open(&self, server: Option<&str>, key: Key) -> Result<Link, RequestError> {
-        let member = Member::new(&self.service, &self.messaging, key, ("p", self.process));
+        let user = self.service.users.map(|users| users.of_publisher(self.process));
+        let name = format!("p{}", self.process);
+        let member = Member::new(&self.service, &self.messaging, key, name, user);
         let mut member = member.map_err(RequestError::unsent)?;
         let socket = Socket::open(&mut member, server).await?;
-        let mut link = Link { member, socket, ignored: Utf8Bytes::default() };
+        let mut link = Link { member, socket, ignored: Utf8Bytes::default(), answer: Utf8Bytes::default() };
         if let Some(confirm) = link.socket.confirm.take() {
             link.wait_for(&[("`confirm`", &confirm)]).await.map_err(RequestError::unsent)?;
         }
@@ -295,6 +324,7 @@ impl Link {
         self.socket.send(frame).await?;
         let (index, answer) = self.wait_for(&conditions).await?;
         if index + 1 == conditions.len() {
+            self.answer = answer;
             return Ok(Outcome::Ok(Reply::Done));
         }
         let (what, reason) =
@@ -327,7 +357,12 @@ impl Protocol for Sender {
         key: Key,
         message: Message,
     ) -> Result<Outcome, Error> {
-        link.publish(self.service.texts.text(key, message)).await
+        let outcome = link.publish(self.service.texts.text(key, message)).await?;
+        if outcome.is_ok() {
+            let answer = link.socket.session.redact(&link.answer);
+            self.service.answers.add(&Call::Append { key, message }, &answer);
+        }
+        Ok(outcome)
     }
 }
 

@@ -84,6 +84,8 @@ pub struct Inbox {
     /// The server of this connection.
     server: Option<String>,
     pub(crate) only_server: Option<String>,
+    /// Whether a client library may connect again by itself.
+    pub(crate) may_reconnect: bool,
     is_subscribed: bool,
     /// Whether it can have missed a message: one has arrived, or a subscription has ended.
     can_have_gap: bool,
@@ -124,6 +126,7 @@ impl Inbox {
             key,
             server: None,
             only_server: None,
+            may_reconnect: true,
             is_subscribed: false,
             can_have_gap: false,
             expects_plain: None,
@@ -172,6 +175,11 @@ impl Inbox {
             (status.subscribed_at, status.last_error) = (None, Some(error))
         });
         self.has_received
+    }
+
+    /// Declares that a client library handles the attempts from now on, so that they have no time limit.
+    pub(crate) fn await_library(&self) {
+        self.observations.lock().statuses[self.number as usize].awaits_message = true;
     }
 
     /// Records that the subscriber has gone offline.

@@ -1,7 +1,7 @@
 //! The parts that all clients of the model `messages` share.
 //!
 //! Invariant: a [`Subscriber`] never connects again by itself. It returns, and `messages::Subscribers` records that and
-//! waits for the backoff. So the record has every attempt.
+//! waits for the backoff. So the record has every attempt. Only the library of an exec client may, and reports each.
 
 mod inbox;
 #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]

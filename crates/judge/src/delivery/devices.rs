@@ -1,0 +1,87 @@
+//! Direct messages: the subscribers of a channel are the devices of one user.
+//!
+//! Many servers promise a message to only one device. Losses and delays are then judged for the *user*: a subscriber
+//! that has received what any device has, and that is connected while one is. What a device must not receive, such as
+//! a duplicate or the message of another user, is always judged for the device.
+
+use std::collections::BTreeMap;
+
+use foldhash::HashMap;
+
+use super::connections::Connections;
+use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent, Subscriptions};
+use firedrill_record::history::{Message, Time};
+
+/// The devices of each user.
+fn by_user(all: &Subscriptions) -> impl Iterator<Item = &[Subscriber]> {
+    all.subscribers.chunk_by(|a, b| a.key == b.key).filter(|_| all.is_direct)
+}
+
+/// The users, by their channels. Empty for rooms.
+pub fn users(all: &Subscriptions) -> Vec<Subscriber> {
+    by_user(all).map(merge).collect()
+}
+
+fn merge(devices: &[Subscriber]) -> Subscriber {
+    let mut user = Subscriber::default();
+    (user.key, user.role) = (devices[0].key, devices[0].role);
+    user.deliveries = devices.iter().flat_map(|one| one.deliveries.iter().copied()).collect();
+    user.deliveries.sort_by_key(|delivery| delivery.at);
+    let connections = Vec::from_iter(devices.iter().flat_map(|one| Connections::of(one).all));
+    let mut events = Vec::from_iter(devices.iter().flat_map(|one| one.events.iter().cloned()));
+    // The other devices may have lost their connections too, and not know it yet. So after a disconnection, the user
+    // is connected again only with a sign of life.
+    let mut proofs = vec![];
+    for (end, _) in connections.iter().filter_map(|connection| connection.end) {
+        let open = || connections.iter().filter(|other| other.from <= end);
+        let later = &user.deliveries[user.deliveries.partition_point(|one| one.at <= end)..];
+        let proof = open().find(|other| other.end.is_none()).map(|other| (end, other)).or_else(|| {
+            let at = later.first()?.at;
+            Some((at, open().find(|other| other.end.is_some_and(|(until, _)| until > at))?))
+        });
+        proofs.extend(proof.map(|(at, other)| {
+            (at, SubscriberEvent::Subscribed { node: other.node.map(String::from) })
+        }));
+    }
+    events.extend(proofs);
+    events.sort_by_key(|(at, _)| *at);
+    // A failed attempt of one device does not end the connection of another one.
+    let ends = Vec::from_iter(connections.iter().filter_map(|one| Some(one.end?.0)));
+    let mut is_connected = false;
+    events.retain(|(at, event)| match event {
+        SubscriberEvent::Subscribed { .. } => !std::mem::replace(&mut is_connected, true),
+        SubscriberEvent::Disconnected { .. } | SubscriberEvent::Left => {
+            is_connected &= !ends.contains(at);
+            !is_connected
+        }
+        _ => true,
+    });
+    user.events = events;
+    user
+}
+
+/// Whether the server sends a new message to all connected devices: some user had one on all of them before this time.
+pub fn reach_all_devices(all: &Subscriptions, before: Time) -> bool {
+    by_user(all).any(|devices| {
+        let mut counts = HashMap::<Message, (usize, usize)>::default();
+        for (number, device) in (1..).zip(devices) {
+            for delivery in device.deliveries.iter().take_while(|one| one.at < before) {
+                let (last, count) = counts.entry(delivery.message).or_default();
+                *count += usize::from(std::mem::replace(last, number) != number);
+            }
+        }
+        counts.values().any(|(_, count)| *count == devices.len())
+    })
+}
+
+/// The nodes that had devices for some time, and none at the end, while others had some.
+pub fn abandoned_nodes(all: &Subscriptions) -> Vec<&str> {
+    let mut nodes = BTreeMap::<&str, bool>::new();
+    for connection in all.subscribers.iter().flat_map(|one| Connections::of(one).all) {
+        if let Some(node) = connection.node {
+            *nodes.entry(node).or_default() |= connection.end.is_none();
+        }
+    }
+    let is_any_used = nodes.values().any(|is_used| *is_used);
+    nodes.into_iter().filter(|(_, is_used)| is_any_used && !is_used).map(|(node, _)| node).collect()
+}
