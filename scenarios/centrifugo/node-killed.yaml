@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../scenario.schema.json
 #
-# One of two nodes of Centrifugo is killed. Its subscribers connect to the other one, and recover from their last offset.
-# node-killed-library.yaml is the same drill through Centrifugo's own client.
+# One of two nodes of Centrifugo is killed. Its subscribers connect to the other one, and recover from their last
+# offset. node-killed-library.yaml is the same drill through Centrifugo's own client.
 #
 # Needs Redis and Go. Run it from the root of the repository:
 #

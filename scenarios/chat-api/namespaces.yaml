@@ -2,7 +2,7 @@
 # and PostgreSQL under Patroni. The cluster needs the image firedrill/patroni, and the programs as ConfigMaps:
 #
 #   kubectl apply -f scenarios/chat-api/namespaces.yaml
-#   for n in chat-ingress chat-app chat-data; do kubectl -n $n create configmap chat --from-file scenarios/chat-api; done
+#   for n in ingress app data; do kubectl -n chat-$n create configmap chat --from-file scenarios/chat-api; done
 apiVersion: v1
 kind: Namespace
 metadata: {name: chat-ingress}

@@ -202,8 +202,10 @@ fn saved_variants_of_all_scenarios_give_the_same_plan() {
                 scenario.sources = Default::default();
                 let inventory = match &scenario.target.value {
                     Target::Local(local) => local.inventory(),
-                    Target::Docker(_) => containers(&system),
-                    Target::Kubernetes(_) => Inventory::new((0..3).map(pod).collect()),
+                    Target::Kubernetes(_) if groups(&system).is_empty() => {
+                        Inventory::new((0..3).map(pod).collect())
+                    }
+                    _ => containers(&system),
                 };
                 let members = match &scenario.target.value {
                     Target::Local(local) => local.members(),

@@ -44,7 +44,13 @@ fn mailbox_passes_as_direct_messages_and_is_recognized_as_rooms() {
     let rows = [
         (DIRECT, FRAMES, "", "ok", "delivered to 3 users, on some device"),
         (DIRECT, FRAMES, "to: every-device", "missed-message", "of offline user 2"),
-        ("keys: 3, subscribers: 1, offline: none", &as_rooms, "", "shared-login", "conversations: direct"),
+        (
+            "keys: 3, subscribers: 1, offline: none",
+            &as_rooms,
+            "",
+            "shared-login",
+            "conversations: direct",
+        ),
     ];
     map_parallel(3, &rows, |(workload, client, delivery, code, text)| {
         expect(&scenario("", workload, client, delivery), code, text);
@@ -98,7 +104,9 @@ fn plan_lists_all_connections() {
 fn django_is_drilled_through_its_login_form() {
     let home = Home::new();
     std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-    assert!(Command::new(repository().join(".ci/python")).arg("install").status().unwrap().success());
+    assert!(
+        Command::new(repository().join(".ci/python")).arg("install").status().unwrap().success()
+    );
     let path = format!("{}:/usr/bin:/bin", repository().join("target/python/bin").display());
     let run = |options: &str| {
         let scenario = "scenarios/applications/django/server-killed.yaml";

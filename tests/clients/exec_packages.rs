@@ -36,9 +36,12 @@ fn packages_conform_to_the_protocol() {
         let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
         for turn in lines.chunk_by(|a, b| a[..1] == b[..1]) {
             if turn[0].starts_with('>') {
-                let soon = SystemTime::now().duration_since(UNIX_EPOCH).unwrap() + Duration::from_secs(2);
+                let soon =
+                    SystemTime::now().duration_since(UNIX_EPOCH).unwrap() + Duration::from_secs(2);
                 let soon = soon.as_millis().to_string();
-                turn.iter().for_each(|line| writeln!(input, "{}", line[2..].replace("SOON", &soon)).unwrap());
+                turn.iter().for_each(|line| {
+                    writeln!(input, "{}", line[2..].replace("SOON", &soon)).unwrap()
+                });
                 continue;
             }
             let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
@@ -59,9 +62,11 @@ fn new_client_passes_its_drill_and_shows_its_errors() {
     map_parallel(2, &LANGUAGES, |(language, _, extension)| {
         let home = Home::new();
         std::fs::create_dir(home.path("drills")).unwrap();
-        home.run(&format!("new drills/chat.yaml --client {language}")).expect(0, &["firedrill try"]);
+        home.run(&format!("new drills/chat.yaml --client {language}"))
+            .expect(0, &["firedrill try"]);
         home.run("run drills/chat.yaml").expect(0, &["delivered to 8 subscribers"]);
-        home.run(&format!("new drills/chat.yaml --client {language}")).expect(2, &["not overwritten"]);
+        home.run(&format!("new drills/chat.yaml --client {language}"))
+            .expect(2, &["not overwritten"]);
         let client = format!("drills/chat-client.{extension}");
         home.write(&client, &home.read(&client).replace("serve(Chat)", "serve(Typo)"));
         home.run("try drills/chat.yaml").expect(3, &["exec ! ", "Typo", "is not defined`"]);

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use firedrill::history::{Call, Outcome, Reply};
 use firedrill::inventory::{Inventory, Node};
+use firedrill::workload::client::Client;
 use firedrill::workload::client::Replicas;
 use firedrill::workload::client::redis::{Options, Redis};
-use firedrill::workload::client::{Client, Driver};
 use firedrill_testkit::{ports, signals};
 use rustix::process::Signal;
 use tempfile::TempDir;

@@ -53,7 +53,8 @@ fn leaders_are_found_by_label_and_lease_in_their_own_namespaces() {
     ));
     let groups = "groups: {a: {leader: {label: role=primary}}, b: {leader: {lease: leader}}}";
     write_scenario(&both, groups, "1s", &["kill: {nodes: [a/leader, b/leader]}"]);
-    own.run("run s.yaml").expect(0, &[&format!("kill web-1.{}, web-2", other.namespace)]);
+    let killed = format!("kill web-1.{}, web-2", other.namespace);
+    own.run("run s.yaml").expect(3, &[&killed, "nothing was checked"]);
     let kept = |members, before: &[String]| {
         Vec::from_iter(before.iter().map(|pod| pods(members).contains(pod)))
     };
@@ -67,7 +68,7 @@ fn leaders_are_found_by_label_and_lease_in_their_own_namespaces() {
         1,
         "{roles}"
     );
-    own.run("run s.yaml").expect(0, &[]);
+    own.run("run s.yaml").expect(3, &["nothing was checked"]);
     assert!(!pods(other).contains(&of_other[1]));
 }
 
@@ -156,6 +157,7 @@ fn scenario_is_written_for_several_namespaces_with_the_label_of_the_leader() {
             text.contains(&format!("web-{namespace}: {{leader: {{label: \"role=primary\"}}}}")),
             "{text}"
         );
-        own.run(&format!("plan {name}")).expect(0, &[&format!("web-{namespace}/leader")]);
+        own.run(&format!("plan {name}"))
+            .expect(0, &[&format!("kill the leader of web-{namespace}")]);
     }
 }

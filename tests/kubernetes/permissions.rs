@@ -95,6 +95,10 @@ fn plan_reports_each_missing_permission() {
     for role in [format!("role {NAME}"), of_cluster] {
         let whole = members.kubectl(&format!("get {role} -o json"));
         for (verb, resource, less) in with_one_less(&serde_json::from_str(&whole).unwrap()) {
+            // It shows the zones, which this scenario does not use.
+            if (&*verb, &*resource) == ("list", "nodes") {
+                continue;
+            }
             let less = members.home.write("less.json", &less.to_string());
             members.kubectl(&format!("replace -f {}", less.display()));
             let place = match role.starts_with("cluster") {
@@ -133,7 +137,6 @@ fn plan_reports_each_missing_permission() {
         "get pods/attach",
         "get pods/portforward",
         "get statefulsets",
-        "list nodes",
         "list pods",
         "patch nodes",
         "patch pods/ephemeralcontainers",

@@ -215,8 +215,9 @@ impl ClusterFaults {
                 returned.filter(|pod| reported.insert(pod.uid.clone()))
             {
                 let lapse = format!(
-                    "the fault ended early: pod {pod} has started on {machine}, in the lost zone, because it \
-                     tolerates each taint or names its Kubernetes node; {SWITCH_OFF_HELP}"
+                    "the fault ended early: pod {pod} has started on {machine}, in the lost zone, \
+                     because it tolerates each taint or names its Kubernetes node; \
+                     {SWITCH_OFF_HELP}"
                 );
                 tracing::warn!("{lapse}");
                 self.machine_faults.lapses.add(lapse);

@@ -110,7 +110,8 @@ impl ControllerChanges {
             let manager = manager.map(|name| format!(" ({name})")).unwrap_or_default();
             let (to, current) = ((*to)?, current.replicas);
             (i64::from(current) != i64::from(to)).then(|| {
-                format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas{manager}")
+                format!("an autoscaler or a user had scaled {name} from {to} to {current} replicas")
+                    + &manager
             })
         });
     }

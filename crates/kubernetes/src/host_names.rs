@@ -12,7 +12,8 @@ const HOST_VARIABLES: [&str; 8] =
     ["HOST", "ADDR", "SERVER", "URL", "URI", "DSN", "ENDPOINT", "BROKER"];
 /// Endings that make `a.b` a host outside the cluster, unless the cluster shows such a Service. So do all with two
 /// letters.
-const DOMAINS: &str = "com net org edu gov biz info app dev cloud tech xyz local localdomain lan corp internal intranet test example invalid consul";
+const DOMAINS: &str = "com net org edu gov biz info app dev cloud tech xyz local localdomain \
+    lan corp internal intranet test example invalid consul";
 
 /// A Service that a text may name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,4 +1,5 @@
-//! The other managers of an object: a GitOps tool or an operator that reverts changes, and the last one to change it. Pure.
+//! The other managers of an object: a GitOps tool or an operator that reverts changes, and the last one to change it.
+//! Pure.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use kube::api::PatchParams;

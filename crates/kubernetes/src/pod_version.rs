@@ -41,7 +41,9 @@ impl PodVersion {
             settings: fingerprint(
                 format!("{} {} {}", spec.command, spec.args, spec.env).as_bytes(),
             ),
-            fields: serde_json::json!({"image": spec.image, "command": spec.command, "env": spec.env}),
+            fields: serde_json::json!({
+                "image": spec.image, "command": spec.command, "env": spec.env,
+            }),
             deployed_by: deployed_by.cloned().unwrap_or_default(),
         }
     }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use futures::future::{FutureExt, join_all};
+use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::context::Context;
@@ -14,7 +14,6 @@ use super::member::{Member, NodeState, SETTLE_TIMEOUT};
 use super::pod::PodState;
 use super::running_target::RunningTarget;
 use super::termination::SIGTERM_FIRST;
-use firedrill_agent::control::Topology;
 use firedrill_agent::control::judge::{Measurement, confirmed, ms, refuted};
 use firedrill_agent::network::connect::connect;
 use firedrill_agent::network::protocol::Connect;

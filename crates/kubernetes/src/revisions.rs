@@ -176,7 +176,8 @@ impl Template<'_> {
         Err(ChangeError::Conflict(self.subject()))
     }
 
-    /// Names the manager that has reverted the deploy of a release for this container, if the template does not have it any more.
+    /// Names the manager that has reverted the deploy of a release for this container, if the template does not have it
+    /// any more.
     pub async fn reversion(&self, container: &str, release: &Release) -> Option<ChangeError> {
         let controller = self.read().await.ok()?;
         let template = &controller.data["spec"]["template"];

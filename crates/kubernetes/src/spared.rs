@@ -232,10 +232,11 @@ impl Search<'_> {
             };
             match pods.iter().find(has_address) {
                 Some(pod) => self.add_pod(pod, None),
-                None if !is_complete && looks_like_service(*address, &known, &of_pods) => self.add_unseen(
-                    format!("the Service at {address}"),
-                    "add its pods to `target.kubernetes.groups`, or let firedrill list all Services".into(),
-                ),
+                None if !is_complete && looks_like_service(*address, &known, &of_pods) => {
+                    let remedy = "add its pods to `target.kubernetes.groups`, or let firedrill \
+                                  list all Services";
+                    self.add_unseen(format!("the Service at {address}"), remedy.into());
+                }
                 None => {}
             }
         }

@@ -190,8 +190,8 @@ impl Survey {
         {
             let (kind, name) = origin.workload.as_ref()?;
             return Some(format!(
-                "the pods of {kind} {name} tolerate each taint, so they may start in the lost zone, and \
-                 the drill is then inconclusive; {SWITCH_OFF_HELP}"
+                "the pods of {kind} {name} tolerate each taint, so they may start in the lost \
+                 zone, and the drill is then inconclusive; {SWITCH_OFF_HELP}"
             ));
         }
         let (controller, manager) = self.managers.get_key_value(origin.controller.as_ref()?)?;
@@ -199,8 +199,8 @@ impl Survey {
         let fault =
             if is_deployed { "deploy" } else { condition.controller.replicas.map(|_| "scale")? };
         Some(format!(
-            "{manager} manages {controller}, and may undo `{fault}`; the drill is then inconclusive, so \
-             suspend its reconciliation for the drill"
+            "{manager} manages {controller}, and may undo `{fault}`; the drill is then \
+             inconclusive, so suspend its reconciliation for the drill"
         ))
     }
 

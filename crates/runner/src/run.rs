@@ -25,8 +25,8 @@ use firedrill_record::history::{End, file};
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_target::provider::{Prepared, RunPaths};
-use firedrill_workload::remote::Generators;
 use firedrill_workload::client::Answers;
+use firedrill_workload::remote::Generators;
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.
 pub type FolderHook<'a> = Box<dyn FnOnce(&Path) -> Result<(), Error> + Send + 'a>;
@@ -208,7 +208,8 @@ impl Runner {
         options.record.notes.extend(notes);
         (options.load.generators, options.record.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
-        let (make_driver, answers) = (assemble::driver(prepared, &paths.run), Arc::new(OnceLock::new()));
+        let (make_driver, answers) =
+            (assemble::driver(prepared, &paths.run), Arc::new(OnceLock::new()));
         let kept = Arc::clone(&answers);
         let driver: drill::MakeDriver = Box::new(move |book| {
             make_driver(book).inspect(|driver| _ = driver.answers().map(|all| kept.set(all)))

@@ -3,12 +3,12 @@
 
 use std::num::NonZeroU64;
 
+use firedrill_consistency::describe::count;
 use firedrill_core::model::Model;
 use firedrill_record::quantity::Span;
+use firedrill_scenario::Workload;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
 use firedrill_target::provider::Prepared;
-use firedrill_judge::describe::count;
-use firedrill_scenario::Workload;
 use firedrill_workload::generate::publishers;
 use firedrill_workload::messages::NEWCOMERS_PER_SERVER;
 
@@ -85,10 +85,14 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
     };
     let mut parts = vec![];
     if workload.is_direct() {
-        parts.push(format!("{} for {}", count(each, "device"), match keys {
-            1 => users(0, 1),
-            _ => format!("each of {}", users(0, keys)),
-        }));
+        parts.push(format!(
+            "{} for {}",
+            count(each, "device"),
+            match keys {
+                1 => users(0, 1),
+                _ => format!("each of {}", users(0, keys)),
+            }
+        ));
         let offline = Some(workload.offline_users()).filter(|count| *count > 0);
         parts.extend(offline.map(|n| format!("those of {} go offline", users(keys - n, keys))));
         let senders = workload.users().map(|all| format!(", who log in as {}", users(keys, all)));
@@ -97,7 +101,11 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
         let offline = workload.offline_subscribers() as usize;
         let further = format!(", {} and a late joiner", count(offline, "offline subscriber"));
         let further = if offline > 0 { &further } else { "" };
-        parts.push(format!("{}{further} for each of {}", count(each, "subscriber"), count(keys as usize, "channel")));
+        parts.push(format!(
+            "{}{further} for each of {}",
+            count(each, "subscriber"),
+            count(keys as usize, "channel")
+        ));
         if has_choice && workload.http().is_none_or(|http| http.node_access().is_some()) {
             let new = count(keys.min(NEWCOMERS_PER_SERVER) as usize, "new subscriber");
             parts.push(format!("{new} at each restored or added node"));

@@ -120,8 +120,8 @@ pub use target::{
 pub use tls::TlsOptions;
 pub use tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
 pub use workload::{
-    ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect, RedisClient,
-    SentinelLogin, Workload,
+    ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect,
+    RedisClient, SentinelLogin, Workload,
 };
 
 use crate::fault::At;

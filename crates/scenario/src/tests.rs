@@ -449,7 +449,7 @@ fn pods_are_selected_in_exactly_one_way() {
         let text = SMALL.replace("{local: {}}", &format!("{{kubernetes: {target}}}"));
         render_errors(&text).lines().next().unwrap_or_default().to_string()
     };
-    let four = "`selector`, `statefulset`, `deployment` and `pods`";
+    let fields = "`selector`, `statefulset`, `deployment`, `daemonset` and `pods`";
     for chosen in [
         "{selector: app=x}",
         "{statefulset: x}",
@@ -458,9 +458,9 @@ fn pods_are_selected_in_exactly_one_way() {
     ] {
         assert_eq!(with(chosen), "no mistake", "{chosen}");
     }
-    assert!(with("{namespace: x}").ends_with(&format!("expected one of {four}, found none")));
+    assert!(with("{namespace: x}").ends_with(&format!("expected one of {fields}, found none")));
     let twice = with("{selector: app=x, pods: [x-0]}");
-    assert!(twice.ends_with(&format!("expected one of {four}, found several")), "{twice}");
+    assert!(twice.ends_with(&format!("expected one of {fields}, found several")), "{twice}");
     for empty in ["{selector: ''}", "{deployment: ' '}", "{pods: []}"] {
         assert!(with(empty).contains("found nothing"), "{}", with(empty));
     }

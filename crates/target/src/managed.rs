@@ -4,8 +4,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::StreamExt;
-
 use super::TargetError;
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_record::inventory::{Inventory, Node, NodeId};

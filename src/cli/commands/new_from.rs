@@ -23,7 +23,8 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
             (Origin::Namespace(namespace.clone()), from_cluster(namespace, &objects)?)
         }
         _ => {
-            let expected = "either Compose files, or objects such as deployment/NAME and NAMESPACE/statefulset/NAME";
+            let expected = "either Compose files, or objects such as deployment/NAME and \
+                            NAMESPACE/statefulset/NAME";
             return Err(UsageError::Expected(expected).into());
         }
     };

@@ -30,10 +30,15 @@ mod long {
         let Some(drill) = Drill::new("prosody") else { return };
         drill.run(PROSODY, &["target.local.env={OFFLINE: 'off', LOG_LEVEL: debug}"], 1);
         let logs = drill.logs();
-        let is_bounce = |line: &&str| line.contains("Sending[c2s]: <message") && line.contains("'error'");
+        let is_bounce =
+            |line: &&str| line.contains("Sending[c2s]: <message") && line.contains("'error'");
         // A message that is sent while its recipient leaves does not count.
-        let (lost, bounced) = (drill.figure("lost_messages"), logs.lines().filter(is_bounce).count());
-        assert!(lost > 0 && lost <= bounced && bounced - lost <= 6, "{lost} lost, {bounced} bounced");
+        let (lost, bounced) =
+            (drill.figure("lost_messages"), logs.lines().filter(is_bounce).count());
+        assert!(
+            lost > 0 && lost <= bounced && bounced - lost <= 6,
+            "{lost} lost, {bounced} bounced"
+        );
     }
 
     /// The numbers of the messages that Centrifugo has written to connections: different ones, and all.
@@ -49,9 +54,11 @@ mod long {
         let library = "scenarios/centrifugo/node-killed-library.yaml";
         for (recovery, code) in [(true, 0), (false, 1)] {
             let Some(drill) = Drill::new("centrifugo") else { return };
-            let env = format!("target.local.env={{RECOVERY: '{recovery}', CENTRIFUGO_LOG_LEVEL: trace}}");
+            let env =
+                format!("target.local.env={{RECOVERY: '{recovery}', CENTRIFUGO_LOG_LEVEL: trace}}");
             drill.run(library, &[&env, "workload.offline=none", "workload.keys=1"], code);
-            let ((messages, _), acknowledged) = (pushed(&drill.logs()), drill.figure("acknowledged_messages"));
+            let ((messages, _), acknowledged) =
+                (pushed(&drill.logs()), drill.figure("acknowledged_messages"));
             assert!(messages >= acknowledged, "{messages} in the log, {acknowledged} acknowledged");
             assert_eq!(drill.figure("missing_deliveries") == 0, recovery);
         }

@@ -34,8 +34,10 @@ impl Drill {
     fn new(server: &str) -> Option<Drill> {
         let [python, synapse, ntfy, centrifugo] = ["python", "synapse", "ntfy", "centrifugo"]
             .map(|name| repository().join("target").join(name).join("bin").display().to_string());
-        let path =
-            format!("{python}:{synapse}:{ntfy}:{centrifugo}:{}:/usr/sbin", std::env::var("PATH").unwrap());
+        let path = format!(
+            "{python}:{synapse}:{ntfy}:{centrifugo}:{}:/usr/sbin",
+            std::env::var("PATH").unwrap()
+        );
         if !std::env::split_paths(&path).any(|folder| folder.join(server).exists()) {
             assert!(std::env::var("CI").as_deref() != Ok("true"), "CI must have {server}");
             println!("skipped: {server} is not installed");

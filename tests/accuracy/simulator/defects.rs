@@ -4,7 +4,8 @@ use firedrill::check::delivery::MessageCheck;
 use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
-    application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways, monitoring,
+    application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
+    monitoring,
 };
 use super::store;
 

@@ -56,7 +56,9 @@ fn daemon_set_stays_out_of_the_zone_and_spared_pods_are_listed() {
         &["spared-dependency", "Service db of namespace", "DaemonSet cache of namespace"],
     );
     assert_eq!(pods_on_first_machine(&data), of_data);
-    assert!(!cluster.get("nodes/n1").to_string().contains("firedrill"));
+    let machine = cluster.get("nodes/n1");
+    let marks = format!("{} {}", machine["spec"], machine["metadata"]["annotations"]);
+    assert!(!marks.contains("firedrill"), "{marks}");
 }
 
 #[test]

@@ -216,7 +216,9 @@ impl Inspection<'_> {
 
     /// Whether a direct message was on its way while its recipient went offline.
     fn crosses_departure(&self, publication: &Publication, acknowledged: Time) -> bool {
-        let is_near = |left: &Time| publication.sent <= *left + DEPARTURE && *left <= acknowledged + DEPARTURE;
+        let is_near = |left: &Time| {
+            publication.sent <= *left + DEPARTURE && *left <= acknowledged + DEPARTURE
+        };
         self.facts.subscriptions.is_direct && self.connections.departures.iter().any(is_near)
     }
 

@@ -35,10 +35,11 @@ fn merge(devices: &[Subscriber]) -> Subscriber {
     for (end, _) in connections.iter().filter_map(|connection| connection.end) {
         let open = || connections.iter().filter(|other| other.from <= end);
         let later = &user.deliveries[user.deliveries.partition_point(|one| one.at <= end)..];
-        let proof = open().find(|other| other.end.is_none()).map(|other| (end, other)).or_else(|| {
-            let at = later.first()?.at;
-            Some((at, open().find(|other| other.end.is_some_and(|(until, _)| until > at))?))
-        });
+        let proof =
+            open().find(|other| other.end.is_none()).map(|other| (end, other)).or_else(|| {
+                let at = later.first()?.at;
+                Some((at, open().find(|other| other.end.is_some_and(|(until, _)| until > at))?))
+            });
         proofs.extend(proof.map(|(at, other)| {
             (at, SubscriberEvent::Subscribed { node: other.node.map(String::from) })
         }));

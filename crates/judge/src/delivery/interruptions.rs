@@ -150,11 +150,7 @@ impl<'a> Observer<'a> {
         }))
     }
 
-    fn recovery(
-        &self,
-        window: Window<'a>,
-        [origin, next]: [Time; 2],
-    ) -> Recovery<'a> {
+    fn recovery(&self, window: Window<'a>, [origin, next]: [Time; 2]) -> Recovery<'a> {
         let Window { fault, injected, .. } = window;
         let healed = fault.healed.as_ref().map_or(next, |healed| healed.effective);
         let mut recovery =

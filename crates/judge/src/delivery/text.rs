@@ -32,7 +32,8 @@ pub const NO_REPLAY: &str = "subscribers were disconnected, but no message was a
 pub const SHARED_LOGIN: &str = "; but firedrill's publishers or further subscribers have the same \
      login, and acknowledged these messages: set `conversations: direct`";
 pub const MAY_BE_DIRECT: &str = "another connection with the same login acknowledged missing \
-     messages; if the server keeps a message only until one device has it, set `conversations: direct`";
+     messages; if the server keeps a message only until one device has it, set \
+     `conversations: direct`";
 
 /// A disconnection this soon after a message was sent may have interrupted its delivery.
 const IN_FLIGHT: Duration = Duration::from_millis(250);
@@ -349,9 +350,7 @@ pub fn evidence(facts: &Facts, spec: &DeliveryCheck, totals: &Totals) -> Vec<Str
             let [first, second] = [first, second].map(|i| message(*key, sent[i].message));
             let observer = match number.checked_sub(facts.subscribers().count()) {
                 Some(position) => history(facts, &facts.subscriptions.stored[position]) + " has",
-                None => {
-                    subscriber(facts, number, at) + " received"
-                }
+                None => subscriber(facts, number, at) + " received",
             };
             format!("{observer} {first} before {second} ({})", describe::place(facts.record, at))
         }));
@@ -389,7 +388,9 @@ pub fn undisturbed(facts: &Facts) -> &'static str {
 
 pub fn incomplete_history(facts: &Facts, listing: &Listing) -> String {
     match &listing.stored {
-        Stored::Unreadable(error) => format!("{} could not be read: {error}", history(facts, listing)),
+        Stored::Unreadable(error) => {
+            format!("{} could not be read: {error}", history(facts, listing))
+        }
         stored => format!(
             "{} lacks messages, but it seems cut at {}, because a further one does not make it \
              longer; add or correct `next`, or raise the limit in the request",
@@ -475,7 +476,9 @@ pub fn unpublished(facts: &Facts, silence: &Interruption) -> Option<String> {
     let key = facts.subscriber(silence.subscriber).key;
     let later = facts.publications.since(key, silence.from);
     (silence.to.is_none() && later.iter().all(|publication| publication.acknowledged.is_none()))
-        .then(|| format!("no message to {} was acknowledged after {}", channel(facts, key), silence.from))
+        .then(|| {
+            format!("no message to {} was acknowledged after {}", channel(facts, key), silence.from)
+        })
 }
 
 pub fn storm(spec: &ReconnectCheck, attempts: usize) -> String {

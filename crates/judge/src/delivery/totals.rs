@@ -100,12 +100,16 @@ pub fn count(facts: &Facts, spec: &DeliveryCheck) -> Totals {
         }
         let user = facts.users.get(key as usize).filter(|_| facts.is_any_device(spec));
         if let Some(subscriber) = user {
-            let (number, connections) = (facts.first_user() + key as usize, Connections::of(subscriber));
-            Inspection { facts, spec, number, subscriber, connections }.check(&received, |problem| {
-                if !problem.kind.is_about_a_device() {
-                    totals.add(problem);
-                }
-            });
+            let (number, connections) =
+                (facts.first_user() + key as usize, Connections::of(subscriber));
+            Inspection { facts, spec, number, subscriber, connections }.check(
+                &received,
+                |problem| {
+                    if !problem.kind.is_about_a_device() {
+                        totals.add(problem);
+                    }
+                },
+            );
         }
         for &(number, subscriber) in subscribers.iter().filter(|(_, one)| is_member(facts, one)) {
             let connections = Connections::of(subscriber);

@@ -117,7 +117,8 @@ fn code(kind: Kind) -> Code {
 fn about(facts: &Facts, measured: Measurement, problem: Option<&Problem>) -> Measurement {
     let Some(problem) = problem else { return measured };
     let key = facts.subscriber(problem.subscriber).key;
-    let mut measured = measured.about(text::channel(facts, key)).during(text::fault_of(facts, problem));
+    let mut measured =
+        measured.about(text::channel(facts, key)).during(text::fault_of(facts, problem));
     let publication =
         problem.message.and_then(|(key, message)| facts.publications.get(key, message));
     measured.operations.extend(publication.map(|publication| publication.operation.id));

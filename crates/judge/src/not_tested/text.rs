@@ -76,7 +76,10 @@ pub fn service_path(reason: &str) -> String {
 }
 
 pub fn spared(things: String) -> String {
-    format!("the loss of a whole zone, because the fault ends only nodes, and they use more: {things}")
+    format!(
+        "the loss of a whole zone, because the fault ends only nodes, and they use more: \
+         {things}"
+    )
 }
 
 pub fn repeated_backups(repeated: usize, all: usize) -> String {

@@ -58,7 +58,8 @@ pub enum ChangeError {
     )]
     Overtaken { name: String, revision: i64 },
     #[error(
-        "{manager} has changed {name} after the drill's deploy, so firedrill removed only its own fields"
+        "{manager} has changed {name} after the drill's deploy, so firedrill removed only its own \
+         fields"
     )]
     Changed { name: String, manager: String },
     #[error(

@@ -29,7 +29,8 @@ pub(crate) enum NodeError {
     )]
     HostNetwork,
     #[error(
-        "the pod that takes its place has another name: choose the nodes by their `deployment` or `daemonset`"
+        "the pod that takes its place has another name: choose the nodes by their `deployment` \
+         or `daemonset`"
     )]
     ReplacementRenamed,
     #[error(

@@ -20,8 +20,8 @@ use firedrill_core::condition::Condition;
 use firedrill_target::Refused;
 use firedrill_target::restore_kubernetes::Kind;
 
-const HIDDEN_ZONES_NOTE: &str = "the zones of the nodes are unknown, because this account may not list the \
-    Kubernetes nodes; the scenario does not use zones";
+const HIDDEN_ZONES_NOTE: &str = "the zones of the nodes are unknown, because this account may \
+    not list the Kubernetes nodes; the scenario does not use zones";
 
 impl Survey {
     /// The faults that concern a site, each with its description. A link is measured from both ends, so a fault of the

@@ -28,7 +28,8 @@ pub(super) fn options(
     variables.extend(client.write_captures().chain(client.session_values()));
     variables.extend(client.has_run().then_some("attempt"));
     variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
-    variables.extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));
+    variables
+        .extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));
     let converter = Converter { client, prefix, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
     both.map_err(|error| ClientError { client: workload.client.name(), error })
@@ -207,8 +208,9 @@ impl Converter<'_> {
         };
         let mut all = self.client.all_requests();
         let place = all.find(|(_, other)| other.value == *request).map(|(place, _)| place);
-        let returns_secret = place.as_ref().is_some_and(|at| at.starts_with("login") || at == "operations.grant")
-            || request.capture.iter().any(|(name, source)| self.is_credential(name, source));
+        let returns_secret =
+            place.as_ref().is_some_and(|at| at.starts_with("login") || at == "operations.grant")
+                || request.capture.iter().any(|(name, source)| self.is_credential(name, source));
         Ok(Request {
             name: Some(request.name()),
             place: Some(place.unwrap_or_else(|| request.name())),

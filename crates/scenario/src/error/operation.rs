@@ -100,7 +100,11 @@ impl OperationError {
                 "use `lost-writes` or the check of the model, or leave out `visible_within`"
             }
             Self::LinearizableWithPages => "use the check `set` or `log`",
-            Self::InvalidSelector(_) | Self::NotOneSelector | Self::InvalidRegex(_) | Self::InvalidJsonPath(_) | Self::InvalidNext => return None,
+            Self::InvalidSelector(_)
+            | Self::NotOneSelector
+            | Self::InvalidRegex(_)
+            | Self::InvalidJsonPath(_)
+            | Self::InvalidNext => return None,
         };
         Some(help.to_string())
     }

@@ -95,6 +95,7 @@ impl<T: JsonSchema> JsonSchema for Login<T> {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         let one = generator.subschema_for::<T>();
-        json_schema!({"anyOf": [one, {"type": "array", "items": one, "minItems": 1}, {"type": "null"}]})
+        let list = json_schema!({"type": "array", "items": one, "minItems": 1});
+        json_schema!({"anyOf": [one, list, {"type": "null"}]})
     }
 }

@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::operations::{OF_SUBSCRIBERS, is_only_placeholder, json_texts, placeholders};
 use super::results::Written;
-use super::{Errors, HttpClient, HttpRequest, Login, Selector, literal_text, path_error, split_url};
+use super::{
+    Errors, HttpClient, HttpRequest, Login, Selector, literal_text, path_error, split_url,
+};
 use crate::bounds;
 use crate::error::{MessageError as Invalid, OperationError, RuleError};
 use crate::fault::{At, Place};
@@ -390,7 +392,10 @@ impl HttpClient {
             refuse(self.receive.as_ref().map_or(place, |at| at.place), Invalid::FirstCursor.into());
         } else if self.frames.is_some() && sends_cursor && receive.cursor.is_none() {
             refuse(place, Invalid::CursorWithoutPath.into());
-        } else if (receive.cursor.is_some() || receive.first_cursor.is_some()) && !sends_cursor && is_known {
+        } else if (receive.cursor.is_some() || receive.first_cursor.is_some())
+            && !sends_cursor
+            && is_known
+        {
             refuse(
                 self.receive.as_ref().map_or(place, |at| at.place),
                 Invalid::CursorNotSent.into(),

@@ -99,7 +99,8 @@ impl Rules<'_> {
             self.refuse_message(places[0].1.unwrap_or(workload.keys.place), error);
         }
         let keys = workload.keys.value;
-        if let Some(users) = workload.users().filter(|users| workload.is_direct() && *users <= keys) {
+        if let Some(users) = workload.users().filter(|users| workload.is_direct() && *users <= keys)
+        {
             self.refuse_message(workload.client.place, MessageError::NoSenders { users, keys });
         }
         let declared = workload.offline.filter(|offline| offline.value != Offline::None);

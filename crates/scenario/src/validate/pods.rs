@@ -193,7 +193,11 @@ mod tests {
             ("groups: {a: []}", "http", "found an empty list"),
             ("deployment: a, service: a, ingress: a", "http", "not both"),
             ("deployment: a, service: a/b/c", "http", "expected NAME or NAME:PORT"),
-            ("groups: {a: {namespace: 'a b', daemonset: a}}", "http", "not the name of a namespace"),
+            (
+                "groups: {a: {namespace: 'a b', daemonset: a}}",
+                "http",
+                "not the name of a namespace",
+            ),
             ("deployment: a, ingress: 'a:http'", "http", "expected NAME or NAME:PORT"),
             ("deployment: a, service: a", "{http: {url: 'http://a/'}}", "has a `url`"),
             ("deployment: a, service: a", "etcd", "only the client `http`"),

@@ -73,7 +73,8 @@ mod tests {
     #[test]
     fn latest_answers_are_kept_without_secrets() {
         let (answers, insert) = (Answers::default(), |element| Call::Insert { key: 0, element });
-        (0..=COUNT as i64).for_each(|n| answers.add(&insert(n), "{\n \"token\": \"abc\", \"n\": 1}"));
+        (0..=COUNT as i64)
+            .for_each(|n| answers.add(&insert(n), "{\n \"token\": \"abc\", \"n\": 1}"));
         assert_eq!(answers.get(&insert(0)), None);
         assert_eq!(answers.get(&insert(1)).unwrap(), r#"{ "token": "<redacted>", "n": 1}"#);
     }

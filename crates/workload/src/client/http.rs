@@ -255,7 +255,8 @@ impl Http {
             tls: Arc::new(tls),
             name,
         });
-        let (balancer, steps) = (OnceLock::new(), Steps::new(prepare, cleanup, users.map(|users| users.count)));
+        let (balancer, steps) =
+            (OnceLock::new(), Steps::new(prepare, cleanup, users.map(|users| users.count)));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
         let (idle, sessions) = Default::default();
         Ok(Http { service, balancer, renewal: None, keys, sessions, steps, idle, pinned, settings })

@@ -73,9 +73,9 @@ mod wire;
 pub use crate::error::ClientError;
 pub use answers::Answers;
 pub use catch_up::MAX_LAG;
-pub use users::{Recipients, Users};
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
+pub use users::{Recipients, Users};
 
 use std::sync::Arc;
 

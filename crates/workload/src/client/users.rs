@@ -48,6 +48,9 @@ mod tests {
         assert_eq!([0, 1, 2].map(|number| users.of_publisher(number)), [3, 4, 3]);
         assert_eq!([users.of_subscriber(5, 2), users.of_history(2)], [2, 2]);
         let users = Users { count: 4, recipients: None };
-        assert_eq!([users.of_publisher(5), users.of_subscriber(5, 2), users.of_history(2)], [1, 1, 0]);
+        assert_eq!(
+            [users.of_publisher(5), users.of_subscriber(5, 2), users.of_history(2)],
+            [1, 1, 0]
+        );
     }
 }

@@ -38,8 +38,10 @@ pub enum MessagingError {
     NothingFound(Option<String>),
     #[error("the server answered with status {0} instead of opening a WebSocket")]
     NoUpgrade(u16),
-    #[error("{0}; `{{cursor}}` was empty: set `receive.first_cursor`, or to leave it out then, use \
-         `receive.query`")]
+    #[error(
+        "{0}; `{{cursor}}` was empty: set `receive.first_cursor`, or to leave it out then, use \
+         `receive.query`"
+    )]
     EmptyCursor(Box<Error>),
     #[error(
         "`receive.cursor` matches nothing, so subscribers cannot resume; a message came in \

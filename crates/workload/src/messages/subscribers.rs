@@ -197,7 +197,8 @@ impl Subscribers {
             recovered_at.is_some() && self.are_back(healed_at) && self.have_tested_nodes(within);
         let are_additional_done = || {
             let has_returned = |_, status: &Status| {
-                self.is_refused(status) || self.publishers.have_reached(status, status.subscribed_at)
+                self.is_refused(status)
+                    || self.publishers.have_reached(status, status.subscribed_at)
             };
             self.all_of(self.offline_numbers(), has_returned)
                 && self.newcomers.have_late_joiners_received(within)
@@ -345,7 +346,8 @@ impl Subscribers {
         self.disconnect().await?;
         let subscriptions = self.driver.subscriptions().into_iter();
         let acknowledged = Vec::from_iter(subscriptions.flat_map(|all| all.acknowledged()));
-        self.recording.flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
+        self.recording
+            .flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
         record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
         Ok(())

@@ -97,9 +97,10 @@ impl Server {
     fn route(&self, user: Key, entry: Entry, state: &mut State) {
         let routing = self.setup.routing;
         let all = state.devices.iter_mut().filter(|device| device.user == user);
-        let mut targets = Vec::from_iter(
-            all.filter(|device| routing == Routing::Every || device.connected_in == Some(entry.2)),
-        );
+        let mut targets =
+            Vec::from_iter(all.filter(|device| {
+                routing == Routing::Every || device.connected_in == Some(entry.2)
+            }));
         match routing {
             _ if targets.is_empty() && self.has(Defect::NoOfflineStorage) => {}
             _ if targets.is_empty() => state.waiting.entry(user).or_default().push(entry),
@@ -168,7 +169,8 @@ impl Subscriber for App {
             if faults.last().is_some_and(|fault| now < fault.end.min(fault.start + failover)) {
                 return Err(Error::NoNodes);
             }
-            let is_deaf = self.server.has(Defect::DeafAfterRestart) && inbox.only_server().is_some();
+            let is_deaf =
+                self.server.has(Defect::DeafAfterRestart) && inbox.only_server().is_some();
             let _connection = Connection(self);
             inbox.confirm();
             while self.platform.faults().len() == faults.len() {
@@ -239,13 +241,19 @@ impl Simulation for Setup {
         reconnect.worst += BACKOFF;
         reconnect.is_clear &= self.schedule.shortest_fault() > self.reconnect_limit;
         self.schedule.require_time(&mut reconnect, delay);
-        let truths =
-            vec![("delivery", Truth::of_count(violations, violations, 0)), ("reconnect", reconnect)];
+        let truths = vec![
+            ("delivery", Truth::of_count(violations, violations, 0)),
+            ("reconnect", reconnect),
+        ];
         (drill, self.schedule.reality(truths, format!("{self:?}\nfaults: {faults:?}")))
     }
 
     fn stricter(&self) -> Setup {
-        Setup { to: "every-device", reconnect_limit: stricter(self.reconnect_limit), ..self.clone() }
+        Setup {
+            to: "every-device",
+            reconnect_limit: stricter(self.reconnect_limit),
+            ..self.clone()
+        }
     }
 
     fn worsen(&self, run: &mut Run, _: &[usize]) -> &'static str {

@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, and releases. They share their platform. Most also share their faults, which never
-//! overlap.
+//! dependencies, deploys, devices, gateways, and releases. They share their platform. Most also share their faults,
+//! which never overlap.
 
 pub mod application;
 pub mod autoscaler;

@@ -262,7 +262,10 @@ impl Driver for Exec {
                     }
                 }
                 Ok(Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason))) => {
-                    Err(client_error(ExecError::NotPrepared { command, reason: reason.to_string() }))
+                    Err(client_error(ExecError::NotPrepared {
+                        command,
+                        reason: reason.to_string(),
+                    }))
                 }
                 Ok(other) => {
                     let response = format!("{other:?}");
@@ -270,7 +273,8 @@ impl Driver for Exec {
                 }
                 Err(NoResponse { error, was_sent: true }) => {
                     let child = self.control.lock().await.take();
-                    let output = OptionFuture::from(child.map(Child::last_error_line)).await.flatten();
+                    let output =
+                        OptionFuture::from(child.map(Child::last_error_line)).await.flatten();
                     Err(client_error(ExecError::Prepare { command, error: error.into(), output }))
                 }
                 Err(failure) => Err(client_error(failure.error)),

@@ -416,14 +416,18 @@ mod tests {
             READ.line(5, Some(&moved)),
             STATUSES.line(6, None),
             Request::Cleanup { cleanup: true }.line(7, None),
-            Request::Publish { publish: Publication { key: 2, value: "fd3a9c41e07bm2-17-4" } }
-                .line_with(10, Context { process: Some(17), deadline_ms, endpoints: None }),
+            Request::Publish {
+                publish: Publication { key: 2, value: "fd3a9c41e07bm2-17-4", user: None },
+            }
+            .line_with(10, Context { process: Some(17), deadline_ms, endpoints: None }),
             Request::Subscribe {
                 subscribe: Subscription {
                     subscriber: 5,
                     key: 2,
                     cursor: &Value::Null,
                     node: Some(&n1),
+                    user: None,
+                    device: None,
                 },
             }
             .line(11, None),

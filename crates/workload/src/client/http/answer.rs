@@ -81,7 +81,15 @@ impl Answer {
                 .or_else(|e| if keeps_body { Err(e) } else { Ok(vec![]) })?;
         }
         let (status, url) = (response.status(), response.from.url.clone());
-        Ok(Answer { status, url, headers, body, cookies: None, shown: Shown::No, json: Default::default() })
+        Ok(Answer {
+            status,
+            url,
+            headers,
+            body,
+            cookies: None,
+            shown: Shown::No,
+            json: Default::default(),
+        })
     }
 
     /// Adds what firedrill takes from it to the transcript, if that has shown it.
@@ -330,7 +338,8 @@ impl Selector {
                 Vec::from_iter(answer.cookies().find(|one| one.0 == name).map(|one| one.1.into()))
             }
             Source::Regex(pattern) => {
-                let value = |found: regex::Captures| Some(found.get(1).or(found.get(0))?.as_str().into());
+                let value =
+                    |found: regex::Captures| Some(found.get(1).or(found.get(0))?.as_str().into());
                 pattern.captures_iter(&text(&answer.body)).filter_map(value).collect()
             }
             Source::Body => {

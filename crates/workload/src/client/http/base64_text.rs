@@ -29,7 +29,8 @@ mod tests {
     fn words_with_the_name_of_the_run_are_decoded() {
         let (run, plain) = ("fd0123456789", r#"{"text":"???>>>fd0123456789m1-2-3"}"#);
         for engine in [BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD] {
-            let frame = format!(r#"{{"id":"{}","data":"{}"}}"#, "QUJD".repeat(6), engine.encode(plain));
+            let frame =
+                format!(r#"{{"id":"{}","data":"{}"}}"#, "QUJD".repeat(6), engine.encode(plain));
             assert_eq!(decode(&frame, run), Some(format!("base64:{plain}")));
             assert_eq!(decode(&frame, "fd9999999999"), None);
         }

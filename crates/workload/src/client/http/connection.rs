@@ -14,13 +14,13 @@ use super::destination::{Destination, invalid};
 use super::exchange::{Exchange, without_values};
 use super::frames::{Frame, Matcher};
 use super::next_page::Page;
-use reqwest::cookie::CookieStore;
 use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
 use super::transport::{Outgoing, Response, SendError, Transport};
 use super::{Service, redirect};
 use crate::error::{AnswerError, Error, HttpError};
+use reqwest::cookie::CookieStore;
 
 /// The status with which a service rejects a session.
 const UNAUTHORIZED: u16 = 401;
@@ -315,8 +315,10 @@ impl Connection {
         let (response, to, exchange) = self.begin(server, request, placeholders, page, &[]).await?;
         let url = &to.url;
         self.is_closed = closes_connection(response.message.version(), response.headers());
-        let keeps_body =
-            request.purpose != Purpose::Page || request.contains.is_some() || request.refused.is_some() || self.is_logging_in;
+        let keeps_body = request.purpose != Purpose::Page
+            || request.contains.is_some()
+            || request.refused.is_some()
+            || self.is_logging_in;
         let placeholders = self.own(placeholders);
         let mut answer = self.read(response, keeps_body, exchange).await?;
         if request.returns_secret {

@@ -7,9 +7,9 @@ use jsonpath_rust::parser::parse_json_path;
 use serde_json::Value;
 
 use super::answer::{excerpt, query_json};
-use super::{base64_text, paths};
 use super::session::Session;
 use super::template::{Placeholders, Template, text_of};
+use super::{base64_text, paths};
 use crate::client::subscriber::{Inbox, Texts};
 use crate::error::{Error, MessagingError};
 use firedrill_core::transcript;
@@ -212,7 +212,9 @@ impl Reader {
             base64_text::decode(text, texts.run()).inspect(|_| *expects_base64 = Some(true))
         };
         match &self.value {
-            None => has_own = inbox.search(texts, decode(frame.text).as_deref().unwrap_or(frame.text)),
+            None => {
+                has_own = inbox.search(texts, decode(frame.text).as_deref().unwrap_or(frame.text))
+            }
             Some(path) => frame.find(path).filter(|value| !value.is_null()).for_each(|value| {
                 has_any = true;
                 let text = text_of(value);

@@ -130,7 +130,10 @@ impl Template {
             let inner = text[start..].strip_prefix(BASE64).and_then(|rest| rest.split_once(")}"));
             if let Some((inner, _)) = inner {
                 let encoded = Template::parse(inner, variables, [str::to_string; 2]);
-                parts.extend([Part::Text(literal(&text[done..start])), Part::Base64(encoded, value)]);
+                parts.extend([
+                    Part::Text(literal(&text[done..start])),
+                    Part::Base64(encoded, value),
+                ]);
                 done = start + BASE64.len() + inner.len() + 2;
                 continue;
             }
@@ -226,9 +229,17 @@ mod tests {
     fn uuid_follows_from_the_id_and_base64_has_placeholders() {
         let fill = |text: &str, id, attempt| {
             let (variables, arguments) = (&Variables::default(), &[("value", "?>?".into())]);
-            let values =
-                Placeholders { id, attempt, key: 2, user: None, session: None, arguments, variables };
-            Template::parse(text, &["value"], [str::to_string, |text| text.replace('/', "%2F")]).fill(values)
+            let values = Placeholders {
+                id,
+                attempt,
+                key: 2,
+                user: None,
+                session: None,
+                arguments,
+                variables,
+            };
+            Template::parse(text, &["value"], [str::to_string, |text| text.replace('/', "%2F")])
+                .fill(values)
         };
         let uuid = fill("{uuid}", 7, 1);
         assert_eq!(Vec::from_iter(uuid.split('-').map(str::len)), [8, 4, 4, 4, 12]);

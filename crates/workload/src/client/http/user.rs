@@ -108,7 +108,8 @@ impl User {
             self.connection.close();
         }
         if let Some(answer) = result.as_ref().ok().filter(|_| request.purpose == Purpose::Write) {
-            let start = String::from_utf8_lossy(&answer.body[..answer.body.len().min(ANSWER_START)]);
+            let start =
+                String::from_utf8_lossy(&answer.body[..answer.body.len().min(ANSWER_START)]);
             let start = self.connection.session.redact(&start);
             self.answer = Some(format!("status {} {start}", answer.status));
         }

@@ -147,8 +147,9 @@ impl Socket {
             replies.map(|(_, reply)| reply).partition(|reply| reply.for_each.is_none());
         let mut answers = Vec::from_iter(self.fill_answer(&whole, frame, member)?);
         for reply in for_parts {
-            let path = member
-                .with_placeholders(String::new(), |values| compile(reply.for_each.as_ref(), values));
+            let path = member.with_placeholders(String::new(), |values| {
+                compile(reply.for_each.as_ref(), values)
+            });
             for part in path?.iter().flat_map(|path| frame.parts(path)) {
                 answers.extend(self.fill_answer(&[reply], &part, member)?);
             }
@@ -275,7 +276,8 @@ impl Sender {
         let member = Member::new(&self.service, &self.messaging, key, name, user);
         let mut member = member.map_err(RequestError::unsent)?;
         let socket = Socket::open(&mut member, server).await?;
-        let mut link = Link { member, socket, ignored: Utf8Bytes::default(), answer: Utf8Bytes::default() };
+        let mut link =
+            Link { member, socket, ignored: Utf8Bytes::default(), answer: Utf8Bytes::default() };
         if let Some(confirm) = link.socket.confirm.take() {
             link.wait_for(&[("`confirm`", &confirm)]).await.map_err(RequestError::unsent)?;
         }
