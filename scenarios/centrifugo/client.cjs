@@ -9,14 +9,20 @@ class Centrifugo extends Client {
   turn = 0;
 
   /**
-   * Publishes as an application's back end does, through the HTTP API of the nodes in turn.
+   * Publishes as an application's back end does, through the HTTP API of the nodes in turn. It skips a dead one.
    * @param {import("../exec/firedrill-exec").Message} message
    * @param {AbortSignal} signal
    */
   async sendMessage({ key, value }, signal) {
-    const { host, port } = this.address(this.turn++);
     const body = JSON.stringify({ channel: `room${key}`, data: { text: value } });
-    const response = await fetch(`http://${host}:${port}/api/publish`, { method: "POST", body, signal });
+    const post = (/** @type {number} */ turn) => {
+      const { host, port } = this.address(turn);
+      return fetch(`http://${host}:${port}/api/publish`, { method: "POST", body, signal });
+    };
+    const turn = this.turn++;
+    const response = await post(turn).catch((error) =>
+      error.cause?.code === "ECONNREFUSED" ? post(turn + 1) : Promise.reject(error),
+    );
     const { error } = /** @type {{error?: {message: string}}} */ (await response.json());
     if (error) throw new Failed(error.message);
   }

@@ -2,6 +2,7 @@
 
 import asyncio
 import secrets
+import ssl
 from typing import Any
 
 from firedrill_exec import Client, Failed, Message, Subscription, serve
@@ -9,6 +10,8 @@ from slixmpp import JID, ClientXMPP
 from slixmpp.exceptions import IqError
 
 DOMAIN = "chat.test"
+# Otherwise each connection loads all certificates of the machine, and blocks the others meanwhile.
+TLS = ssl.create_default_context()
 
 
 class Xmpp(Client):
@@ -32,17 +35,17 @@ class Xmpp(Client):
 
     async def log_in(self, user: int | None, resource: str, node: str | int | None) -> Any:
         options = {"feature_mechanisms": {"unencrypted_plain": True, "use_mech": "PLAIN"}}
-        xmpp: Any = ClientXMPP(f"u{user}@{DOMAIN}/{resource}", self.run, plugin_config=options)
+        xmpp: Any = ClientXMPP(f"u{user}@{DOMAIN}/{resource}", self.run, plugin_config=options, ssl_context=TLS)
         xmpp.enable_direct_tls = xmpp.enable_starttls = False
         xmpp.enable_plaintext = True
         xmpp.register_plugin("xep_0199")
-        result: asyncio.Future[object] = asyncio.get_running_loop().create_future()
-        for event in ["session_start", "connection_failed", "failed_all_auth", "disconnected"]:
-            xmpp.add_event_handler(event, lambda _, event=event: result.done() or result.set_result(event))
+        events: asyncio.Queue[str] = asyncio.Queue()
+        for name in ["session_start", "connection_failed", "failed_all_auth", "disconnected"]:
+            xmpp.add_event_handler(name, lambda _, name=name: events.put_nowait(name))
         xmpp.connect(*self.address(node))
         try:
-            if await result != "session_start":
-                raise Failed(f"cannot log in: {result.result()}")
+            if (event := await events.get()) != "session_start":
+                raise Failed(f"cannot log in: {event}")
         except BaseException:
             xmpp.cancel_connection_attempt()
             xmpp.abort()
@@ -55,8 +58,8 @@ class Xmpp(Client):
             xmpp = await self.log_in(message.user, secrets.token_hex(4), message.publisher)
         xmpp.send_message(mto=JID(f"u{message.key}@{DOMAIN}"), mbody=message.value, mtype="chat")
         try:
-            # The server handles stanzas in order. So when it answers this ping, it has taken the message.
-            await xmpp["xep_0199"].send_ping(JID(DOMAIN))
+            # The server handles stanzas in order. So when it answers this ping, an app shows the message as sent.
+            await xmpp.plugin["xep_0199"].send_ping(JID(DOMAIN))
         except (IqError, asyncio.CancelledError):
             xmpp.abort()
             raise
@@ -67,7 +70,7 @@ class Xmpp(Client):
         xmpp.add_event_handler("message", lambda stanza: subscription.message(stanza["body"]))
         # Messages reach a device only after its presence, which the server sends back to it.
         xmpp.add_event_handler(
-            "presence_available", lambda stanza: stanza["from"] == xmpp.boundjid and subscription.subscribed()
+            "presence_available", lambda stanza: subscription.subscribed() if stanza["from"] == xmpp.boundjid else None
         )
         closed = xmpp.disconnected
         xmpp.send_presence()

@@ -114,8 +114,8 @@ fn django_is_drilled_through_its_login_form() {
         command.env("PATH", &path).env("DRILL_PASSWORD", "correct-horse-battery");
         home.run_command(command)
     };
-    let output = run("");
-    output.expect(0, &["login.1", "`{cookie: csrftoken}` matches <redacted>", "READY"]);
+    let expected = ["login.1", "`{cookie: csrftoken}` matches <redacted>", "READY"];
+    let output = run("").expect(0, &expected);
     assert!(!output.out.contains("correct-horse-battery"));
     run("--set workload.client.http.login.1.form.username=nobody")
         .expect(3, &["POST /accounts/login/: status 200"]);

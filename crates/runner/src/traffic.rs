@@ -81,6 +81,7 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
     let publishers = count(publishers(keys) as usize, "publisher");
     let users = |first: u32, end: u32| match end - first {
         1 => format!("user {first}"),
+        2 => format!("users {first} and {}", first + 1),
         _ => format!("users {first} to {}", end - 1),
     };
     let mut parts = vec![];

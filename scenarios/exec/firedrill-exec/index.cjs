@@ -124,12 +124,14 @@ async function serve(clientClass) {
       }
     } catch (error) {
       const isMistake = error instanceof TypeError || error instanceof ReferenceError;
-      if (isMistake && !logged.has(error.message)) {
+      // fetch reports a lost connection as a TypeError with a cause.
+      if (isMistake && !error.cause && !logged.has(error.message)) {
         logged.add(error.message);
         console.error(error);
       }
       const isWrite = request.publish || (request.call && !READS.includes(request.call.f));
-      const reason = error instanceof Error ? String(error) : JSON.stringify(error ?? "error");
+      const causes = error instanceof Error ? [error, error.cause] : [JSON.stringify(error) ?? "error"];
+      const reason = causes.filter(Boolean).join(": ");
       send({ [isWrite && !(error instanceof Failed) ? "unknown" : "fail"]: reason.slice(0, 300) });
     }
     isAnswered = true;

@@ -64,11 +64,12 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);
-            let of_devices = devices::DEFECTS.map(Defect::Devices);
+            let of_devices = devices::DELIVERY_DEFECTS.map(Defect::Devices);
             [&of_brokers[..], &of_devices, &[Defect::Gateways(gateways::Defect::Silent)]].concat()
         }
         RunCheck::Messages(MessageCheck::Reconnect(_), _) => {
-            broker::RECONNECT_DEFECTS.map(Defect::Broker).into()
+            let of_brokers = broker::RECONNECT_DEFECTS.map(Defect::Broker);
+            [&of_brokers[..], &[Defect::Devices(devices::Defect::SlowReconnect)]].concat()
         }
         RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
         RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),

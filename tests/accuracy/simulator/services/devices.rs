@@ -31,9 +31,10 @@ pub enum Defect {
     Leaks,
     /// A restarted gateway accepts devices, and discards their messages.
     DeafAfterRestart,
+    SlowReconnect,
 }
 
-pub const DEFECTS: [Defect; 5] = [
+pub const DELIVERY_DEFECTS: [Defect; 5] = [
     Defect::NoOfflineStorage,
     Defect::ForgetsAtCrash,
     Defect::SkipsDevice,
@@ -187,7 +188,9 @@ impl Subscriber for App {
 impl Simulation for Setup {
     fn draw(seed: u64) -> Setup {
         let dice = &mut Dice::new(seed);
-        let defect = dice.chance(0.5).then(|| dice.pick(&DEFECTS));
+        let defect = dice
+            .chance(0.5)
+            .then(|| dice.pick(&[&DELIVERY_DEFECTS[..], &[Defect::SlowReconnect]].concat()));
         let routing = match defect {
             Some(Defect::SkipsDevice) => Routing::Connected,
             Some(Defect::NoOfflineStorage) => dice.pick(&[Routing::Connected, Routing::First]),
@@ -198,7 +201,10 @@ impl Simulation for Setup {
         Setup {
             defect,
             routing,
-            failover: dice.between(50.0, 2_000.0),
+            failover: match defect {
+                Some(Defect::SlowReconnect) => dice.between(3_000.0, 15_000.0),
+                _ => dice.between(50.0, 2_000.0),
+            },
             schedule: Schedule::draw(dice, seed, 2, reconnect_limit),
             users: dice.pick(&[2, 3]),
             to: match is_every || defect == Some(Defect::SkipsDevice) {
@@ -233,7 +239,8 @@ impl Simulation for Setup {
             drill::run(&self.yaml(), self.schedule.interference, start, Platform::faults);
         let violations = match self.defect {
             Some(Defect::Leaks) => server.state.lock().unwrap().leaked,
-            defect => defect.iter().len(),
+            None | Some(Defect::SlowReconnect) => 0,
+            Some(_) => 1,
         };
         // Only a new message shows that a user is back, and the users take turns at random.
         let delay = BACKOFF + 8_000.0 * f64::from(self.users) / self.schedule.rate;
