@@ -31,29 +31,25 @@ fn scenario(habits: &str, workload: &str, client: &str, delivery: &str) -> Strin
     )
 }
 
-/// Asserts the code of `delivery`, and a text in the output.
+/// Asserts the code of `delivery`, and a text in its summary or its evidence.
 fn expect(scenario: &str, code: &str, text: &str) {
     let (output, delivery) = drill(&Home::new(), scenario);
     assert_eq!(delivery["code"], code, "{scenario}\n{}\n{}", output.out, output.err);
-    assert!(output.out.contains(text), "{}", output.out);
+    let mut lines = delivery["evidence"].as_array().unwrap().iter().chain([&delivery["summary"]]);
+    assert!(lines.any(|line| line.as_str().unwrap().contains(text)), "{delivery}");
 }
 
 #[test]
 fn mailbox_passes_as_direct_messages_and_is_recognized_as_rooms() {
     let as_rooms = FRAMES.replace("{user}", "{key}");
+    let rooms = "keys: 3, subscribers: 1, offline: none";
     let rows = [
-        (DIRECT, FRAMES, "", "ok", "delivered to 3 users, on some device"),
-        (DIRECT, FRAMES, "to: every-device", "missed-message", "of offline user 2"),
-        (
-            "keys: 3, subscribers: 1, offline: none",
-            &as_rooms,
-            "",
-            "shared-login",
-            "conversations: direct",
-        ),
+        ("", DIRECT, FRAMES, "", "ok", "delivered to 3 users, on some device"),
+        ("once", DIRECT, FRAMES, "to: every-device", "missed-message", "of offline user 2"),
+        ("", rooms, &as_rooms, "", "shared-login", "conversations: direct"),
     ];
-    map_parallel(3, &rows, |(workload, client, delivery, code, text)| {
-        expect(&scenario("", workload, client, delivery), code, text);
+    map_parallel(3, &rows, |(habits, workload, client, delivery, code, text)| {
+        expect(&scenario(habits, workload, client, delivery), code, text);
     });
 }
 

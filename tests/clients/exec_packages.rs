@@ -69,7 +69,7 @@ fn new_client_passes_its_drill_and_shows_its_errors() {
             .expect(2, &["not overwritten"]);
         let client = format!("drills/chat-client.{extension}");
         home.write(&client, &home.read(&client).replace("serve(Chat)", "serve(Typo)"));
-        home.run("try drills/chat.yaml").expect(3, &["exec ! ", "Typo", "is not defined`"]);
+        home.run("try drills/chat.yaml").expect(3, &["exec ! ", "it wrote `", "Error: "]);
     });
 }
 
@@ -116,14 +116,18 @@ fn copy_of_the_released_module_keeps_working() {
 import asyncio
 from firedrill_exec import Client, serve
 class Old(Client):
-    queues = []
+    async def send(self, line):
+        reader, writer = await asyncio.open_connection(*self.endpoints["chat"]["client"].split(":"))
+        writer.write(line.encode())
+        await reader.readline()
+        return reader, writer
     async def publish(self, key, value, publisher):
-        [queue.put_nowait(value) for other, queue in self.queues if other == key]
+        (await self.send(f"SEND {key} {value}\n"))[1].close()
     async def subscribe(self, subscription):
-        self.queues.append((subscription["key"], queue := asyncio.Queue()))
+        reader, writer = await self.send(f"LISTEN {subscription['key']} 0\n")
         yield {"event": "subscribed"}
-        while True:
-            yield {"event": "message", "value": await queue.get()}
+        async for line in reader:
+            yield {"event": "message", "value": line.decode().split()[1]}
 asyncio.run(serve(Old))
 "#;
     home.write("scenario-client.py", client);
