@@ -1,6 +1,6 @@
 # Common development tasks. `make` lists them.
 .DEFAULT_GOAL := help
-.PHONY: help drill test test-local test-docker test-kubernetes test-long reference lint check bench dist schema
+.PHONY: help drill test test-local test-docker test-kubernetes test-long reference lint check bench dist docs schema
 
 CARGO ?= cargo
 
@@ -57,6 +57,10 @@ dist: ## build the static release binary and its packages in target/packages (sl
 	$(CARGO) build --package firedrill --profile dist --locked
 	packaging/pack target/$$(rustc --print host-tuple)/dist/firedrill
 
-schema: ## write the JSON Schema of scenarios, for editors
+docs: ## build the manual as a book with a search in target/book, and check its links
+	.ci/docs
+
+schema: ## write the JSON Schema of scenarios, and the generated parts of the manual
 	$(CARGO) run --quiet --locked -- schema > scenarios/scenario.schema.json.new
 	mv scenarios/scenario.schema.json.new scenarios/scenario.schema.json
+	UPDATE_DOCS=1 $(TEST) default --filterset 'test(/is_current|are_current/)'

@@ -65,7 +65,7 @@ runs:
         HEAL_OUTCOME: ${{ steps.heal.outcome }}
     - name: Upload the reports
       if: always() && steps.install.outcome == 'success'
-      uses: actions/upload-artifact@v4
+      uses: actions/upload-artifact@v6
       with:
         name: ${{ inputs.artifact || steps.install.outputs.name }}
         path: ${{ steps.install.outputs.folder }}/reports

@@ -68,6 +68,7 @@ impl Namespace {
             pull_policy: "IfNotPresent".into(),
             upcoming: vec![],
             loses_zones: false,
+            needs_traffic: false,
             commands: Commands::default(),
             guard: None,
             scaled_groups: vec![],

@@ -1,15 +1,16 @@
-//! Measures the page of a run with a million operations, and the history of 5,000 runs. `cargo bench --bench report`
-//! prints the median of five times for each. `FIREDRILL_BENCH_BINARY` names another build to measure.
+//! Measures the page of a run with a million operations, that of a run with large logs, and the history of 5,000 runs.
+//! `cargo bench --bench report` prints the median of five times for each. `FIREDRILL_BENCH_BINARY` names another build.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use firedrill::history::run::{Run, find_history};
-use firedrill::history::{Operation, Stage, Time, file};
+use firedrill::history::{Operation, Record, Stage, Time, file};
+use firedrill::inventory::{Inventory, Node};
 
 const OPERATIONS: u64 = 1_000_000;
 const RUNS: u32 = 5_000;
@@ -18,20 +19,32 @@ const SOURCE: &str = "tests/fixtures/released/6c111c4/runs/released-http-outage"
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// Prints the median time of a command. `stale` is removed before each time.
+/// Prints the median time of a command, and its highest memory. `stale` is removed before each time.
 fn measure(what: &str, folder: &Path, arguments: &str, stale: &str) -> Result<()> {
     let binary = std::env::var("FIREDRILL_BENCH_BINARY");
     let mut command = Command::new(binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill")));
     command.args(arguments.split(' ')).current_dir(folder).stdout(Stdio::null());
-    let mut seconds = vec![];
+    let (mut seconds, mut kilobytes) = (vec![], 0_u64);
     for _ in 0..5 {
         let _ = fs::remove_file(folder.join(stale));
         let started_at = Instant::now();
-        command.status()?.success().then_some(()).ok_or("firedrill failed")?;
+        let mut child = command.spawn()?;
+        let status = loop {
+            let text = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
+            let peak = text.lines().find_map(|line| {
+                line.strip_prefix("VmHWM:")?.split_whitespace().next()?.parse().ok()
+            });
+            kilobytes = peak.unwrap_or(0).max(kilobytes);
+            match child.try_wait()? {
+                Some(status) => break status,
+                None => std::thread::sleep(Duration::from_millis(2)),
+            }
+        };
+        status.success().then_some(()).ok_or("firedrill failed")?;
         seconds.push(started_at.elapsed().as_secs_f64());
     }
     seconds.sort_by(f64::total_cmp);
-    println!("{what}: {:.2} s", seconds[2]);
+    println!("{what}: {:.2} s, {} MB of memory", seconds[2], kilobytes / 1_000);
     Ok(())
 }
 
@@ -43,11 +56,51 @@ fn copy(from: &Path, to: &Path, more: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// Measures the page of a run of ten containers, each with a log of this size.
+fn logs(folder: &Path, source: &Path, mut record: Record, megabytes: usize) -> Result<()> {
+    let run = folder.join("logs");
+    copy(source, &run, &[])?;
+    fs::create_dir_all(run.join("nodes"))?;
+    let node = |n| Node {
+        id: format!("n{n}").as_str().into(),
+        zone: "dc1".into(),
+        endpoints: Default::default(),
+    };
+    (record.header.inventory, record.header.target) =
+        (Inventory::new((0..10).map(node).collect()), "docker".into());
+    file::write_lines(&record, &mut fs::File::create(run.join("history.jsonl"))?)?;
+    let (began, length) =
+        (record.header.began.parse::<jiff::Timestamp>()?, record.end.ok_or("no end")?.at.0);
+    let (lines, mut text) = (megabytes as u64 * 1_000_000 / 125, String::new());
+    for n in 0..lines {
+        let at = began + Duration::from_nanos(length / lines * n);
+        text += &match n % 1_000 {
+            0 if n > lines / 2 => format!(
+                "{at} java.io.IOException: no connection {n}\n{at} \tat Pool.take(Pool.java:1)\n"
+            ),
+            ..500 => format!(
+                "{at} 10.0.0.1 - - [31/Dec/2026:07:00:00 +0000] \"POST /rooms/{n:09}/messages HTTP/1.1\" 201 17 \"-\"\n"
+            ),
+            _ => format!(
+                "{at} {{\"level\":\"info\",\"msg\":\"message stored\",\"room\":{n:9},\"request\":\"{n:016x}\",\"ms\":3}}\n"
+            ),
+        };
+    }
+    (0..10).try_for_each(|n| fs::write(run.join(format!("nodes/n{n}.log")), &text))?;
+    let what = format!("page with ten logs of {} MB", (text.len() + 500_000) / 1_000_000);
+    measure(&what, folder, "report logs", "logs/report.html")?;
+    println!("size of the page: {} KB", fs::metadata(run.join("report.html"))?.len() / 1_000);
+    Ok(())
+}
+
 fn main() -> Result<()> {
     let (folder, source) =
         (tempfile::tempdir()?, Path::new(env!("CARGO_MANIFEST_DIR")).join(SOURCE));
     let (folder, large) = (folder.path(), folder.path().join("large"));
     let mut record = Run::read(&find_history(&source).ok_or("no history")?)?.record;
+    [5, 50]
+        .into_iter()
+        .try_for_each(|megabytes| logs(folder, &source, record.clone(), megabytes))?;
     let load: Vec<Operation> =
         record.operations.drain(..).filter(|o| o.stage == Stage::Load).collect();
     // Each operation is repeated with small shifts, so the outage stays where it is.

@@ -7,7 +7,7 @@
 # until the new one has the right checksum and runs. No message contains the credentials of ADDRESS.
 set -eu
 
-usage="usage: sh install.sh VERSION ADDRESS [FOLDER], such as: sh install.sh 0.1.0 https://example.com/releases"
+usage="usage: sh install.sh VERSION ADDRESS [FOLDER], such as: sh install.sh 0.1.1 https://example.com/releases"
 
 fail() {
 	printf 'install.sh: %s\n' "$*" >&2
@@ -100,7 +100,7 @@ main() {
 	tar -xzOf - "$name/firedrill" <"$work/archive" >"$work/firedrill" 2>/dev/null ||
 		fail "cannot unpack $(redact "$url"); check the free space in $folder, or repair the server's copy"
 	chmod 755 "$work/firedrill"
-	[ "$("$work/firedrill" --version 2>/dev/null)" = "firedrill $version" ] ||
+	[ "$("$work/firedrill" --version 2>/dev/null | cut -d ' ' -f 1,2)" = "firedrill $version" ] ||
 		fail "the download does not run as firedrill $version; if $folder is mounted with noexec, name another FOLDER"
 	mv -f "$work/firedrill" "$folder/firedrill"
 

@@ -17,7 +17,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - name: Compare the tag with the version in Cargo.toml
@@ -40,7 +40,7 @@ jobs:
       - name: Publish install.sh only once
         if: matrix.architecture != 'amd64'
         run: rm target/packages/install.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: packages-${{ matrix.architecture }}
           path: target/packages/
@@ -54,7 +54,7 @@ jobs:
       contents: write # to create the release
       packages: write # to push the image
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v7
         with:
           path: packages
           merge-multiple: true

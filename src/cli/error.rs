@@ -98,7 +98,7 @@ pub enum UsageError {
     NoRunsFolder(PathBuf),
     #[error("no run of scenario `{scenario}`; {}", list_scenarios(known))]
     NoRunsOf { scenario: String, known: BTreeSet<String> },
-    #[error("unknown code `{code}`; {hint}`firedrill explain` lists all codes")]
+    #[error("unknown code, check or fault `{code}`; {hint}`firedrill explain` lists all codes")]
     UnknownCode { code: String, hint: String },
     #[error("--json and --csv print to standard output; to write a file, add `> {0}`")]
     ExportToFile(String),

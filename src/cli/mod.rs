@@ -33,6 +33,7 @@ use firedrill_target::TargetError;
 /// Runs the program with the process's arguments. Invalid arguments end the process with exit code 2.
 pub fn main() -> ExitCode {
     firedrill_agent::open_files::raise();
+    firedrill_runner::operator::set_commit(env!("FIREDRILL_COMMIT"));
     let matches = args::help::with_groups(Cli::command()).get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let logs = logs::init(cli.verbosity);

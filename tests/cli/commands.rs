@@ -417,3 +417,12 @@ mod long {
         .expect(1, &expected);
     }
 }
+
+#[test]
+fn explain_takes_codes_checks_and_faults() {
+    let home = Home::new();
+    home.run("explain data-loss").expect(0, &["data-loss (check)", "at_most (required)"]);
+    let both = home.run("explain duplicate").expect(0, &["Causes:", "duplicate (fault)"]).out;
+    assert!(both.starts_with("duplicate (fail)"), "{both}");
+    home.run("explain partion").expect(2, &["did you mean `partition`?"]);
+}

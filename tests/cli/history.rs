@@ -168,3 +168,42 @@ fn regression_is_judged_with_the_copy_of_its_baseline() {
     home.run(&format!("check {run}")).expect(1, &["FAIL regression"]);
     home.run(&format!("check {run} --scenario drills/s.yaml")).expect(0, &["ok regression"]);
 }
+
+#[test]
+fn coverage_shows_felt_faults_and_lines_that_close_the_gaps() {
+    let home = Home::new();
+    released_runs(&home);
+    let text = home
+        .run("history released-register-stale-reads --coverage")
+        .expect(0, &["store nodes on local", "failed", "never"])
+        .out
+        .clone();
+    let gaps = Vec::from_iter(
+        text.lines().filter(|line| line.starts_with("  - ") && !line.contains("COMMAND")),
+    );
+    assert!(gaps.len() > 5, "{text}");
+    for line in gaps {
+        let scenario = format!(
+            "name: a\ntarget: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}\nworkload: {{client: store, model: register}}\nchecks: [linearizable]\nfaults:\n{line}\n"
+        );
+        firedrill::scenario::Scenario::parse("a", &scenario, &[])
+            .unwrap_or_else(|errors| panic!("{line}: {}", errors[0].render()));
+    }
+}
+
+#[test]
+fn injection_by_hand_is_no_pass_of_its_scenario() {
+    let home = Home::new();
+    write_run(&home, "reports", 1, 1.0);
+    let failed = "reports/chat-20200101-030000-abcd/report.json";
+    home.write(failed, &home.read(failed).replace("\"pass\"", "\"fail\""));
+    home.write("s.yaml", &SHORT.replace("name: short", "name: chat"));
+    let mut inject = home.command("inject --scenario s.yaml --for 1s");
+    inject.arg("pause: {nodes: n1}");
+    home.run_command(inject);
+    let history: Value = serde_json::from_str(&home.run("history --json").out).unwrap();
+    let (run, scenario) = (&history["runs"][1], &history["scenarios"][0]);
+    assert_eq!((&run["scenario"], &run["unplanned"]), (&json!("chat"), &json!(true)), "{history}");
+    assert_eq!((&scenario["last_verdict"], &scenario["last_pass"]), (&json!("fail"), &Value::Null));
+    assert_eq!(history["coverage"], json!([]));
+}

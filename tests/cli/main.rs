@@ -4,6 +4,8 @@
 mod commands;
 mod configuration;
 mod consent;
+mod diagnosis;
+mod generated_docs;
 mod history;
 mod image;
 mod imported_histories;

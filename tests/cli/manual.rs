@@ -21,7 +21,7 @@ struct Surroundings {
 }
 
 /// The name and the text of each page.
-fn pages() -> Vec<(String, String)> {
+pub fn pages() -> Vec<(String, String)> {
     let docs = fs::read_dir(repository().join("docs")).unwrap().map(|entry| entry.unwrap().path());
     let pages = docs.filter(|path| path.extension().is_some_and(|suffix| suffix == "md"));
     let pages = pages.chain([repository().join("README.md")]);

@@ -159,8 +159,8 @@ fn page_has_the_audit_trail_without_secrets() {
         "<td>process paused</td>",
         "class=\"bar paused\"",
         "at least 2",
-        "&lt;redacted&gt;\n[firedrill: the injection begins]",
-        "[firedrill: the heal begins]\n&lt;b&gt;tick",
+        "<b>a</b><span>&lt;b&gt;tick&lt;&#x2f;b&gt; &lt;redacted&gt;</span>",
+        "the injection of fault 1: pause a begins",
     ] {
         assert!(page.contains(text), "{text}: {page}");
     }
@@ -218,6 +218,15 @@ fn pages_work_in_a_browser() {
         .interrupt()
         .expect(3, &["report.html"]);
     let mut pages = vec![home.run_folder().join("report.html"), home.path("history.html")];
+    home.write("notes.yaml", &super::diagnosis::lossy_api(&home));
+    home.run("run notes.yaml").expect(1, &[]);
+    pages.extend(
+        home.runs()
+            .iter()
+            .map(|run| run.join("report.html"))
+            .filter(|page| *page != pages[0])
+            .collect::<Vec<_>>(),
+    );
     released_runs(&home);
     for name in ["register", "register-stale-reads", "probes-only"] {
         home.run(&format!("report released-{name}")).expect(0, &[]);

@@ -31,11 +31,12 @@ fn scenario(habits: &str, workload: &str, client: &str, delivery: &str) -> Strin
     )
 }
 
-/// Asserts the code of `delivery`, and a text in its summary or its evidence.
+/// Asserts the code of `delivery`, and a text in its summary, its evidence or its facts.
 fn expect(scenario: &str, code: &str, text: &str) {
     let (output, delivery) = drill(&Home::new(), scenario);
     assert_eq!(delivery["code"], code, "{scenario}\n{}\n{}", output.out, output.err);
-    let mut lines = delivery["evidence"].as_array().unwrap().iter().chain([&delivery["summary"]]);
+    let lists = ["evidence", "facts"].map(|name| delivery[name].as_array());
+    let mut lines = lists.into_iter().flatten().flatten().chain([&delivery["summary"]]);
     assert!(lines.any(|line| line.as_str().unwrap().contains(text)), "{delivery}");
 }
 
@@ -56,7 +57,7 @@ fn mailbox_passes_as_direct_messages_and_is_recognized_as_rooms() {
 #[test]
 fn error_with_status_200_is_a_refusal() {
     let unaware = REQUESTS.replace(", refused: $.code", "");
-    let answer = r#": status 200 {"code": 1004, "reason": "not sent"}"#;
+    let answer = r#"its answer: status 200 {"code": 1004, "reason": "not sent"}"#;
     let rows = [
         ("sequence, drops", REQUESTS, "ok", "delivered to 4 subscribers"),
         ("sequence, says-no", REQUESTS, "aborted-read", "received although refused"),

@@ -236,6 +236,7 @@ pub fn pod() -> Option<TestTarget> {
             .map(|life| Condition { life, ..Condition::default() })
             .into(),
         loses_zones: false,
+        needs_traffic: false,
         commands: Commands::default(),
         guard: Some(binary()),
         scaled_groups: vec![],

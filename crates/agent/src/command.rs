@@ -25,8 +25,8 @@ use firedrill_record::shell::shell_quote;
 /// Timeout of a heal command.
 pub const HEAL_LIMIT: Duration = Duration::from_secs(30);
 
-/// How many bytes of a command's output an error shows.
-const TAIL_BYTES: usize = 2_000;
+/// How many bytes of a command's output are kept.
+pub const TAIL_BYTES: usize = 2_000;
 
 /// The maximum size of the output of a command whose output is its result.
 const OUTPUT_MAX: u64 = 1 << 20;
@@ -50,9 +50,42 @@ pub struct CommandEnv {
     pub guard: Option<PathBuf>,
 }
 
+/// The end of what a command has written.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Output {
+    /// To standard output.
+    pub stdout: String,
+    /// To standard error.
+    pub stderr: String,
+}
+
+impl Output {
+    /// Takes the ends of standard output and standard error.
+    pub fn of(streams: [&[u8]; 2]) -> Output {
+        let [stdout, stderr] = streams.map(|bytes| {
+            String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(TAIL_BYTES)..]).trim().into()
+        });
+        Output { stdout, stderr }
+    }
+
+    /// Both streams, one after the other.
+    pub fn text(&self) -> String {
+        format!("{}\n{}", self.stdout, self.stderr).trim().into()
+    }
+}
+
 /// Runs a command to completion on a blocking thread. Dropping the future kills the command's process group.
 pub async fn run(argv: Vec<String>, limit: Duration, env: CommandEnv) -> Result<(), CommandError> {
-    run_on_thread(argv, limit, env, u64::MAX).await.map(drop)
+    run_with_output(argv, limit, env).await.map(drop)
+}
+
+/// Like [`run`], and returns the end of the command's output, however long that is.
+pub async fn run_with_output(
+    argv: Vec<String>,
+    limit: Duration,
+    env: CommandEnv,
+) -> Result<Output, CommandError> {
+    run_on_thread(argv, limit, env, u64::MAX).await
 }
 
 /// Like [`run`], and returns the end of what the command wrote to standard output. The command may write 1 MiB.
@@ -61,7 +94,7 @@ pub async fn output(
     limit: Duration,
     env: CommandEnv,
 ) -> Result<String, CommandError> {
-    run_on_thread(argv, limit, env, OUTPUT_MAX).await
+    Ok(run_on_thread(argv, limit, env, OUTPUT_MAX).await?.stdout)
 }
 
 async fn run_on_thread(
@@ -69,7 +102,7 @@ async fn run_on_thread(
     limit: Duration,
     env: CommandEnv,
     output_max: u64,
-) -> Result<String, CommandError> {
+) -> Result<Output, CommandError> {
     let command = quote(&argv);
     let guard = CancelOnDrop::default();
     let is_cancelled = guard.0.clone();
@@ -106,7 +139,7 @@ fn output_blocking(
     env: &CommandEnv,
     output_max: u64,
     is_cancelled: &dyn Fn() -> bool,
-) -> Result<String, CommandError> {
+) -> Result<Output, CommandError> {
     let command = quote(argv);
     if is_cancelled() {
         return Err(CommandError::Cancelled { command });
@@ -148,7 +181,7 @@ fn output_blocking(
                 return Err(CommandError::TimedOut {
                     command,
                     limit,
-                    tail: output_tail([output, errors]),
+                    tail: read_tails([output, errors]).text(),
                 });
             }
             Ok(None) if is_cancelled() => {
@@ -162,8 +195,10 @@ fn output_blocking(
     };
     reaper.into_iter().for_each(Reaper::dismiss);
     match status.success() {
-        true => Ok(read_tail(output)),
-        false => Err(CommandError::Failed { command, status, tail: output_tail([output, errors]) }),
+        true => Ok(read_tails([output, errors])),
+        false => {
+            Err(CommandError::Failed { command, status, tail: read_tails([output, errors]).text() })
+        }
     }
 }
 
@@ -209,11 +244,9 @@ fn read_tail(file: File) -> String {
     String::from_utf8_lossy(&text[..length]).trim().to_string()
 }
 
-/// What a command wrote, for an error.
-fn output_tail(files: [File; 2]) -> String {
-    let texts = files.map(read_tail);
-    let texts: Vec<&str> = texts.iter().map(String::as_str).filter(|t| !t.is_empty()).collect();
-    texts.join("\n")
+fn read_tails(files: [File; 2]) -> Output {
+    let [stdout, stderr] = files.map(read_tail);
+    Output { stdout, stderr }
 }
 
 #[cfg(test)]

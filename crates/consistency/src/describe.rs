@@ -183,6 +183,16 @@ pub fn millis(ms: f64) -> String {
     }
 }
 
+/// Formats a time with the range that its resolution allows: `1.762 s (0 ms to 3.759 s)`.
+pub fn range(time: std::time::Duration, resolution: std::time::Duration) -> String {
+    let format = |time: std::time::Duration| match time.is_zero() {
+        true => "0 ms".into(),
+        false => millis(time.as_secs_f64() * 1e3),
+    };
+    let (least, most) = (format(time.saturating_sub(resolution)), format(time + resolution));
+    if least == most { format(time) } else { format!("{} ({least} to {most})", format(time)) }
+}
+
 /// Formats a count with its noun: `1 write`, `3 writes`.
 pub fn count(n: usize, noun: &str) -> String {
     match n {

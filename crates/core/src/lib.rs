@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`condition`] | the faults that a node should have now, and how they combine |
 //! | [`event`] | the events that a drill emits |
+//! | [`exchange`] | what a client sent and received for one operation |
 //! | [`secret`] | references to secrets, and their redaction |
 //! | [`runtime`] | starts async runtimes and tasks; use it instead of `tokio::spawn` |
 //! | [`wait`], [`transcript`] | show the user a long wait, and what clients send and receive |
@@ -13,6 +14,7 @@
 pub mod condition;
 mod error;
 pub mod event;
+pub mod exchange;
 pub mod image_reference;
 pub mod model;
 pub mod notification;

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use bollard::Docker as Api;
+use bollard::container::LogOutput;
 use bollard::exec::{CreateExecOptions, StartExecResults};
 use futures::TryStreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::error::NodeError;
-
-/// How many bytes at the end of the output an error shows.
-const OUTPUT_MAX: usize = 2_000;
+use firedrill_agent::command::{Output, TAIL_BYTES, quote};
 
 /// Fails unless the command exits with 0 within `limit`. The engine cannot end it, so it may outlast the limit.
 pub(super) async fn execute(
@@ -18,8 +17,8 @@ pub(super) async fn execute(
     container: &str,
     options: CreateExecOptions<String>,
     limit: Duration,
-) -> Result<(), NodeError> {
-    let (mut output, argv) = (vec![], options.cmd.clone().unwrap_or_default());
+) -> Result<Output, NodeError> {
+    let (mut output, argv) = ([vec![], vec![]], options.cmd.clone().unwrap_or_default());
     let run = async {
         let options =
             CreateExecOptions { attach_stdout: Some(true), attach_stderr: Some(true), ..options };
@@ -28,8 +27,9 @@ pub(super) async fn execute(
             api.start_exec(&id, None).await?
         {
             while let Some(chunk) = stream.try_next().await? {
-                output.extend(chunk.into_bytes());
-                output.drain(..output.len().saturating_sub(OUTPUT_MAX));
+                let tail = &mut output[usize::from(matches!(chunk, LogOutput::StdErr { .. }))];
+                tail.extend(chunk.into_bytes());
+                tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
             }
         }
         // A command may close its output before it exits.
@@ -41,13 +41,13 @@ pub(super) async fn execute(
             }
         }
     };
-    let code = match timeout(limit, run).await {
-        Ok(Ok(0)) => return Ok(()),
+    let result = timeout(limit, run).await;
+    let output = Output::of([&output[0], &output[1]]);
+    let code = match result {
+        Ok(Ok(0)) => return Ok(output),
         Ok(Ok(code)) => Some(code),
         Ok(Err(error)) => return Err(NodeError::Execute(error)),
         Err(_) => None,
     };
-    let (command, output) =
-        (firedrill_agent::command::quote(&argv), String::from_utf8_lossy(&output));
-    Err(NodeError::CommandFailed { command, code, output: output.trim().into() })
+    Err(NodeError::CommandFailed { command: quote(&argv), code, output: output.text() })
 }

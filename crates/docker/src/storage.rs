@@ -21,6 +21,7 @@ use crate::helper_container;
 use crate::member::{Context, Member};
 use crate::running::RunningTarget;
 use crate::{Options, Selector, engine};
+use firedrill_agent::command::Output;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::network::protocol::{Done, Order};
 use firedrill_agent::plaintext::{Marks, Scan};
@@ -160,7 +161,7 @@ impl Member {
         context: &Context,
         argv: &[String],
         limit: Duration,
-    ) -> Result<(), NodeError> {
+    ) -> Result<Output, NodeError> {
         let node =
             context.api.inspect_container(&self.container(), None).await.map_err(Error::from)?;
         let config = node.config.unwrap_or_default();
@@ -190,7 +191,7 @@ impl Member {
                 Err(Error::HelperExited { code, output }) => {
                     (Some(code).filter(|code| *code >= 0), output)
                 }
-                other => return Ok(other.map(drop)?),
+                other => return Ok(Output::of([other?.as_bytes(), &[]])),
             };
         let output = output[output.ceil_char_boundary(output.len().saturating_sub(2_000))..].into();
         Err(NodeError::CommandFailed {
@@ -373,7 +374,7 @@ impl Storage for Volumes {
         node: &'a NodeId,
         argv: &'a [String],
         limit: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
+    ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         Some(Box::pin(async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;

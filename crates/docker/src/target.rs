@@ -24,6 +24,7 @@ use crate::{
     Error, Options, Selector, agent_image, discover, engine, events, logs, ports, ready, restore,
     revert,
 };
+use firedrill_agent::command::Output;
 use firedrill_agent::control::{Agent, ProcessFaults, is_shaped};
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
@@ -473,7 +474,7 @@ impl Containers for Docker {
         node: &'a NodeId,
         argv: &'a [String],
         limit: Duration,
-    ) -> BoxFuture<'a, Result<(), TargetError>> {
+    ) -> BoxFuture<'a, Result<Output, TargetError>> {
         let execution = async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;

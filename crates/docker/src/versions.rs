@@ -111,7 +111,7 @@ impl RunningTarget {
             // If the new program has ended, its own log has the cause.
             if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {
                 state.replacement.failed_hook = result.as_ref().err().map(ToString::to_string);
-                return result.map_err(|e| member.error(e));
+                return result.map(drop).map_err(|e| member.error(e));
             }
         }
         Ok(())

@@ -37,6 +37,9 @@ use observer::Service;
 pub use partial::PartialOutage;
 pub use times::RecoveryTime;
 
+/// Fewer successes than this may have been in flight when an outage began or ended.
+const SERVED_MIN: usize = 5;
+
 /// Compares recovery times with the limit.
 #[derive(Debug)]
 pub struct Recovery(pub spec::Recovery);
@@ -60,6 +63,8 @@ struct FaultResult<'a> {
     disturbed_at: Option<Time>,
     /// The total duration, the longest outage, and the resolution.
     outage: Option<(Duration, Duration, Duration)>,
+    /// See [`RecoveryTime::served_percent`].
+    served: Option<u8>,
 }
 
 /// How service developed after a fault. Times count from the injection or the heal.
@@ -205,6 +210,7 @@ impl Recovery {
             after_heal: None,
             disturbed_at: None,
             outage: None,
+            served: None,
         };
         let load = service.load;
         let period = match Period::after(record, fault, self.0.from, load.ended_at) {
@@ -261,6 +267,13 @@ impl Recovery {
             let resolution = elapsed.saturating_sub(time.least);
             result.outcome = RecoveryOutcome::AtMost { elapsed, resolution };
         }
+        result.served = match result.outcome {
+            RecoveryOutcome::Back { elapsed: time, .. }
+            | RecoveryOutcome::NotBack { waited: time, .. } => {
+                served(service, origin, origin + time)
+            }
+            _ => None,
+        };
         let has_witness = window.has_witness(load);
         let doubt = if has_witness { Code::EndedByHeal } else { Code::NoWitness };
         result.evaluation = time
@@ -282,6 +295,18 @@ impl Recovery {
         }
         result
     }
+}
+
+/// The percentage of the operations between two times that succeeded before the second. `None`: so few did, or clients
+/// were served for so little of that time, that it was an outage.
+fn served(service: &Service, from: Time, to: Time) -> Option<u8> {
+    let due = service.load.between(from, to);
+    let count = due.iter().filter(|point| point.is_ok() && point.returned() <= to).count();
+    let unserved: Duration = service.outages.iter().map(|outage| outage.within(from, to)).sum();
+    let percent = (100 * count / due.len().max(1)).min(99);
+    let is_partial =
+        count >= SERVED_MIN && percent >= 10 && unserved < to.since(from).mul_f64(0.75);
+    is_partial.then_some(percent as u8)
 }
 
 /// Returns the outages from an injection until `to`: the total duration, the longest one, and the resolution.

@@ -11,9 +11,7 @@ use tokio::time::timeout;
 use super::error::{ExecError, NodeError};
 use super::objects::Pod;
 use super::pod::PodState;
-
-/// How many bytes at the end of the output an error shows.
-const OUTPUT_MAX: usize = 2_000;
+use firedrill_agent::command::{Output, TAIL_BYTES, quote};
 
 /// Fails unless the command exits with 0 within `limit`. The API cannot end it, so it may outlast the limit.
 pub(super) async fn execute(
@@ -21,11 +19,11 @@ pub(super) async fn execute(
     pod: &PodState,
     argv: &[String],
     limit: Duration,
-) -> Result<(), NodeError> {
+) -> Result<Output, NodeError> {
     if !pod.container.running {
         return Err(NodeError::ContainerNotRunning(pod.container.reason.clone()));
     }
-    let output = Mutex::default();
+    let output: [Mutex<Vec<u8>>; 2] = Default::default();
     let run = async {
         let params = AttachParams::default().container(&pod.container.name);
         let process = pods.exec(&pod.pod, argv.to_vec(), &params).await;
@@ -33,16 +31,17 @@ pub(super) async fn execute(
         let status = process.take_status().ok_or(ExecError::NoStatus)?;
         let (stdout, stderr) =
             process.stdout().zip(process.stderr()).ok_or(ExecError::NoStreams)?;
-        tokio::join!(keep_end(stdout, &output), keep_end(stderr, &output));
+        tokio::join!(keep_end(stdout, &output[0]), keep_end(stderr, &output[1]));
         status.await.ok_or(ExecError::NoStatus)
     };
-    let cause = match timeout(limit, run).await.unwrap_or(Err(ExecError::Timeout(limit))) {
-        Ok(status) if status.status.as_deref() == Some("Success") => return Ok(()),
+    let result = timeout(limit, run).await.unwrap_or(Err(ExecError::Timeout(limit)));
+    let output = Output::of([&output[0].lock(), &output[1].lock()]);
+    let cause = match result {
+        Ok(status) if status.status.as_deref() == Some("Success") => return Ok(output),
         Ok(status) => status.message.unwrap_or_default(),
         Err(error) => error.to_string(),
     };
-    let output = String::from_utf8_lossy(&output.lock()).trim().into();
-    Err(NodeError::CommandFailed { command: firedrill_agent::command::quote(argv), cause, output })
+    Err(NodeError::CommandFailed { command: quote(argv), cause, output: output.text() })
 }
 
 /// Reads a stream, and keeps only the end of the output.
@@ -51,7 +50,7 @@ async fn keep_end(mut stream: impl AsyncRead + Unpin, output: &Mutex<Vec<u8>>) {
     while let Ok(length @ 1..) = stream.read(&mut part).await {
         let mut output = output.lock();
         output.extend(&part[..length]);
-        let excess = output.len().saturating_sub(OUTPUT_MAX);
+        let excess = output.len().saturating_sub(TAIL_BYTES);
         output.drain(..excess);
     }
 }

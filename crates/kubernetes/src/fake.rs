@@ -141,6 +141,7 @@ fn target_of(
         pull_policy: String::new(),
         upcoming: vec![],
         loses_zones: false,
+        needs_traffic: false,
         commands: Commands::default(),
         guard: None,
         scaled_groups: vec![],

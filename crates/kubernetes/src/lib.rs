@@ -191,6 +191,8 @@ pub struct Options {
     pub upcoming: Vec<Condition>,
     /// Whether a fault may take a whole zone down.
     pub loses_zones: bool,
+    /// Whether a check needs the traffic of the nodes.
+    pub needs_traffic: bool,
     /// The user's commands for Kubernetes nodes, for faults that the Kubernetes API cannot inject.
     pub commands: Commands,
     /// The addresses of clients other than this process.

@@ -53,6 +53,12 @@ impl PodNetwork {
         Wiring { cluster, ..self.context.agents.wiring(&member.id, links, place, ports) }
     }
 
+    /// Makes the relays and the load generators count as clients of a node, for its faults and for its traffic.
+    pub fn update_clients(&self, state: &mut NodeState) {
+        state.other_clients = self.routing.relays.addresses();
+        state.other_clients.extend(&self.context.options.other_clients);
+    }
+
     /// Makes the node's agent inject all requested network faults. Starts an agent if a fault needs one and there is
     /// none. Does nothing for a node without a pod.
     pub async fn apply_network_faults(
@@ -61,8 +67,7 @@ impl PodNetwork {
         state: &mut NodeState,
     ) -> Result<(), TargetError> {
         state.agents.network.forget_outside();
-        state.other_clients = self.routing.relays.addresses();
-        state.other_clients.extend(&self.context.options.other_clients);
+        self.update_clients(state);
         let is_scheduled = !state.current.machine.is_empty() && !state.current.terminating;
         if !is_scheduled || !state.agents.network.needs_agent(&self.wiring(member, state)) {
             return Ok(());

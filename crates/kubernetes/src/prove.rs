@@ -75,7 +75,7 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
             let has_pod = !state.current.uid.is_empty() && container.running;
             let description =
                 if has_pod { format!("pod {pod} runs") } else { "it has no pod".into() };
-            vec![confirmed(format!("{description}, and may be away"))]
+            vec![confirmed(format!("{description}; a fault allows the cluster to remove it"))]
         }
         Life::Running if state.current.uid.is_empty() => {
             vec![refuted("it has no pod: nothing took its place".into())]

@@ -300,6 +300,7 @@ fn target(
             .map(|conceivable| conceivable.condition)
             .collect(),
         loses_zones: settings::loses_zones(&prepared.scenario),
+        needs_traffic: spec.agent_image.is_some() && settings::judges_load(&prepared.scenario),
         commands: Commands {
             off: spec.node_commands.off.as_ref().map(pair),
             cut: spec.node_commands.cut.as_ref().map(pair),

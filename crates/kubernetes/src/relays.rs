@@ -95,6 +95,9 @@ impl RelayKeeper {
             self.register_relay(&zone, &relay);
             self.context.spawn_watch(self.clone().keep_relay(zone, neighbour, service, relay));
         }
+        for member in self.context.members.values() {
+            self.network.update_clients(&mut *member.state.lock().await);
+        }
         self.context.spawn_watch(self.clone().report_delays());
         self.context.spawn_watch(self.clone().extend_deadlines());
         tracing::info!("clients reach the Service at {service} through relay pods");

@@ -284,7 +284,7 @@ impl Search<'_> {
             Some(kind) => format!("{}: {name}", kind.field()),
             None => self.selection_of_siblings(pod),
         };
-        let remedy = group_line(&name, &site, &field);
+        let remedy = self.group_line(&name, &site, &field);
         self.found.insert(Used {
             name: format!("{kind} {name} of namespace {site}"),
             remedy,
@@ -313,20 +313,22 @@ impl Search<'_> {
     }
 
     fn add_unseen_service(&mut self, ServiceName { site, name, .. }: &ServiceName) {
-        let remedy = group_line(name, site, "selector: LABELS");
+        let remedy = self.group_line(name, site, "selector: LABELS");
         self.add_unseen(
             format!("Service {name} of namespace {site}, whose pods firedrill may not see,"),
             remedy,
         );
     }
 
+    fn group_line(&self, name: &str, site: &Site, field: &str) -> String {
+        let is_taken = self.selection.sources.iter().any(|one| one.group.as_deref() == Some(name));
+        let name = if is_taken { format!("{name}-{site}") } else { name.into() };
+        format!("add `{name}: {{namespace: {site}, {field}}}` to `target.kubernetes.groups`")
+    }
+
     fn add_unseen(&mut self, name: String, remedy: String) {
         self.found.insert(Used { name, remedy, zone: None, machine: None });
     }
-}
-
-fn group_line(name: &str, site: &Site, field: &str) -> String {
-    format!("add `{name}: {{namespace: {site}, {field}}}` to `target.kubernetes.groups`")
 }
 
 /// Whether an address is in the range of known Services, and nearer to them than to any pod. The first address of that

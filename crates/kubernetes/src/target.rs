@@ -22,7 +22,8 @@ use super::{
     logs, needs_network_agent, needs_process_agent, pod_watch, prefers_agent, resource_faults,
     runner_pod, terminates_pod,
 };
-use firedrill_agent::control::cannot_shape;
+use firedrill_agent::command::Output;
+use firedrill_agent::control::{cannot_shape, too_old};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
@@ -148,7 +149,8 @@ impl Kubernetes {
             if is_network_affected {
                 let agent = member.network_agent(&target.context, &mut state).await?;
                 // The agent reports this when it starts, which is before the first fault.
-                if let Some(error) = cannot_shape(&condition, &agent.hello.shaping) {
+                let old = too_old(&condition, &agent.hello);
+                if let Some(error) = cannot_shape(&condition, &agent.hello.shaping).or(old) {
                     return Err(member.failed(error));
                 }
             }
@@ -168,7 +170,9 @@ impl Kubernetes {
             Ok(())
         });
         try_join_all(agents).await?;
-        if !is_network_affected && self.options.loses_zones {
+        // The loss of a zone only uses the traffic to say what it spares, so it does not risk an image that fails.
+        let is_useful = self.options.loses_zones && has_process_agent(&target.context).await;
+        if !is_network_affected && (self.options.needs_traffic || is_useful) {
             count_calls(&target.context).await;
         }
         if upcoming.values().any(crate::needs_services) {
@@ -230,13 +234,13 @@ impl Kubernetes {
     }
 }
 
-/// Starts the agents that count the nodes' calls, so that the loss of a zone can say what it spares. The drill does
-/// not need them, so this happens only if another agent has shown that the image works.
-async fn count_calls(context: &Context) {
+async fn has_process_agent(context: &Context) -> bool {
     let has_agent = async |member: &Member| member.state.lock().await.process.agent.is_some();
-    if !join_all(context.members.values().map(has_agent)).await.contains(&true) {
-        return;
-    }
+    join_all(context.members.values().map(has_agent)).await.contains(&true)
+}
+
+/// Starts the agents that count the nodes' traffic. The drill also runs without them.
+async fn count_calls(context: &Context) {
     let started = context.members.values().map(async |member| {
         if let Err(e) = member.network_agent(context, &mut *member.state.lock().await).await {
             tracing::info!("its calls are not counted: {e}");
@@ -387,7 +391,7 @@ impl Containers for Kubernetes {
         node: &'a NodeId,
         argv: &'a [String],
         limit: Duration,
-    ) -> BoxFuture<'a, Result<(), TargetError>> {
+    ) -> BoxFuture<'a, Result<Output, TargetError>> {
         let execution = async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;

@@ -20,6 +20,9 @@ pub struct Origin {
     pub job: Option<String>,
     /// Where the nodes ran: the Docker engine, or the cluster and the namespace.
     pub system: String,
+    /// The commit from which the runner was built. Empty: unknown.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub commit: String,
 }
 
 /// A figure for the first screen.
@@ -34,6 +37,16 @@ pub struct Headline {
     /// The limits that the checks set.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<Limit>,
+    /// For the outage: the percentage of the operations that succeeded in its time, if the service was only degraded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_percent: Option<u8>,
+}
+
+impl Headline {
+    /// The label for people, who read an outage as a time in which no client was served.
+    pub fn title(&self) -> &str {
+        if self.served_percent.is_some() { "Degraded" } else { &self.label }
+    }
 }
 
 /// The limit of a check.

@@ -243,7 +243,10 @@ fn fault(record: &Record, span: &FaultSpan, load_start: Time) -> FaultReport {
         nodes: span.nodes.iter().map(ToString::to_string).collect(),
         planned_at_s: (load_start + span.planned_at).as_secs_f64(),
         planned_for_s: span.planned_for.as_secs_f64(),
-        injected: span.injected.as_ref().map(applied),
+        injected: span.injected.as_ref().map(|change| Applied {
+            completed_s: (span.fault == "deploy").then(|| change.measured.as_secs_f64()),
+            ..applied(change)
+        }),
         healed: span.healed.as_ref().map(applied),
         noticed: detection_times::describe(record, span),
     }
@@ -253,6 +256,7 @@ fn applied(change: &Change) -> Applied {
     Applied {
         issued_s: change.issued.as_secs_f64(),
         effective_s: change.effective.as_secs_f64(),
+        completed_s: None,
         proof: change.evidence.iter().map(|e| format!("{}: {}", e.node, e.measured)).collect(),
         unproven: change.unproven.clone(),
     }
@@ -298,6 +302,7 @@ fn case(case: &Case) -> CaseReport {
         fault: case.finding.fault.map(|id| id + 1),
         summary: case.finding.summary.clone(),
         evidence: case.finding.evidence.clone(),
+        facts: vec![],
         figures: finite(&case.finding.figures).map(|(name, v)| (name.clone(), v)).collect(),
         explanations: case.finding.explanations.clone(),
         seconds: case.seconds,

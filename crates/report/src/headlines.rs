@@ -91,11 +91,10 @@ fn outage(
     let record = &run.record;
     let has_clients = record.header.workload.has_clients();
     let of_all_faults = spec::Recovery { from: Since::Injection, ..rule.clone() };
+    let steps = in_steps(run, record, Since::Injection);
+    let in_steps = steps.as_ref().unwrap_or(record);
     let mut figure = match has_clients && *rule != of_all_faults {
-        true => {
-            let steps = in_steps(run, record, Since::Injection);
-            key_figures::longest_recovery(steps.as_ref().unwrap_or(record), &of_all_faults)
-        }
+        true => key_figures::longest_recovery(in_steps, &of_all_faults),
         false => all.get(Metric::Recovery),
     };
     let mut note = match has_clients {
@@ -115,6 +114,9 @@ fn outage(
             };
         }
     }
+    let times = key_figures::recovery_times(in_steps, &of_all_faults);
+    let worst = times.iter().find(|time| Some(time.figure.value) == figure.map(|f| f.value));
+    let served_percent = worst.and_then(|time| time.served_percent);
     let format = |ms| Metric::Recovery.format(ms);
     // Probes have no figure from the injection unless a check measures it.
     let mut limits = judged.iter().filter_map(|(check, _)| time_limit(check));
@@ -160,7 +162,9 @@ fn outage(
         Some(limit(case, format!("limit {within}{after}{of}"), "recovery", own))
     });
     let limits = limits.chain(regressions(judged, Metric::Recovery));
-    Headline { label: "Outage".into(), limits: limits.collect(), value, note }
+    let served = served_percent.map(|share| format!("{share}% of the operations succeeded; "));
+    let note = served.unwrap_or_default() + &note;
+    Headline { label: "Outage".into(), limits: limits.collect(), value, note, served_percent }
 }
 
 /// The longest outage that the record shows after the first injection, in milliseconds.
@@ -223,7 +227,7 @@ fn loss(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> Headline {
         }
         Some(lost) => (plural(lost, "write"), "acknowledged, and missing at the end".into()),
     };
-    Headline { label: "Data loss".into(), value, note, limits }
+    Headline { label: "Data loss".into(), value, note, limits, served_percent: None }
 }
 
 fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> Headline {
@@ -262,5 +266,11 @@ fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> 
         limit(case, format!("at least {least}{phase}"), "availability", own)
     });
     let limits = limits.chain(regressions(judged, Metric::Availability));
-    Headline { label: "Availability".into(), limits: limits.collect(), value, note }
+    Headline {
+        label: "Availability".into(),
+        limits: limits.collect(),
+        value,
+        note,
+        served_percent: None,
+    }
 }

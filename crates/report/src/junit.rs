@@ -76,7 +76,7 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
         Status::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
         Status::Skipped => TestCaseStatus::skipped(),
     };
-    let details = plain(&details(case));
+    let details = plain(&details(run, case));
     status.set_message(label(&case.summary));
     status.set_type(case.status.name());
     status.set_description(details.as_str());
@@ -100,9 +100,11 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
     test_case
 }
 
-fn details(case: &CaseReport) -> String {
+fn details(run: &RunReport, case: &CaseReport) -> String {
     let mut lines = vec![case.summary.clone()];
-    lines.extend(case.evidence.iter().cloned());
+    lines.extend(case.evidence.iter().chain(&case.facts).cloned());
+    let logged = run.log_lines.iter().filter(|_| case.status == Status::Fail);
+    lines.extend(logged.map(|line| format!("new in the logs: {line}")));
     let entry = explain::find(case.code.name()).filter(|_| case.code != Code::Other);
     lines.extend(
         entry.filter(|_| case.status > Status::Pass).iter().flat_map(|entry| entry.hint("")),
@@ -118,6 +120,7 @@ fn properties(run: &RunReport) -> Vec<(String, String)> {
     add("seed", run.seed.map(|seed| seed.to_string()));
     add("target", run.target.clone());
     add("version", Some(run.version.clone()));
+    add("commit", run.origin.as_ref().map(|o| o.commit.clone()).filter(|text| !text.is_empty()));
     add("plan_digest", run.plan_digest.clone());
     add("run", run.run.clone());
     add("folder", run.folder.clone());

@@ -10,6 +10,8 @@
 //! | `from_record`, `headlines`, `detection_times`, `not_tested` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
 //! | [`explain`], `causes` | what a code means; which case is the cause of the others |
+//! | [`diagnosis`], [`logs`] | what the system answered and logged when it failed |
+//! | [`coverage`] | which parts of the system met which kinds of failure |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
 //! | [`plan_text`], [`ask_text`] | the output of `firedrill plan`, and the summary before a confirmation |
 //! | [`traffic`] | the measured traffic as tables |
@@ -24,7 +26,9 @@ mod causes;
 pub mod changes;
 mod commands;
 mod context;
+pub mod coverage;
 mod detection_times;
+pub mod diagnosis;
 mod error;
 pub mod explain;
 mod from_record;
@@ -33,6 +37,7 @@ pub mod html;
 pub mod json;
 pub mod junit;
 mod layout;
+pub mod logs;
 pub mod markdown;
 pub mod metrics;
 mod not_tested;

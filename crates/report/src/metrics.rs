@@ -35,7 +35,7 @@ type Samples = BTreeMap<&'static str, BTreeMap<String, f64>>;
 /// again keep their metrics, and so does the time at which a scenario passed last.
 pub fn render(runs: &[RunReport], before: &str) -> String {
     let mut samples = read(before);
-    for run in runs {
+    for run in runs.iter().filter(|run| !run.is_unplanned()) {
         let Some(ended_at) = ended_at(run) else { continue };
         let labels = labels(run);
         // A result without a target replaces those of all targets, and any result replaces it.

@@ -58,7 +58,8 @@ mod tests {
     #[test]
     fn each_format_shows_the_entries() {
         let runs = [passed(false)];
-        let page = Page { report: &runs[0], run: None, thresholds: &[], logs: &[], warnings: &[] };
+        let page =
+            Page { report: &runs[0], run: None, thresholds: &[], diagnosis: None, warnings: &[] };
         for output in [
             text::render(&runs, Detail::Problems, Colour::No),
             text::render(&runs, Detail::Summary, Colour::No),

@@ -19,6 +19,8 @@ impl RunReport {
         self.undelivered.iter_mut().chain([&mut self.description]).for_each(clean);
         self.published.iter_mut().for_each(|link| clean(&mut link.url));
         self.origin.iter_mut().for_each(|origin| clean(&mut origin.system));
+        self.coverage.iter_mut().for_each(|coverage| clean(&mut coverage.system));
+        self.log_lines.iter_mut().for_each(clean);
         self.events.iter_mut().for_each(|event| clean(&mut event.what));
         self.not_tested.iter_mut().for_each(|entry| clean(&mut entry.summary));
         for fault in &mut self.faults {
@@ -35,7 +37,7 @@ impl RunReport {
         for case in &mut self.cases {
             clean(&mut case.summary);
             case.object.iter_mut().for_each(clean);
-            case.evidence.iter_mut().for_each(clean);
+            case.evidence.iter_mut().chain(&mut case.facts).for_each(clean);
         }
         self
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::context::{Headline, Link, Origin};
+use super::coverage::Coverage;
 pub use super::status::Status;
 use firedrill_consistency::explanation::Explanation;
 use firedrill_judge::key_figures::{KeyFigures, RecoveryTime};
@@ -115,6 +116,12 @@ pub struct RunReport {
     /// The issues and pages to which the result was sent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub published: Vec<Link>,
+    /// The most telling lines of the nodes' logs, if the run failed and may show them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub log_lines: Vec<String>,
+    /// The parts of the system, and the kinds of failure that the load felt there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
 }
 
 /// Something that a run has not tested.
@@ -259,11 +266,21 @@ pub struct Applied {
     pub issued_s: f64,
     /// When it was complete on all nodes, in seconds.
     pub effective_s: f64,
+    /// When its last step ended, in seconds, if it is a rollout, which is in effect from its start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed_s: Option<f64>,
     /// The measurements that prove it, as `node: text`.
     pub proof: Vec<String>,
     /// Why the effect is not proven. `None`: it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unproven: Option<String>,
+}
+
+impl Applied {
+    /// How long it took.
+    pub fn seconds(&self) -> f64 {
+        self.completed_s.unwrap_or(self.effective_s) - self.issued_s
+    }
 }
 
 /// An event of a node.
@@ -305,6 +322,9 @@ pub struct CaseReport {
     /// The evidence, line by line.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<String>,
+    /// What the client really sent and got in the operation that shows a failure, line by line.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub facts: Vec<String>,
     /// Measured values by name, with the unit last.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub figures: BTreeMap<String, f64>,
@@ -334,6 +354,7 @@ impl CaseReport {
             fault: None,
             summary: summary.into(),
             evidence: vec![],
+            facts: vec![],
             figures: BTreeMap::new(),
             explanations: vec![],
             seconds: 0.0,
@@ -409,6 +430,8 @@ impl RunReport {
             recoveries: vec![],
             page: None,
             published: vec![],
+            log_lines: vec![],
+            coverage: None,
         }
     }
 
@@ -445,6 +468,12 @@ impl RunReport {
     pub fn with_target(mut self, target: impl Into<String>) -> RunReport {
         self.target = Some(target.into());
         self
+    }
+
+    /// Whether `inject` or `serve` has replaced the scenario's faults, so that the verdict is not the scenario's.
+    pub fn is_unplanned(&self) -> bool {
+        let has = |start: &str| self.set.iter().any(|value| value.starts_with(start));
+        has("faults=") && has("duration=null") && has("inject_only=true")
     }
 
     /// The first case that caused the verdict. `None`: the run passed, or nothing was checked.

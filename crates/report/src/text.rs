@@ -83,6 +83,7 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
         );
         problems.push(format!("{}  {text}", colour.paint(WARNING, "??  ")));
     }
+    problems.extend(log_lines(run));
     let mut passed = render(listed);
     if !counted.is_empty() {
         let text =
@@ -99,8 +100,24 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     parts.map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n")
 }
 
+fn log_lines(run: &RunReport) -> Vec<String> {
+    let lines = run.log_lines.iter().flat_map(|line| layout::evidence("        ", &one_line(line)));
+    run.log_lines
+        .first()
+        .map(|_| "      new in the logs:".into())
+        .into_iter()
+        .chain(lines)
+        .collect()
+}
+
 fn headlines(run: &RunReport) -> Vec<String> {
-    let all = run.headlines.iter().map(|h| format!("{} {}", h.label.to_lowercase(), h.value));
+    let all = run.headlines.iter().map(|figure| {
+        // A check may have its own figure for the same thing.
+        let differs = figure.limits.iter().any(|limit| limit.text.contains("; measured "));
+        let is_explained = figure.label == "Outage" && differs || figure.served_percent.is_some();
+        let note = is_explained.then(|| format!(" ({})", first_clause(&figure.note).0));
+        format!("{} {}{}", figure.title().to_lowercase(), figure.value, note.unwrap_or_default())
+    });
     let text = all.collect::<Vec<_>>().join("; ");
     if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) }
 }
@@ -111,6 +128,7 @@ fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
         |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
     let cases = run.cases.iter().filter(is_problem).filter(|c| !run.follows_from_early_end(c));
     let mut lines: Vec<String> = cases.flat_map(|case| case_lines(run, case, colour)).collect();
+    lines.extend(log_lines(run));
     lines.extend(verdict(run, name, colour));
     if matches!(run.verdict, Status::Fail | Status::Inconclusive) {
         lines.extend(next_steps(run));
@@ -175,7 +193,7 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
     let mut rows = vec![];
     for (change, verb) in [(&fault.injected, "injected"), (&fault.healed, "healed")] {
         let Some(change) = change else { continue };
-        let took = layout::millis((change.effective_s - change.issued_s) * 1e3);
+        let took = layout::millis(change.seconds() * 1e3);
         let proofs = change.proof.iter().filter(|_| all_proofs);
         let mut details: Vec<String> = proofs.map(|line| one_line(line)).collect();
         let what = match &change.unproven {
@@ -221,7 +239,7 @@ fn case_lines(run: &RunReport, case: &CaseReport, colour: Colour) -> Vec<String>
         *first = format!("{}  {}", colour.paint(style, &format!("{mark:<4}")), first.trim_start());
     }
     if shows_line {
-        let new = case.evidence.iter().filter(|line| **line != case.summary);
+        let new = case.evidence.iter().filter(|line| **line != case.summary).chain(&case.facts);
         let evidence = new.flat_map(|line| {
             let line = plain(line).replace('\t', "  ");
             line.lines().flat_map(|l| layout::evidence("        ", l)).collect::<Vec<_>>()

@@ -135,8 +135,14 @@ fn rates(volume: Volume, period: Period) -> [String; 3] {
         rate => (rate * 100.0).round() / 100.0,
     };
     let [sent, received] =
-        [volume.sent, volume.received].map(|bytes| byte_rate(per_second(bytes, period)));
+        [volume.sent, volume.received].map(|bytes| rate_of(volume, per_second(bytes, period)));
     [format!("{}/s", number(connections)), sent, received]
+}
+
+/// A rate of the bytes of a volume. Connections without any byte were too short to be measured, or were refused.
+pub(crate) fn rate_of(volume: Volume, rate: f64) -> String {
+    let is_unknown = volume.bytes() == 0 && volume.connections + volume.messages > 0;
+    if is_unknown { "unknown".into() } else { byte_rate(rate) }
 }
 
 pub(crate) fn per_second(count: u64, period: Period) -> f64 {
@@ -144,7 +150,7 @@ pub(crate) fn per_second(count: u64, period: Period) -> f64 {
 }
 
 /// Bytes per second, rounded for reading: `310 B/s`, `4.2 kB/s`, `12 MB/s`.
-pub(crate) fn byte_rate(rate: f64) -> String {
+fn byte_rate(rate: f64) -> String {
     let units = [(1e9, "GB"), (1e6, "MB"), (1e3, "kB")];
     match units.into_iter().find(|(size, _)| rate >= *size) {
         Some((size, unit)) if rate < 10.0 * size => format!("{:.1} {unit}/s", rate / size),

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::error::{Error, InvalidScenario};
+use crate::exchanges::Exchanges;
 use crate::folder::{self, SCENARIO_FILE};
 use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
@@ -10,10 +11,10 @@ use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Budget, Code, RunCheck, Spec, not_tested};
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::history::{End, encoding};
+use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
 use firedrill_scenario::Scenario;
 use firedrill_target::provider::{Prepared, RunPaths, display_path};
-use firedrill_workload::client::Answers;
 
 /// The report of a drill that just ended. It lists everything that the drill left behind, even if the record does
 /// not. Also returns the record.
@@ -21,7 +22,7 @@ pub(crate) fn after_drill(
     prepared: &Prepared,
     paths: &RunPaths,
     end: &End,
-    answers: &Answers,
+    exchanges: &Exchanges,
 ) -> (RunReport, Option<Run>) {
     let history = find_history(&paths.folder);
     let without_record = |reason: &str| {
@@ -52,8 +53,9 @@ pub(crate) fn after_drill(
         Some(Err(e)) => without_record(&format!("cannot read the drill's record: {e}")),
         None => without_record("the drill wrote no record"),
     };
-    run.iter().flatten().for_each(|run| add_answers(&mut report, run, answers));
-    if let Err(e) = write_pages(&mut report, &paths.folder) {
+    let shown = run.iter().flatten().flat_map(|run| shown_operations(&report, &run.record));
+    let saved = exchanges.save(&paths.folder, &shown.collect());
+    if let Err(e) = saved.and(write_pages(&mut report, &paths.folder)) {
         tracing::warn!("{e}");
     }
     let recorded = run.iter().flatten().map(|run| run.notes.clone()).next();
@@ -61,18 +63,6 @@ pub(crate) fn after_drill(
     report.left_behind = end.left_behind.clone();
     report.attachment = history.map(|history| display_path(&history));
     (report, run.and_then(Result::ok))
-}
-
-/// Adds the answer that acknowledged a lost write to the evidence. It may be an error that the client took for success.
-fn add_answers(report: &mut RunReport, run: &Run, answers: &Answers) {
-    let is_loss = |code| matches!(code, Code::LostWrite | Code::LostMessage);
-    for case in report.cases.iter_mut().filter(|case| is_loss(case.code)) {
-        let mut writes = run.record.operations.iter().filter(|o| case.operations.contains(&o.id));
-        case.evidence.extend(writes.find_map(|write| {
-            let (answer, at) = (answers.get(&write.call)?, write.returned?);
-            Some(format!("the answer that acknowledged a lost write at {at}: {answer}"))
-        }));
-    }
 }
 
 /// Writes an HTML page to `folder` for each check with diagrams, and adds the page's path to the check's evidence.
@@ -134,8 +124,12 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
             if path.is_dir() { e.to_string() } else { format!("{e}; {hint}") },
         )
     })?;
-    let scenario = scenario(path, options.scenario.as_deref(), folder)?;
-    Ok(judge(&run, folder, Some(&scenario), options))
+    let mut scenario = scenario(path, options.scenario.as_deref(), folder)?;
+    let mut report = judge(&run, folder, Some(&scenario), options);
+    if report.verdict == Status::Fail {
+        crate::diagnosis::add(&mut report, folder, &run, Some(&mut scenario));
+    }
+    Ok(report)
 }
 
 /// Applies the checks of a scenario to the run in this folder.

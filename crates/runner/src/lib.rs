@@ -9,7 +9,7 @@
 //! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | [`assemble`] | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
-//! | [`reports`], [`live`], `log_excerpts`, [`operator`] | the page and the result in a run's folder |
+//! | [`reports`], [`live`], `diagnosis`, `node_logs`, [`exchanges`], [`operator`] | the page and the result in a run's folder |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
 //! | [`tryout`] | the stages before the first fault, without a run |
@@ -37,9 +37,11 @@ pub mod baseline;
 pub mod config;
 pub mod consent;
 mod control;
+mod diagnosis;
 pub mod drill;
 pub mod error;
 mod events;
+pub mod exchanges;
 pub mod folder;
 pub mod generators;
 pub mod journal;
@@ -47,8 +49,8 @@ pub mod judge;
 mod leftover_removal;
 mod leftovers;
 pub mod live;
-mod log_excerpts;
 pub mod metrics;
+mod node_logs;
 pub mod notify;
 pub mod operator;
 mod other_target;

@@ -101,8 +101,13 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     let mut report = RunReport { cases: vec![], ..report };
     let thresholds = reports::thresholds(scenario);
     let render = |report: &RunReport, run: &Run| {
-        let page =
-            Page { report, run: Some(run), thresholds: &thresholds, logs: &[], warnings: &[] };
+        let page = Page {
+            report,
+            run: Some(run),
+            thresholds: &thresholds,
+            diagnosis: None,
+            warnings: &[],
+        };
         html::live_timeline(page).unwrap_or_default()
     };
     let timeline = render(&report, &run);

@@ -1,10 +1,19 @@
 //! Finds out who runs a drill, and where, for the audit trail.
 
+use std::sync::OnceLock;
+
 use firedrill_report::Origin;
 use firedrill_target::provider::Prepared;
 
 /// The variables in which CI systems and `sudo` name a person.
 const PERSONS: [&str; 4] = ["GITHUB_ACTOR", "GITLAB_USER_LOGIN", "BUILD_USER_ID", "SUDO_USER"];
+
+static COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Names the commit of this program for its reports. Only the binary knows it, so that a commit rebuilds no library.
+pub fn set_commit(commit: &'static str) {
+    COMMIT.get_or_init(|| commit);
+}
 
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
@@ -42,5 +51,6 @@ pub(crate) fn origin(prepared: &Prepared) -> Origin {
         host: host(),
         job: github().or_else(|| variable("CI_JOB_URL")).or_else(|| variable("BUILD_URL")),
         system: prepared.platform.describe(),
+        commit: COMMIT.get().copied().unwrap_or_default().into(),
     }
 }

@@ -8,15 +8,17 @@ use std::path::Path;
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::diagnosis;
 use crate::error::Error;
 use crate::folder::{self, PLAN_FILE};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
-use crate::log_excerpts;
-use firedrill_core::secret::{self, files};
+use firedrill_core::secret::files;
 use firedrill_judge::{Code, Spec};
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::quantity::Level;
+use firedrill_report::coverage::Coverage;
+use firedrill_report::diagnosis::Diagnosis;
 use firedrill_report::html::{self, Page, Threshold};
 use firedrill_report::{CaseReport, RunReport, Status, changes, json};
 use firedrill_scenario::Scenario;
@@ -141,32 +143,38 @@ impl Contents {
     /// Renders the page of the run in this folder.
     pub fn page(&mut self, folder: &Path) -> Result<String, Error> {
         self.run.iter_mut().for_each(|run| add_planned_changes(run, folder));
-        // The logs of local nodes are redacted after the drill, by the runner or by its watchdog.
-        let has_secrets = self.scenario.as_mut().is_none_or(|scenario| {
-            !scenario.secrets().is_empty() || scenario.sources.text().contains(secret::REDACTED)
-        });
-        let are_logs_safe = |run: &&Run| {
-            let is_redacted = run.record.end.is_some() || run.record.header.target != "local";
-            is_redacted || !has_secrets || secret::has_known_secrets()
-        };
-        let logs = self
-            .run
-            .as_ref()
-            .filter(are_logs_safe)
-            .map(|run| log_excerpts::excerpts(folder, &run.record));
+        let Contents { report, run, scenario, .. } = self;
+        let found = run.as_ref().map(|run| diagnosis::add(report, folder, run, scenario.as_mut()));
+        self.render(found.as_ref())
+    }
+
+    /// Renders the page for notifications, without what the system has answered and logged.
+    pub(crate) fn public_page(&self) -> Result<String, Error> {
+        self.render(None)
+    }
+
+    fn render(&self, diagnosis: Option<&Diagnosis>) -> Result<String, Error> {
         Ok(html::page(Page {
             report: &self.report,
             run: self.run.as_ref(),
             thresholds: &self.scenario.as_ref().map(thresholds).unwrap_or_default(),
-            logs: &logs.unwrap_or_default(),
+            diagnosis,
             warnings: &self.warnings,
         })?)
     }
 
-    /// Writes the page to the run's folder, and the result if it is final. Returns the page.
-    pub fn save(&mut self, folder: &Path) -> Result<String, Error> {
-        let page =
-            self.page(folder).and_then(|page| replace(folder, HTML_FILE, &page).map(|()| page));
+    /// What the run covers.
+    pub(crate) fn coverage(&self) -> Option<Coverage> {
+        let scenario = self.scenario.as_ref()?;
+        let dependencies = Vec::from_iter(scenario.dependencies.keys().map(String::as_str));
+        let location = crate::notify::location(&scenario.target);
+        Some(Coverage::of(&self.report, self.run.as_ref()?, &location, &dependencies))
+    }
+
+    /// Writes the page to the run's folder, and the result if it is final.
+    pub fn save(&mut self, folder: &Path) -> Result<(), Error> {
+        let page = self.page(folder).and_then(|page| replace(folder, HTML_FILE, &page));
+        self.report.coverage = self.report.coverage.take().or_else(|| self.coverage());
         self.report.page = page.is_ok().then(|| display_path(&folder.join(HTML_FILE)));
         let written = if self.is_final { save_result(folder, &self.report) } else { Ok(()) };
         written.and(page)
@@ -194,13 +202,13 @@ pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error
 }
 
 /// Writes the reports of a run whose runner died after the drill. Runs no program of the scenario.
-pub(crate) fn complete(folder: &Path) -> Result<(RunReport, String), Error> {
+pub(crate) fn complete(folder: &Path) -> Result<Contents, Error> {
     let mut contents = read(folder, &CheckOptions::without_commands());
-    contents.save(folder).map(|page| (contents.report, page))
+    contents.save(folder).map(|()| contents)
 }
 
 /// Writes the reports of a run after `healer` has applied its journal. Runs no program of the scenario.
-pub fn after_heal(folder: &Path, healer: &str) -> Result<(RunReport, String), Error> {
+pub fn after_heal(folder: &Path, healer: &str) -> Result<Contents, Error> {
     let mut contents = read(folder, &CheckOptions::without_commands());
     let (report, left) = (&mut contents.report, unreverted(folder));
     if left.is_empty() {
@@ -211,7 +219,7 @@ pub fn after_heal(folder: &Path, healer: &str) -> Result<(RunReport, String), Er
     }
     // The healer knows that the drill is over, even if its runner still exists or was elsewhere.
     contents.is_final |= !folder.join(JSON_FILE).exists();
-    contents.save(folder).map(|page| (contents.report, page))
+    contents.save(folder).map(|()| contents)
 }
 
 /// Earlier releases have the changes of a fault only in the plan.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
@@ -12,11 +12,12 @@ use crate::control::{Commands, Steering};
 use crate::drill::{self, Safety};
 use crate::error::Error;
 use crate::events::{Subscriber, subscribe};
+use crate::exchanges::Exchanges;
 use crate::journal::{Journal, Undo};
 use crate::notify::Notifier;
 use crate::shared::{Permit, Registration, Rules};
 use crate::watchdog::Watchdog;
-use crate::{Runner, assemble, folder, judge, log_excerpts, reports, runs, secrets};
+use crate::{Runner, assemble, folder, judge, node_logs, reports, runs, secrets};
 use firedrill_core::condition::Condition;
 use firedrill_core::event::{Event, EventKind};
 use firedrill_record::history::deliveries::DELIVERIES_FILE;
@@ -25,7 +26,6 @@ use firedrill_record::history::{End, file};
 use firedrill_record::inventory::NodeId;
 use firedrill_report::RunReport;
 use firedrill_target::provider::{Prepared, RunPaths};
-use firedrill_workload::client::Answers;
 use firedrill_workload::remote::Generators;
 
 /// Gets the run's folder as soon as it exists, for example to add a log. An error ends the run.
@@ -134,7 +134,7 @@ impl Runner {
         // After a second Ctrl-C, the watchdog may still heal, so it releases the entries.
         stop.hard.run_until_cancelled(permit.registration.release()).await;
         let (mut report_of_run, run) = match drilled {
-            Ok((end, answers)) => judge::after_drill(prepared, &paths, &end, &answers),
+            Ok((end, exchanges)) => judge::after_drill(prepared, &paths, &end, &exchanges),
             Err(error) => (not_run(prepared, &error.to_string()), None),
         };
         if is_strict {
@@ -142,12 +142,12 @@ impl Runner {
         }
         notes.retain(|note| !report_of_run.notes.contains(note));
         report_of_run.notes.extend(notes);
-        let report;
-        (report, notifier.page) = save(prepared, &paths, report_of_run, run);
+        let contents = save(prepared, &paths, report_of_run, run);
         if notifier.publishes() {
+            notifier.page = contents.public_page().ok();
             notifier.recent = runs::recent_links(&out, &prepared.scenario.name);
         }
-        let report = notifier.finish(report, &commands.stop.hard).await;
+        let report = notifier.finish(contents.report, &commands.stop.hard).await;
         if !report.published.is_empty() || !report.undelivered.is_empty() {
             reports::save_result(&paths.folder, &report).unwrap_or_else(|e| tracing::warn!("{e}"));
         }
@@ -185,7 +185,7 @@ impl Runner {
         }
     }
 
-    /// Returns how the drill has ended, and the answers to its writes.
+    /// Returns how the drill has ended, and the texts of its operations.
     async fn drill(
         &self,
         prepared: &Prepared,
@@ -194,7 +194,7 @@ impl Runner {
         options: RunOptions<'_>,
         commands: &mut Commands,
         notifier: &mut Notifier,
-    ) -> Result<(End, Answers), Error> {
+    ) -> Result<(End, Exchanges), Error> {
         let (notes, tolerated_stall) = (options.all_notes(), options.tolerated_stall);
         let RunOptions { metrics, mut subscribers, on_folder, generators, agents_for, .. } =
             options;
@@ -208,12 +208,8 @@ impl Runner {
         options.record.notes.extend(notes);
         (options.load.generators, options.record.tolerated_stall) = (generators, tolerated_stall);
         options.traffic.agents_for = agents_for;
-        let (make_driver, answers) =
-            (assemble::driver(prepared, &paths.run), Arc::new(OnceLock::new()));
-        let kept = Arc::clone(&answers);
-        let driver: drill::MakeDriver = Box::new(move |book| {
-            make_driver(book).inspect(|driver| _ = driver.answers().map(|all| kept.set(all)))
-        });
+        let (driver, exchanges) =
+            (assemble::driver(prepared, &paths.run), options.record.exchanges.clone());
         // A strong reference would keep the target alive, because its own tasks emit events.
         let observer = Arc::downgrade(&target);
         subscribers.push(Box::new(move |event: &Event| {
@@ -222,10 +218,10 @@ impl Runner {
             }
         }));
         subscribers.push(notifier.subscribe());
-        if !prepared.scenario.target.abilities().has_containers {
-            subscribers.extend(log_excerpts::marker(&paths.folder).ok());
-        }
+        let has_times = prepared.scenario.target.abilities().has_containers;
+        let marks = (!has_times).then(|| node_logs::write_marks(&paths.folder));
         let end = drill::run(options, target, driver, safety, commands, subscribers).await;
+        drop(marks);
         secrets::scrub_node_logs(&paths.folder);
         let end = end?;
         let files = [HISTORY_FILE, DELIVERIES_FILE].map(|name| paths.folder.join(name));
@@ -234,7 +230,7 @@ impl Runner {
         {
             tracing::warn!("cannot compress the record: {error}");
         }
-        Ok((end, answers.get().cloned().unwrap_or_default()))
+        Ok((end, exchanges))
     }
 
     /// Creates the journal and starts the watchdog before the first change that needs reverting.
@@ -258,13 +254,13 @@ impl Runner {
     }
 }
 
-/// Completes a report, and writes it to the run's folder. Also returns its page. An error does not change the verdict.
+/// Completes a report, and writes it to the run's folder. An error does not change the verdict.
 fn save(
     prepared: &Prepared,
     paths: &RunPaths,
     report: RunReport,
     run: Option<Run>,
-) -> (RunReport, Option<String>) {
+) -> reports::Contents {
     let mut report = report.with_set(&prepared.set).with_target(&prepared.plan.target);
     report.run = Some(paths.run.clone());
     report.began.get_or_insert_with(|| jiff::Timestamp::now().to_string());
@@ -274,8 +270,8 @@ fn save(
     let warnings = Vec::from_iter(is_cut.then(|| reports::TRUNCATED.into()));
     let scenario = Some(prepared.scenario.clone());
     let mut contents = reports::Contents { report, run, scenario, warnings, is_final: true };
-    let page = contents.save(&paths.folder).inspect_err(|e| tracing::warn!("{e}"));
-    (contents.report, page.ok())
+    contents.save(&paths.folder).unwrap_or_else(|e| tracing::warn!("{e}"));
+    contents
 }
 
 /// The inconclusive report of a drill that did not run.

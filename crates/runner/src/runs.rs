@@ -23,8 +23,8 @@ use firedrill_report::{Link, RunReport, Status};
 
 const INDEX_FILE: &str = ".history-index.json";
 /// Changes when a summary gets a new field.
-const INDEX_FORMAT: u32 = 2;
-/// How many earlier runs of a scenario are searched for links.
+const INDEX_FORMAT: u32 = 3;
+/// How many earlier runs of a scenario are searched for links, or read for their coverage.
 const RECENT_RUNS: usize = 20;
 
 /// The summaries by the names of their folders.
@@ -72,6 +72,20 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     }
     runs.sort_by_cached_key(|run| (run.started_at(), run.run.clone()));
     Ok(runs)
+}
+
+/// Reads the coverage of runs of earlier releases from their records. That is slow, so only the latest runs of each
+/// scenario get it.
+pub fn add_coverage(runs: &mut [RunSummary]) {
+    let mut counts = BTreeMap::new();
+    for run in runs.iter_mut().rev().filter(|run| run.key_figures.is_some()) {
+        let count = counts.entry((run.scenario.clone(), run.target.clone())).or_insert(0);
+        *count += 1;
+        if run.coverage.is_none() && *count <= RECENT_RUNS {
+            let options = CheckOptions::without_commands();
+            run.coverage = reports::read(Path::new(&run.folder), &options).coverage();
+        }
+    }
 }
 
 /// The summary of the run in this folder.
@@ -157,8 +171,8 @@ pub fn expired(runs: &[RunSummary], retention: Retention) -> Vec<(PathBuf, Optio
     let is_old = |run: &&&RunSummary| retention.before.is_none_or(|time| run.started_at() < time);
     let mut all = vec![];
     for mut runs in by_scenario(runs) {
-        // Neither a drill in progress nor a copy takes the place of a result.
-        let counts = |run: &RunSummary| !run.unfinished && has_own_name(run);
+        // Neither a drill in progress, an unplanned one nor a copy takes the place of a result.
+        let counts = |run: &RunSummary| !run.unfinished && !run.unplanned && has_own_name(run);
         let finished = runs.iter().enumerate().filter(|(_, run)| counts(run)).map(|(at, _)| at);
         let oldest_kept = finished.rev().take(retention.keep.unwrap_or(0)).last();
         // A run whose start is unknown is sorted last, but may be old.

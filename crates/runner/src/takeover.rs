@@ -158,15 +158,15 @@ impl Run {
             true => reports::after_heal(folder, HEALER),
             false => reports::complete(folder),
         };
-        let (report, page) = match written {
-            Ok(written) => written,
+        let (page, report) = match written {
+            Ok(contents) => (contents.public_page().ok(), contents.report.without_diagnosis()),
             Err(error) => return (self.log)(&error.to_string()),
         };
         let RunInfo { about, location, endpoints, .. } = &*self.info;
         let recent = runs::recent_links(folder.parent().unwrap_or(folder), &about.scenario);
         let notice = notify::finished(about, &report);
         let (report, location) = (report.scrubbed(), location.clone());
-        let publication = Some(Publication { report, page: Some(page), location, recent }.into());
+        let publication = Some(Publication { report, page, location, recent }.into());
         let endpoints = endpoints.iter().filter(|endpoint| endpoint.publishes()).cloned();
         self.send_to(endpoints.collect(), vec![Notice { publication, ..notice }]);
     }

@@ -33,7 +33,7 @@ const FINDS_PRIMARY: &str = "firedrill acts as the load balancer: clients use an
      port only to it";
 
 const SPREADS_SUBSCRIBERS: &str = "subscribers are spread over the nodes, and try another one \
-     after each disconnection, as behind a load balancer; new ones join restored and added nodes";
+     after each disconnection, as behind a load balancer";
 
 const NO_DELIVERY_CHECK: &str =
     "no check says whether the messages arrive; to find lost messages, add `delivery`";

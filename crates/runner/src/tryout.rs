@@ -18,6 +18,7 @@ use crate::events::{Subscriber, subscribe};
 use crate::{RunOptions, Runner, assemble, drill, folder, secrets};
 use firedrill_agent::tree;
 use firedrill_judge::traffic::{reached_groups, unreached_warnings};
+use firedrill_record::history::deliveries::Stored;
 use firedrill_record::history::run::{HISTORY_FILE, Run};
 use firedrill_target::provider::{Prepared, RunPaths};
 
@@ -170,6 +171,13 @@ impl Tryout<'_> {
         let driver = assemble::driver(prepared, &paths.run);
         let leaders = self.host.attempt(options, driver, subscribers, commands).await?;
         let run = Run::read(&paths.folder.join(HISTORY_FILE)).map_err(Abort::failed)?;
+        let mut histories = run.subscriptions.iter().flat_map(|all| &all.stored);
+        if let Some(error) = histories.find_map(|history| match &history.stored {
+            Stored::Unreadable(error) => Some(error),
+            _ => None,
+        }) {
+            return Err(Abort::failed(Error::UnreadableHistory(error.clone())));
+        }
         let operations = &run.record.operations;
         Ok(Findings {
             leaders,

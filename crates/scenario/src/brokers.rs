@@ -25,9 +25,11 @@ pub struct MqttClient {
     pub qos: u32,
     /// The topic of a channel. `{run}` is replaced with a name of the run. Default: firedrill/{run}/{key}.
     pub topic: At<String>,
-    /// Whether the broker keeps a subscriber's session between its connections. Default: true.
+    /// Whether the broker keeps a subscriber's session between its connections. With version 5, it does so for 24
+    /// hours. Default: true.
     pub persistent: bool,
-    /// The signal that announces a gap. Default: none, so that all gaps are silent.
+    /// `no-session`: a broker that has no session for a returning subscriber announces a gap. Default: none, so that
+    /// all gaps are silent.
     pub gap: Option<MqttGap>,
     /// Connect over a WebSocket with this path, such as `/mqtt`. Default: over TCP.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -17,13 +17,15 @@ pub type Dependencies = BTreeMap<String, At<Dependency>>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dependency {
-    /// Its host name or address, as the nodes call it.
+    /// Its host name or address, as the nodes call it. Calls are recognized by their TLS server name or `Host`, so
+    /// other services at the same address are spared, and new addresses are followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
-    /// The group of nodes that serves it.
+    /// In place of `host`: the group of nodes that serves it. On Kubernetes, calls through its Services count too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<At<String>>,
-    /// Its TCP port. For a group of local nodes, the name of a port; any number stands for their first one.
+    /// Its TCP port. For a group of local nodes, the name of a port; any number stands for their first one. Default for
+    /// such a group: its first port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<Port>,
     /// Whether it uses TLS. Default: true for port 443.

@@ -19,7 +19,8 @@ pub struct Initialize {
     /// The program with its arguments; not a shell command line. `{nodes.NODE.PORT}` and `{GROUP/leader.PORT}` are
     /// replaced with the address for clients, or with `.host` or `.port` at the end, with a part of it.
     pub run: At<Argv>,
-    /// Run it in the container of each of these nodes. Default, and for local nodes: on this machine.
+    /// Run it in the container of each of these nodes, such as `db/leader`. firedrill cannot end such a command after
+    /// its `timeout`. Default, and for local nodes: on this machine.
     #[serde(rename = "in")]
     pub nodes: Option<At<Nodes>>,
     /// Repeat it every second until it succeeds. Default: false.

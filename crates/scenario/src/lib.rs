@@ -70,6 +70,7 @@ mod suggest;
 mod target;
 mod tls;
 mod tls_probe;
+mod traces;
 mod tree;
 mod validate;
 mod workload;
@@ -119,6 +120,7 @@ pub use target::{
 };
 pub use tls::TlsOptions;
 pub use tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
+pub use traces::Traces;
 pub use workload::{
     ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect,
     RedisClient, SentinelLogin, Workload,
@@ -139,7 +141,8 @@ use firedrill_record::quantity::Span;
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// Name of the scenario in reports: letters, digits, `-`, `_` and `.`, at most 100 characters.
+    /// Name of the scenario in reports: letters, digits, `-`, `_` and `.`, at most 100 characters, not beginning with a
+    /// dot.
     #[serde(deserialize_with = "bounds::name")]
     #[schemars(regex(pattern = r"^[A-Za-z0-9_.-]{1,100}$"))]
     pub name: String,
@@ -166,12 +169,18 @@ pub struct Scenario {
     /// The operations that clients perform during the drill. Without them, the users are the load, and `probes` judge
     /// the system.
     pub workload: Option<Workload>,
-    /// Figures and conditions to sample during the drill, for checks, guards and `steady_state`.
+    /// Figures and conditions to sample during the drill, for checks, guards and `steady_state`. Those of
+    /// `firedrill.yaml` are added.
     #[serde(default)]
     pub probes: Vec<At<ProbeSpec>>,
-    /// Receivers of notifications about the drill.
+    /// Receivers of notifications about the drill. Those of `firedrill.yaml` are added.
     #[serde(default)]
     pub notify: Vec<At<NotifySpec>>,
+    /// The links from the operations in the report to their traces.
+    pub traces: Option<At<Traces>>,
+    /// Show lines of the nodes' logs in the terminal and in JUnit, and keep what backups write to standard output.
+    /// Default: only if the drill starts the system, because any other may have real data.
+    pub show_logs: Option<bool>,
     /// Commands to run in order before the nodes start.
     #[serde(default)]
     pub setup: Vec<Hook>,
@@ -202,7 +211,7 @@ pub struct Scenario {
     /// Only inject faults and prove them, so that neither a workload nor a probe is required.
     #[serde(default)]
     pub inject_only: bool,
-    /// Probes and webhooks that must allow the drill before it starts.
+    /// Probes and webhooks that must allow the drill before it starts. Those of `firedrill.yaml` are added.
     #[serde(default)]
     pub preflight: Vec<At<Preflight>>,
     /// The requirements to check after the drill.
@@ -223,19 +232,22 @@ pub struct Scenario {
     /// Limits on how much faults may affect at the same time. A plan that exceeds them is rejected.
     #[serde(default)]
     pub blast_radius: BlastRadius,
-    /// Conditions for injecting the first fault.
+    /// Conditions for injecting the first fault. Default: `{window: 3s, success: 99%, rate: 90%, wait: 30s, before:
+    /// first}`.
     #[serde(default)]
     pub steady_state: SteadyState,
-    /// Duration of the load. Default: until `recover` after the end of the last fault.
+    /// Duration of the load, at most 24h. Default: until `recover` after the end of the last fault.
     pub duration: Option<At<Span>>,
-    /// How long the load continues after the last fault, if there is no `duration`. Default: 10s. If a `recovery` check
-    /// is not decided by then, the load continues until the system has recovered or the check's limit has passed.
+    /// How long the load continues after the last fault, if there is no `duration`. A late heal extends it by its
+    /// delay. If a `recovery` check is not decided by then, the load continues until the system has recovered or the
+    /// check's limit has passed. Default: 10s.
     #[serde(default = "recover_default")]
     pub recover: Span,
     /// Faults are healed automatically if firedrill sends no heartbeat for this time. 1s to 1h. Default: 10s.
     #[serde(default = "lease_default", deserialize_with = "bounds::lease")]
     pub lease: Span,
-    /// Seed of the random choices. Default: a new random seed for each run, which is printed.
+    /// Seed of the random choices. The same scenario, nodes and seed give the same plan. Default: a new random seed for
+    /// each run, which is printed.
     pub seed: Option<u64>,
     /// The source texts, for errors found later.
     #[serde(skip)]
@@ -399,6 +411,15 @@ impl Scenario {
             _ => true,
         });
         checks.filter_map(|check| Some(At { value: check.spec()?, place: check.place }))
+    }
+
+    /// The value of `show_logs`, or its default.
+    pub fn shows_logs(&self) -> bool {
+        self.show_logs.unwrap_or(match &self.target.value {
+            Target::Local(_) => true,
+            Target::Docker(docker) => docker.compose.is_some(),
+            Target::Kubernetes(_) => false,
+        })
     }
 
     /// The client of the workload, if there is one.

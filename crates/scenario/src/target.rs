@@ -99,16 +99,18 @@ pub struct Local {
     pub groups: BTreeMap<String, At<LocalGroup>>,
     /// The program to run as a node, with its arguments. Default: the embedded store.
     pub command: Option<Vec<At<Template>>>,
-    /// Names of the ports on which a node listens. Default: [client, peer].
+    /// Names of the ports on which a node listens. With `[]`, as for a queue's worker, it is ready after it has run for
+    /// 250 ms. Default: [client, peer].
     pub ports: At<Vec<String>>,
     /// How a node is described to its peers. `{peers}` is replaced with the descriptions of all nodes, separated by
     /// commas. Default: "{name}={address.peer}".
     pub peers: At<Template>,
-    /// Environment variables of each node.
+    /// Environment variables of each node, with placeholders or secrets.
     pub env: BTreeMap<String, EnvValue>,
-    /// Bugs to enable in the embedded store, to see whether the checks find them.
+    /// Bugs to enable in the embedded store, to see a check find them: `stale-reads`, `early-ack`, `lost-fsync`,
+    /// `no-fsync`, `duplicate-append`, `dirty-transactions`, `split-brain`, `resume-skips`, `duplicate-delivery`.
     pub bugs: At<Vec<Bug>>,
-    /// When a node counts as ready.
+    /// The port that must accept connections before a node counts as ready. Default: `{timeout: 20s, port: client}`.
     pub ready: Ready,
     /// How long a node may take to stop before it is killed. Default: 5s.
     #[serde(deserialize_with = "bounds::positive_duration")]
@@ -236,8 +238,8 @@ impl Local {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Docker {
-    /// A Compose file, or a list of files to merge, relative to the scenario's folder. firedrill creates the project
-    /// under its own name for the drill, and removes it afterwards.
+    /// A Compose file, or a list of files to merge, relative to the scenario's folder, or else to the current one.
+    /// firedrill creates the project under its own name for the drill, and removes it afterwards.
     pub compose: Option<At<ComposeFiles>>,
     /// The profiles of `compose` whose services start too. Default: those in COMPOSE_PROFILES.
     pub profiles: At<Vec<String>>,
@@ -249,7 +251,7 @@ pub struct Docker {
     pub selector: Option<At<Vec<String>>>,
     /// Names of running containers.
     pub containers: Option<At<Vec<String>>>,
-    /// The services of the Compose project to use as nodes. Default: all.
+    /// The services of the Compose project to use as nodes. Default: all that keep running.
     pub services: Vec<String>,
     /// Named sets of nodes, such as {db: [pg1, pg2]}. Each Compose service is a group without being listed here.
     pub groups: BTreeMap<String, At<ContainerGroup>>,
@@ -259,7 +261,8 @@ pub struct Docker {
     pub zones: BTreeMap<String, String>,
     /// Ports for clients by name, such as {client: 2379}, or by service or group, such as {client: {db: 5432}}.
     pub ports: BTreeMap<String, ContainerPort>,
-    /// When a node counts as ready.
+    /// The port that must accept connections inside the container before a node counts as ready. Default: `{timeout:
+    /// 60s, port: client}`.
     pub ready: Ready,
     /// How long a node may take to stop before it is killed. Default: its `stop_grace_period`, or else 10s.
     #[serde(deserialize_with = "optional_stop_timeout")]
@@ -378,7 +381,7 @@ impl Default for Docker {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Kubernetes {
-    /// The namespace of everything that names no other. Default: default.
+    /// The namespace of everything that names no other. firedrill drills no pod of `kube-system`. Default: default.
     #[serde(default = "namespace_default")]
     pub namespace: String,
     /// Label selector of the pods, such as app=etcd.
@@ -391,7 +394,8 @@ pub struct Kubernetes {
     pub daemonset: Option<At<String>>,
     /// Names of the pods.
     pub pods: Option<At<Vec<String>>>,
-    /// Named sets of nodes, such as {api: {deployment: api}, db: {namespace: data, statefulset: pg}}.
+    /// Named sets of nodes, such as {api: {deployment: api}, db: {namespace: data, statefulset: pg}}. Each has one of
+    /// the five fields that select pods, and optionally `namespace` and `container`, or is a list of such selections.
     #[serde(default)]
     pub groups: BTreeMap<String, At<PodGroup>>,
     /// The Service that the workload's `http` client uses: NAME, or NAME:PORT with the number or name of one of its
@@ -403,7 +407,8 @@ pub struct Kubernetes {
     /// The kubeconfig file, relative to the scenario's folder. Default: KUBECONFIG, or else ~/.kube/config, or else
     /// the service account of the pod in which firedrill runs.
     pub kubeconfig: Option<String>,
-    /// The context in the kubeconfig file. Default: the current context.
+    /// The context in the kubeconfig file. Default: without `kubeconfig`, `FIREDRILL_KUBE_CONTEXT`, or else the current
+    /// context.
     pub context: Option<String>,
     /// The container that runs the node's process. Default: the pod's annotated default container, else the one that
     /// declares a port of `ports`, else the first.
@@ -418,21 +423,23 @@ pub struct Kubernetes {
     /// Ports for clients by name, such as {client: 2379}, or by group or node, such as {client: {api: 8080}}.
     #[serde(default)]
     pub ports: BTreeMap<String, ContainerPort>,
-    /// How clients connect to the pods. Default: auto.
+    /// How clients reach the pods: `direct`, `port-forward` (through the API server), or `auto`, which takes `direct`
+    /// if a pod's address answers. Default: `auto`.
     #[serde(default)]
     pub clients: PodClients,
     /// When a node counts as ready. In addition to the cluster's own readiness check, this port must accept
-    /// connections.
+    /// connections. Default: the port of the node's group, or else the one that the clients use, with a `timeout` of
+    /// 60s.
     #[serde(default = "ready_default")]
     pub ready: Ready,
     /// The agent's image, as the Kubernetes nodes pull it. Build it with `firedrill image`. Required for network
-    /// faults, crashes and pauses.
+    /// faults, crashes and pauses. Without it, `kill` is less abrupt.
     pub agent_image: Option<String>,
     /// Commands for faults that the Kubernetes API does not support: `machine-off`, `machine-cut`, and
     /// `datacenter-loss` with `how: nodes`.
     #[serde(default)]
     pub node_commands: NodeCommands,
-    /// When to pull the agent's image. Default: IfNotPresent.
+    /// When to pull the agent's image: `Always`, `IfNotPresent` or `Never`. Default: `IfNotPresent`.
     #[serde(default)]
     pub image_pull_policy: PullPolicy,
 }

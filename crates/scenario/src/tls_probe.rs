@@ -20,18 +20,21 @@ pub struct TlsProbe {
     /// The name of their port. Default: client.
     #[serde(default = "client")]
     pub port: String,
-    /// How TLS begins. Default: as the nodes' client says for the port `client`, and otherwise `direct`.
+    /// How TLS begins: `direct` (also after the greeting of NATS), `postgres` or `mysql`. Default: as the nodes' client
+    /// says for the port `client`, and otherwise `direct`.
     protocol: Option<TlsProtocol>,
-    /// The nodes must refuse older versions. Default: "1.2".
+    /// The nodes must refuse older versions: "1.2" or "1.3". Default: "1.2".
     #[serde(default)]
     pub min_version: TlsVersion,
-    /// How long their certificates must still be valid, such as 14d. Default: 0s.
+    /// How long each certificate of the chain that a client uses must still be valid, also with a second one of RSA,
+    /// such as 14d. Default: 0s.
     #[serde(default)]
     pub valid_for: Validity,
-    /// Whether the nodes may accept clients without TLS. Default: refused.
+    /// `refused` tries a client without TLS; `allowed` does not. Default: `refused`.
     #[serde(default)]
     plaintext: Plaintext,
-    /// The user as which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
+    /// The user as which PostgreSQL is asked. It implies that `protocol`, as does `database`. Default: that of the
+    /// nodes' client, or else postgres.
     pub user: Option<String>,
     /// The database for which PostgreSQL is asked. Default: that of the nodes' client, or else postgres.
     pub database: Option<String>,

@@ -301,6 +301,10 @@ impl Rules<'_> {
                 self.refuse(check.place, RuleError::NoGuarantees);
             }
         }
+        let is_http = self.scenario.workload.as_ref().is_some_and(|load| load.http().is_some());
+        if let Some(traces) = self.scenario.traces.as_ref().filter(|_| !is_http) {
+            self.refuse(traces.place, RuleError::TracesWithoutHttp);
+        }
         let Some(model) = model else { return };
         // Only registers and logs can be checked during the drill.
         let is_live = matches!(model, "register" | "log");

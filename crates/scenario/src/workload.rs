@@ -99,7 +99,8 @@ pub struct Reconnect {
     /// How long an attempt may take until the subscription is confirmed. 1ms to 10m. Default: 5s.
     #[serde(deserialize_with = "bounds::timeout")]
     pub timeout: Span,
-    /// The interval of pings, and how long their answers may take. 1ms to 10m. Default: 5s.
+    /// The interval of pings, and how long their answers may take. 1ms to 10m. So a hanging node is noticed after one
+    /// to two of them. Default: 5s.
     #[serde(deserialize_with = "bounds::timeout")]
     pub heartbeat: Span,
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 use crate::TargetError;
+use firedrill_agent::command::Output;
 use firedrill_core::condition::Condition;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -31,7 +32,7 @@ pub trait Containers: Send + Sync {
         node: &'a NodeId,
         argv: &'a [String],
         limit: Duration,
-    ) -> BoxFuture<'a, Result<(), TargetError>>;
+    ) -> BoxFuture<'a, Result<Output, TargetError>>;
     /// Counts the current pods or containers of these groups, in the same order, including those that are not nodes.
     /// Also lets clients use them, unless they do anyway.
     fn group_sizes<'a>(

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 
 use crate::TargetError;
+use firedrill_agent::command::Output;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
 use firedrill_record::inventory::NodeId;
@@ -59,7 +60,7 @@ pub trait Storage: Send + Sync {
         _node: &'a NodeId,
         _argv: &'a [String],
         _limit: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
+    ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         None
     }
 }

@@ -34,6 +34,9 @@ pub use error::Error;
 pub use firedrill_core::model::Model;
 pub use share::Share;
 
+use std::time::Duration;
+
+use firedrill_core::exchange::Exchange;
 use firedrill_record::history::Outcome;
 use firedrill_record::history::Time;
 use firedrill_record::history::deliveries;
@@ -46,14 +49,16 @@ pub trait Sink: Send + Sync {
     /// Records the outcome of an operation. `intended` is its intended start. When this returns, the record survives
     /// the runner's death.
     fn returned(&self, id: u64, intended: Time, at: Time, outcome: Outcome);
+    /// Keeps the texts of an operation of the load that has returned after `latency`.
+    fn exchanged(&self, _id: u64, _exchange: Exchange, _outcome: &Outcome, _latency: Duration) {}
     /// Records an operation that was due when no worker was free to start it.
     fn dropped(&self, intended: Time);
     /// Records an interval in which the runner itself kept the workers busy, and the delay that it may have added to
     /// each operation.
-    fn saturated(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
+    fn saturated(&self, _from: Time, _to: Time, _delay: Duration) {}
     /// Records an interval in which a client program was slow or did not run, and the delay that it may have added to
     /// each operation.
-    fn client_delayed(&self, _from: Time, _to: Time, _delay: std::time::Duration) {}
+    fn client_delayed(&self, _from: Time, _to: Time, _delay: Duration) {}
     /// Runs a function that reports the operations of load generators, which are then complete until this time. They
     /// need to survive the runner's death only when it has returned.
     fn batch(&self, _until: Time, report: &mut dyn FnMut()) {

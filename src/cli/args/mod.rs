@@ -20,7 +20,8 @@ use internal::Passed;
 
 /// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
 #[derive(Debug, Parser)]
-#[command(name = "firedrill", version, propagate_version = true, arg_required_else_help = true)]
+#[command(name = "firedrill", version = env!("FIREDRILL_VERSION"), propagate_version = true)]
+#[command(arg_required_else_help = true)]
 #[command(
     after_help = "Exit codes: 0 every check passed, 1 a check failed, 2 the scenario or the \
     arguments are invalid, 3 inconclusive, 4 the target was not restored."
@@ -74,9 +75,9 @@ pub enum Command {
     Status(steering::StatusArgs),
     /// Check a recorded run again, offline
     Check(CheckArgs),
-    /// Explain a code of a report: its meaning, its usual causes, the next step
+    /// Explain a code of a report with its causes and the next step, or a check or a fault
     Explain {
-        /// The code, such as stale-read [default: list all codes]
+        /// The code, check or fault, such as stale-read or data-loss [default: list all codes]
         code: Option<String>,
     },
     /// Make the HTML page of a run
@@ -145,7 +146,7 @@ pub enum Command {
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("to").required(true))]
 pub struct ImageArgs {
-    /// Name the image, such as registry.example.com/firedrill/agent:0.1.0
+    /// Name the image, such as registry.example.com/firedrill/agent:0.1.1
     #[arg(long, value_name = "REF")]
     pub tag: Reference,
     /// Write the image to FILE, for `docker load` or `ctr image import`

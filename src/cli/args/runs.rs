@@ -71,6 +71,9 @@ pub struct HistoryArgs {
     /// Print all runs as CSV
     #[arg(long)]
     pub csv: bool,
+    /// Show which parts of each system have met which kinds of failure, and the gaps
+    #[arg(long, conflicts_with = "csv")]
+    pub coverage: bool,
     /// Mark the scenarios that have not run for this long
     #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = duration)]
     pub stale: Duration,

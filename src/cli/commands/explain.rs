@@ -1,25 +1,46 @@
-//! `firedrill explain`: prints what a code of a report means.
+//! `firedrill explain`: prints what a code of a report, a check or a fault means.
 
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_judge::Code;
-use firedrill_report::explain;
-use firedrill_scenario::nearest;
+use firedrill_record::catalogue::Entry;
+use firedrill_report::{explain, wrap};
+use firedrill_scenario::{self as scenario, fault, nearest};
 
-/// Prints the entry of a code, or lists all codes.
-pub fn explain(code: Option<&str>) -> Result<Exit, CliError> {
-    let code = code.map(|code| code.trim().to_lowercase().replace(['_', ' '], "-"));
-    let text = match code.as_deref().map(|code| (code, explain::find(code), Code::of(code))) {
-        None => explain::list(),
-        Some((_, Some(entry), _)) => entry.text(),
-        Some((_, None, Some(pass))) => format!("{pass} (pass)\n\n{}\n", pass.meaning()),
-        Some((code, None, None)) => {
-            let known = Vec::from_iter(explain::entries().map(|entry| entry.code));
-            let hint = nearest(code, &known).map(|near| format!("did you mean `{near}`? "));
-            let (code, hint) = (code.into(), hint.unwrap_or_default());
-            return Err(UsageError::UnknownCode { code, hint }.into());
-        }
+/// Prints the entry of a code, followed by the check or the fault of that name. Without a name, lists all codes.
+pub fn explain(name: Option<&str>) -> Result<Exit, CliError> {
+    let Some(name) = name.map(|name| name.trim().to_lowercase().replace(['_', ' '], "-")) else {
+        terminal::data(&explain::list())?;
+        return Ok(Exit::Pass);
     };
-    terminal::data(&text)?;
+    let pass = || Code::of(&name).map(|pass| format!("{pass} (pass)\n\n{}\n", pass.meaning()));
+    let code = explain::find(&name).map(|entry| entry.text()).or_else(pass);
+    let catalogues = [("check", scenario::checks()), ("fault", fault::catalogue())];
+    let entries = || catalogues.iter().flat_map(|(kind, all)| all.iter().map(move |e| (*kind, e)));
+    let described = entries().filter(|(_, entry)| entry.name == name).map(describe);
+    let parts = Vec::from_iter(code.into_iter().chain(described));
+    if parts.is_empty() {
+        let codes = explain::entries().map(|entry| entry.code);
+        let mut known = Vec::from_iter(entries().map(|(_, entry)| entry.name.as_str()));
+        codes.for_each(|code| known.push(code));
+        let hint = nearest(&name, &known).map(|near| format!("did you mean `{near}`? "));
+        return Err(UsageError::UnknownCode { code: name, hint: hint.unwrap_or_default() }.into());
+    }
+    terminal::data(&parts.join("\n"))?;
     Ok(Exit::Pass)
+}
+
+fn describe((kind, Entry { name, summary, parameters }): (&str, &Entry)) -> String {
+    let fields = parameters.iter().flat_map(|field| {
+        let must = if field.required { " (required)" } else { "" };
+        [vec![format!("{}{must}", field.name)], wrap("    ", &field.summary)].concat()
+    });
+    let parts = [
+        vec![format!("{name} ({kind})")],
+        wrap("", summary),
+        fields.collect(),
+        vec![format!("Example: docs/{kind}s.md#{name}")],
+    ];
+    let parts = parts.iter().filter(|lines| !lines.is_empty());
+    Vec::from_iter(parts.map(|lines| lines.join("\n") + "\n")).join("\n")
 }

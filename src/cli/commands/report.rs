@@ -30,7 +30,7 @@ pub fn report(args: ReportArgs) -> Result<Exit, CliError> {
             return Err(UsageError::FileExists(path.clone()).into());
         }
         Some(path) => replace_file(path, &contents.page(&folder)?)?,
-        None => drop(contents.save(&folder).map_err(CliError::PageNotSaved)?),
+        None => contents.save(&folder).map_err(CliError::PageNotSaved)?,
     }
     contents.warnings.iter().for_each(|warning| terminal::say(&format!("warning: {warning}")));
     terminal::data(&format!("{}\n", path.display()))?;

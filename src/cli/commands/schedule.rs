@@ -294,7 +294,7 @@ jobs:
         run: {due}
       # A cancellation signals only the step's shell, so firedrill replaces it.
       - {run}{heals}      - if: always()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v6
         with:
           name: reports
           path: reports

@@ -148,6 +148,7 @@ fn drill_controlled(
             notes: vec![],
             requests: vec![],
             tolerated_stall: None,
+            exchanges: Default::default(),
         },
         plan,
         admission: None,

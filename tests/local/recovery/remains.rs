@@ -22,7 +22,7 @@ fn erased_elements_are_gone_from_snapshots_but_not_from_the_journal() {
     let in_data = ["backup=null", "checks.0.erasure.in=[data]", "target.local.command.8=yes"];
     let hidden = ["backup.run=[sh, -c, 'date >{backups}/$$']"];
     let rows: [(&[&str], _, _, _); 3] = [
-        (&[], 0, "ok", "or found in the backups"),
+        (&[], 0, "ok", "none was found in the backups"),
         (&in_data, 1, "erased-data-found", "incr.aof"),
         (&hidden, 3, "not-examined", "found only 0 of"),
     ];
@@ -44,7 +44,7 @@ mod long {
         let checks = "checks=[{erasure: {within: 500ms, in: [backups]}}, {erasure: {within: 500ms, in: [data]}}]";
         run(&home, "postgres-encryption", &[dump, checks, "faults=[]", "duration=6s"])
             .expect(1, &[]);
-        assert_case(&home, "erasure", "ok", "or found in the backups");
+        assert_case(&home, "erasure", "ok", "none was found in the backups");
         assert_case(&home, "erasure 2", "erased-data-found", "still in the data");
     }
 

@@ -91,8 +91,8 @@ impl<S: Protocol> AgentConnection<S> {
         let first = first.ok_or(ControlError::ExitedImmediately)?.map_err(ControlError::Remote)?;
         let hello: S::Hello = serde_json::from_str(&first)
             .map_err(|cause| ControlError::InvalidHello { line: first, cause })?;
-        let (expected, found) = (env!("CARGO_PKG_VERSION"), S::version(&hello));
-        if found != expected {
+        let (expected, found) = (super::VERSION, S::version(&hello));
+        if !super::version::is_supported(found) {
             return Err(ControlError::VersionMismatch { found: found.into(), expected });
         }
         let (orders, requests) = mpsc::unbounded_channel();
@@ -244,6 +244,17 @@ mod tests {
         fn heartbeat() {}
         fn max_duration((): &()) -> Duration {
             Duration::ZERO
+        }
+    }
+
+    #[tokio::test]
+    async fn only_agents_of_known_versions_are_accepted() {
+        for (version, is_accepted) in [("0.1.0", true), ("0.2.0", false)] {
+            let lines = Box::pin(futures::stream::iter([Ok(format!("{version:?}"))]));
+            let (input, lease) = (Box::pin(tokio::io::sink()), Duration::from_secs(9));
+            let error = AgentConnection::<TestProtocol>::handshake(lines, input, lease).await.err();
+            assert_eq!(error.is_none(), is_accepted);
+            assert!(error.is_none_or(|error| error.to_string().contains("firedrill image --tag")));
         }
     }
 

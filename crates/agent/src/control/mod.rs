@@ -15,7 +15,9 @@ mod node_process;
 mod resources;
 mod shaping;
 mod traffic;
+mod version;
 
+pub use crate::error::UPGRADE;
 pub use connection::{AgentConnection, Input, Lines, NODE_LABEL, Protocol, lines};
 pub use disks::{DiskAgent, DiskProtocol};
 pub use kernel::is_old as is_old_kernel;
@@ -28,6 +30,7 @@ pub use node_process::{ProcessAgent, ProcessProtocol};
 pub use resources::{InjectedFaults, ProcessFaults};
 pub use shaping::{cannot_shape, is_networked, is_shaped};
 pub use traffic::TrafficMeter;
+pub use version::{VERSION, too_old};
 
 pub use crate::RUN_LABEL;
 pub use crate::error::ControlError;

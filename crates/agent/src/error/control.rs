@@ -3,6 +3,14 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
+/// What to do about an older image.
+pub const UPGRADE: &str = concat!(
+    "push the image of this firedrill, and use that tag: \
+     `firedrill image --tag REGISTRY/firedrill/agent:",
+    env!("CARGO_PKG_VERSION"),
+    " --push`"
+);
+
 /// Why the runner could not connect to an agent, or why a request to it failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ControlError {
@@ -21,7 +29,7 @@ pub enum ControlError {
         cause: serde_json::Error,
     },
     /// The agent is another version of firedrill.
-    #[error("the agent's version is {found}, expected {expected}")]
+    #[error("the agent's version is {found}, expected {expected}; {UPGRADE}")]
     VersionMismatch {
         /// The agent's version.
         found: String,
@@ -41,19 +49,13 @@ pub enum ControlError {
     #[error("unexpected answer from the agent: {0:?}")]
     UnexpectedAnswer(Box<dyn Debug + Send + Sync>),
     /// The agent's hello lacks the gateways, without which a node cannot be confined.
-    #[error(
-        "its agent does not report the gateways that must stay reachable: push the image of this \
-         firedrill again, with `firedrill image`"
-    )]
+    #[error("its agent does not report the gateways that must stay reachable; {UPGRADE}")]
     NoGateways,
     /// The order to confine the node failed.
     #[error("cannot change its links to other hosts: {0}")]
     Confine(Box<ControlError>),
     /// The agent does not know the rules for calls.
-    #[error(
-        "its agent cannot intercept calls: push the image of this firedrill again, with \
-         `firedrill image`"
-    )]
+    #[error("its agent cannot intercept calls; {UPGRADE}")]
     NoInterception,
     /// The order to replace the rules for calls failed.
     #[error("cannot intercept its calls: {0}")]

@@ -26,7 +26,7 @@ pub use tree::TreeError;
 #[cfg(feature = "agents")]
 pub use {
     clock::{ClockError, VdsoError},
-    control::ControlError,
+    control::{ControlError, UPGRADE},
     node_process::CgroupError,
 };
 #[cfg(feature = "agents")]

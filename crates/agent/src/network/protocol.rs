@@ -23,7 +23,7 @@ pub type Answer = conversation::Answer<Done>;
 /// The agent's first line.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// firedrill's version. The runner rejects an agent with a different version.
+    /// firedrill's version. The runner rejects an agent of a version that it does not know.
     pub version: String,
     /// UDP port for probe datagrams, on every address of the namespace.
     pub probe_port: u16,

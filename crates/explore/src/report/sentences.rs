@@ -27,9 +27,11 @@ impl Entry {
             Outcome::Survived { recovery, after_outage, .. } => {
                 let time = recovery.map(|time| match time.at_least {
                     true => format!("over {}", Metric::Recovery.format(time.value)),
-                    false => [time.value, time.resolution]
-                        .map(|ms| Metric::Recovery.format(ms))
-                        .join(" ± "),
+                    false => {
+                        [(time.value - time.resolution).max(0.0), time.value + time.resolution]
+                            .map(|ms| Metric::Recovery.format(ms))
+                            .join(" to ")
+                    }
                 });
                 let parts = time.into_iter().chain(after_outage.then(|| "(outage allowed)".into()));
                 (Status::Pass, "survived", Vec::from_iter(parts).join(" "))

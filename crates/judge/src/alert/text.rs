@@ -92,11 +92,8 @@ fn outcome(result: &StepResult) -> String {
             "was not firing at the heal".into()
         }
         Outcome::After(elapsed, resolution) => {
-            let resolution = match resolution.is_zero() {
-                true => String::new(),
-                false => format!(" \u{b1} {}", ms(*resolution)),
-            };
-            format!("{verb} {}{resolution} after the {origin}, allowed {limit}", ms(*elapsed))
+            let time = describe::range(*elapsed, *resolution);
+            format!("{verb} {time} after the {origin}, allowed {limit}")
         }
         Outcome::TimedOut(waited) => {
             let negation = match result.step {

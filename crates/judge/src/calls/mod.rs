@@ -49,16 +49,19 @@ const TOGETHER: Duration = Duration::from_secs(1);
 pub struct CallsCheck {
     /// A name in `dependencies`.
     pub to: String,
-    /// Only the calls for this path and those below it. With `*` at its end, all paths that begin so.
+    /// Only the calls for this path and those below it. With `*` at its end, all paths that begin so. `guarantee` needs
+    /// one call for each write.
     pub path: Option<String>,
     /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x.
     pub at_most: Option<Factor>,
-    /// Callers must wait as long as `Retry-After` tells them to. Default: false.
+    /// A call must be repeated no earlier than its `Retry-After` or `grpc-retry-pushback-ms` says. Default: false.
     #[serde(default)]
     pub retry_after: bool,
-    /// How often the dependency must accept a call with the value of each acknowledged write.
+    /// How often the dependency must accept a call with the value of each acknowledged write: `at-least-once`,
+    /// `at-most-once` or `exactly-once`.
     pub guarantee: Option<DeliveryGuarantee>,
-    /// Calls with the same key count once: {header: Idempotency-Key}, or {json: notification.id}.
+    /// Of the calls with one key, only the first accepted one counts: `{header: Idempotency-Key}`, or `{json:
+    /// notification.id}`.
     pub idempotency_key: Option<IdempotencyKey>,
     /// The time for that call, from the acknowledgement, or from the heal of a fault in between. Default: 10s.
     pub within: Option<Span>,

@@ -77,16 +77,20 @@ pub enum MessageCheck {
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct DeliveryCheck {
-    /// How often each subscriber receives an acknowledged message.
+    /// `at-least-once` allows duplicates, `at-most-once` allows losses, `exactly-once` allows neither.
     pub guarantee: DeliveryGuarantee,
-    /// The order in which messages arrive for the first time.
+    /// `publisher`: a message arrives before those that its publisher sent after its acknowledgement. `total`: all
+    /// subscribers of a channel agree on one order, which need not be that of the publishers; to require both, list the
+    /// check twice. `none`: any order. Only the first arrival of a message counts.
     pub order: Order,
     /// The maximum time until a message arrives: from its acknowledgement, or from the subscriber's next reconnection.
+    /// Further reconnections do not start it again, and the time before a fault counts too.
     pub within: Span,
     /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announced_gaps: Option<u64>,
-    /// With `conversations: direct`: which devices of its recipient a message must reach. Default: `any-device`.
+    /// With `conversations: direct`: whether a message must reach `any-device` or `every-device` of its recipient.
+    /// Default: `any-device`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Devices>,
 }
@@ -147,10 +151,12 @@ pub enum Order {
 pub struct ReconnectCheck {
     /// The maximum time until each subscriber receives a new message.
     pub within: Span,
-    /// When this time starts: at the confirmed injection, or at the heal if the system cannot survive the fault.
+    /// When this time starts: at the confirmed `injection`, or at the `heal` if the system cannot survive the fault,
+    /// such as a single broker.
     #[serde(default)]
     pub from: Since,
-    /// The maximum rate of attempts to connect, in any second after the first fault. Default: any rate.
+    /// The maximum rate of attempts to connect, in any second after the first fault. Write it as `500/s`. A reconnect
+    /// storm is a common second outage. Default: any rate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rate: Option<Rate>,
 }

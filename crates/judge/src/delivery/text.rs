@@ -64,7 +64,11 @@ fn name(facts: &Facts, number: usize) -> String {
         _ => "new ",
     };
     match noun(facts, number) {
-        "device" => format!("device {number} of {kind}user {}", one.key),
+        "device" => {
+            let earlier =
+                facts.subscribers().take(number).filter(|(_, other)| other.key == one.key);
+            format!("device {} of {kind}user {}", earlier.count(), one.key)
+        }
         "user" => format!("{kind}user {}", one.key),
         noun => format!("{kind}{noun} {number}"),
     }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::{Deploy, Phase, Requirement, phases};
 use crate::describe::{self, count, millis};
 use crate::window::Window;
-use firedrill_record::history::FaultSpan;
+use firedrill_record::history::Outcome::{Fail, Unknown};
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
+use firedrill_record::history::{FaultSpan, Operation};
 use firedrill_record::inventory::NodeId;
 
 const NEVER_USED: &str = "the replaced nodes had no traffic even in the old version, so nothing \
@@ -55,7 +56,19 @@ pub fn during(summary: &str, other: &FaultSpan) -> String {
     )
 }
 
-pub fn unused(requirement: Requirement) -> String {
+/// `failed`: the requests that the unused version got. None of them succeeded.
+pub fn unused(requirement: Requirement, failed: &[&Operation]) -> String {
+    if let Some(Operation { node: Some(node), outcome: Fail(why) | Unknown(why), .. }) =
+        failed.last()
+    {
+        let is_rollback = matches!(
+            requirement,
+            Requirement::RolledBack | Requirement::Node { is_rollback: true, .. }
+        );
+        let (version, all) = (version(is_rollback), count(failed.len(), "request"));
+        let why = why.strip_prefix(&format!("{node}: ")).unwrap_or(why);
+        return format!("{version} served none of its {all}; the last error, at {node}: {why}");
+    }
     let (what, field) = match requirement {
         Requirement::Old => return NEVER_USED.into(),
         Requirement::New => ("the new version got no traffic".into(), "for"),
@@ -73,12 +86,9 @@ pub fn unused(requirement: Requirement) -> String {
                 version(is_rollback)
             );
         }
-        Requirement::RolledBack => (
-            "the nodes got no traffic after their \
-            rollback"
-                .into(),
-            "recover",
-        ),
+        Requirement::RolledBack => {
+            ("the nodes got no traffic after their rollback".into(), "recover")
+        }
         Requirement::Node { node, is_rollback: true } => (
             format!(
                 "{node} had traffic before the \

@@ -150,7 +150,24 @@ fn last_uses<'a>(deploy: &Deploy<'a>) -> Vec<(Requirement<'a>, Use)> {
 pub(super) fn unused(deploy: &Deploy) -> Option<String> {
     deploy.fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
     let (requirement, _) = uses(deploy).into_iter().find(|(_, used)| *used == Use::None)?;
-    Some(text::unused(requirement) + &text::overlap(deploy))
+    Some(text::unused(requirement, &failed_requests(deploy, requirement)) + &text::overlap(deploy))
+}
+
+/// The requests that clients sent to the version that a requirement is about, if all of them failed.
+fn failed_requests<'a>(deploy: &Deploy<'a>, requirement: Requirement) -> Vec<&'a Operation> {
+    let (only, is_rollback) = match requirement {
+        Requirement::New | Requirement::Mixed { is_new: true } => (None, false),
+        Requirement::RolledBack => (None, true),
+        Requirement::Node { node, is_rollback } => (Some(node), is_rollback),
+        _ => return vec![],
+    };
+    let terms = deploy.replacements(is_rollback).filter_map(|step| term(deploy.run, step));
+    let terms = Vec::from_iter(terms.filter(|(node, _)| only.is_none_or(|only| only == *node)));
+    let sent = Vec::from_iter(deploy.run.record.operations.iter().filter(|o| {
+        let has = |(node, time): &Term| o.node.as_ref() == Some(*node) && time.contains(&o.invoked);
+        o.stage == Stage::Load && terms.iter().any(has)
+    }));
+    if sent.iter().any(|o| o.outcome.is_ok()) { vec![] } else { sent }
 }
 
 /// The replaced nodes whose use the record does not show.

@@ -27,6 +27,8 @@ use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::{Call, FaultSpan, Outcome, Time, spared};
 
+pub use traffic::was_felt;
+
 /// Something that a drill can leave untested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

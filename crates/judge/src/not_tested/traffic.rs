@@ -36,6 +36,22 @@ pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
     ]
 }
 
+/// Whether the load may have felt a fault at this node: the node and the fault's links were in use, or not measured.
+pub fn was_felt(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
+    let Some(issued) = fault.injected.as_ref().map(|change| change.issued) else { return false };
+    let mut own = NetworkFault::all(run).filter(|other| other.span().id == fault.id);
+    let earlier = run.traffic.around(issued - RECENT, issued);
+    let talks = || busy_at_times(run, earlier).iter().any(|route| route.peer_of(node).is_some());
+    let is_used = || !earlier.measures(node) || answered(run, node, Time::ZERO..issued) || talks();
+    !own.any(|fault| fault.unmeasured().is_empty() && fault.is_idle()) && is_used()
+}
+
+/// Whether an operation of the load in this time went to this node, and succeeded.
+fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
+    let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
+    all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
+}
+
 fn unmeasured(run: &Run) -> Option<String> {
     if reach(run) == Reach::Unknown {
         let steady = steady(run);
@@ -75,23 +91,17 @@ fn unused_nodes(run: &Run) -> Option<String> {
             let next = stops.map(|w| w.injected.issued).filter(|at| *at > issued).min();
             let next = next.unwrap_or(Time(u64::MAX));
             let later = run.traffic.within(healed, next);
-            let answered = |time: Range<Time>| {
-                let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
-                all.any(|o| {
-                    o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node)
-                })
-            };
             let serves =
                 |all: &BTreeSet<&Route>| all.iter().any(|route| route.server.node() == Some(node));
             let talks =
                 |all: &BTreeSet<&Route>| all.iter().any(|route| route.peer_of(node).is_some());
-            let has_answered = answered(Time::ZERO..issued);
+            let has_answered = answered(run, node, Time::ZERO..issued);
             if !has_answered && !talks(&was_busy) {
                 before.insert(node.as_str());
             } else if later.length() > RETURN_TIME
                 && !run.refusing_nodes().contains(&node)
                 && later.measures(node)
-                && !answered(healed..next)
+                && !answered(run, node, healed..next)
             {
                 let is_busy = busy_at_times(run, later);
                 let is_unused = is_balanced && has_answered

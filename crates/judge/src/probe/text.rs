@@ -124,7 +124,7 @@ pub fn recoveries(spec: &Probe, readings: &Readings, recoveries: &Recoveries) ->
     let measured = match (deciding, recoveries.longest()) {
         (Some(deciding), _) => after_fault(spec, deciding),
         (None, Some((elapsed, resolution))) if recoveries.0.iter().any(has_left) => {
-            format!("{name}: back after {} \u{b1} {}", ms(elapsed), ms(resolution))
+            format!("{name}: back after {}", describe::range(elapsed, resolution))
         }
         (None, _) if spec.from == Some(Since::Heal) => {
             format!("{name}: within its limits after each heal")
@@ -178,9 +178,8 @@ fn outcome(spec: &Probe, found: &Outcome) -> String {
         }
         Outcome::Never => "always within its limits".into(),
         Outcome::Back(elapsed, resolution, last) => format!(
-            "back after {} \u{b1} {}; the last bad sample was {} at {}",
-            ms(*elapsed),
-            ms(*resolution),
+            "back after {}; the last bad sample was {} at {}",
+            describe::range(*elapsed, *resolution),
             value(spec, last),
             last.at
         ),

@@ -37,9 +37,10 @@ pub fn summary(
     deciding: Option<&FaultResult>,
     worst: Option<&FaultResult>,
     after_heal: Option<Duration>,
-    &spec::Recovery { within, from, .. }: &spec::Recovery,
+    &spec::Recovery { within, .. }: &spec::Recovery,
 ) -> String {
-    let name = figure_name(from);
+    let name = worst.map_or("", figure_name);
+    let share = worst.map(served).unwrap_or_default();
     match (deciding, worst.map(|result| &result.outcome)) {
         (Some(result), _) => {
             // The limit follows the figure that misses it.
@@ -54,20 +55,25 @@ pub fn summary(
         (None, Some(RecoveryOutcome::Back { elapsed, resolution, .. })) => {
             let after = after_heal.filter(|after| *after > *elapsed + *resolution + NOTICEABLE);
             let after = after.map(|after| format!(", after a heal {}", ms(after)));
-            let (elapsed, resolution, after) =
-                (ms(*elapsed), ms(*resolution), after.unwrap_or_default());
-            format!("{name} {elapsed} \u{b1} {resolution}{after}, allowed {within}")
+            let (time, after) = (describe::range(*elapsed, *resolution), after.unwrap_or_default());
+            format!("{name} {time}{share}{after}, allowed {within}")
         }
         (None, _) => format!("recovery within {within}"),
     }
 }
 
 /// The name of the figure, as on the page of a run.
-fn figure_name(since: Since) -> &'static str {
-    match since {
-        Since::Injection => "outage",
-        Since::Heal => "recovery",
+fn figure_name(result: &FaultResult) -> &'static str {
+    match (result.since, result.served) {
+        (Since::Injection, None) => "outage",
+        (Since::Injection, Some(_)) => "degraded",
+        (Since::Heal, _) => "recovery",
     }
+}
+
+fn served(result: &FaultResult) -> String {
+    let text = |share| format!(" with {share}% of the operations served");
+    result.served.map(text).unwrap_or_default()
 }
 
 /// Says why a time within the limit is no pass, and what to change.
@@ -99,7 +105,7 @@ pub fn evidence(result: &FaultResult) -> String {
 }
 
 fn line(result: &FaultResult) -> String {
-    let name = figure_name(result.since);
+    let name = figure_name(result);
     let of_kind = result.lagging.as_ref().map(|kind| format!(" for {kind}")).unwrap_or_default();
     let outcome = match &result.outcome {
         RecoveryOutcome::NoStart(reason) => reason.to_string(),
@@ -126,7 +132,8 @@ fn line(result: &FaultResult) -> String {
                 }
                 None => String::new(),
             };
-            format!("{name} {} \u{b1} {}{of_kind}{uncertainty}", ms(*elapsed), ms(*resolution))
+            let (time, share) = (describe::range(*elapsed, *resolution), served(result));
+            format!("{name} {time}{of_kind}{share}{uncertainty}")
         }
         RecoveryOutcome::AtMost { elapsed, .. } => format!("{name} at most {}", ms(*elapsed)),
         RecoveryOutcome::NotBack { waited, before_fault, last_bad } => {

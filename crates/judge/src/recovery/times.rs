@@ -21,6 +21,10 @@ pub struct RecoveryTime {
     /// Its length, in milliseconds.
     #[serde(rename = "ms")]
     pub figure: Figure,
+    /// The percentage of the operations that succeeded in this time, if the service was only *degraded*. `None`: it
+    /// was an outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_percent: Option<u8>,
 }
 
 impl Recovery {
@@ -42,7 +46,8 @@ impl Recovery {
             }
         };
         let figure = Figure { ended_by_heal: result.helped_by.is_some(), ..figure };
-        Some(recovery_time(result, self.0.from, result.origin, figure))
+        let time = recovery_time(result, self.0.from, result.origin, figure);
+        Some(RecoveryTime { served_percent: result.served, ..time })
     }
 }
 
@@ -61,5 +66,6 @@ fn unfinished(ms: f64) -> Figure {
 }
 
 fn recovery_time(result: &FaultResult, since: Since, from: Time, figure: Figure) -> RecoveryTime {
-    RecoveryTime { fault: result.fault.number(), since, from_s: from.as_secs_f64(), figure }
+    let (fault, from_s) = (result.fault.number(), from.as_secs_f64());
+    RecoveryTime { fault, since, from_s, figure, served_percent: None }
 }

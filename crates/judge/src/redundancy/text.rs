@@ -138,11 +138,7 @@ pub fn member_events(record: &Record, statuses: &MemberStatuses, member: &NodeId
 }
 
 fn back(elapsed: Duration, resolution: Duration) -> String {
-    let margin = ms(resolution);
-    match elapsed.is_zero() {
-        true => format!("all members caught up after the heal \u{b1} {margin}"),
-        false => format!("all members caught up {} \u{b1} {margin} after the heal", ms(elapsed)),
-    }
+    format!("all members caught up {} after the heal", describe::range(elapsed, resolution))
 }
 
 fn ms(span: Duration) -> String {

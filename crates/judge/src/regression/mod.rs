@@ -70,7 +70,7 @@ impl Baseline {
 pub struct RegressionCheck {
     /// The file that `firedrill baseline` wrote, relative to the scenario.
     pub baseline: String,
-    /// By how much the recovery time may exceed the baseline's median.
+    /// By how much the recovery time may exceed the baseline's median: the longest, and that of each fault.
     #[serde(default)]
     pub recovery: Option<Ratio>,
     /// By how much the median and the 99th percentile of the latency may exceed the baseline's.

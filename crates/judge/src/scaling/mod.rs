@@ -44,14 +44,15 @@ const PEAK_SHARE: f64 = 0.9;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ScalingCheck {
-    /// A group, or the name of the target's Deployment or StatefulSet. Default: all nodes.
+    /// A group, a Compose service, or the name of the target's Deployment or StatefulSet. Default: all nodes.
     #[serde(default = "all_nodes")]
     pub group: String,
     /// How many of its nodes must be ready.
     pub at_least: u32,
     /// The time for that, from the first rise of the rate. If the rate does not rise, from the first fault.
     pub within: Span,
-    /// The time in which it must shrink to its earlier size, from the return of the rate, or from the last heal.
+    /// The time in which it must shrink to its earlier size, from the last return of the rate, or from the last heal.
+    /// Default: not checked.
     #[serde(default)]
     pub back_within: Option<Span>,
 }

@@ -170,14 +170,14 @@ fn recoveries() -> Vec<Finding> {
 #[test]
 fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
-    ok: outage 1.000 s ± 12 ms, allowed 5s
-    recovery-too-slow: fault 1: kill n1: outage 1.500 s ± 12 ms, allowed 1s
-    too-uncertain: fault 1: kill n1: outage 1.000 s ± 12 ms, too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
-    too-uncertain: fault 1: kill n1: outage 400 ms ± 2.012 s, too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
+    ok: outage 1.000 s (988 ms to 1.012 s), allowed 5s
+    recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.488 s to 1.512 s), allowed 1s
+    too-uncertain: fault 1: kill n1: outage 1.000 s (988 ms to 1.012 s), too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
+    too-uncertain: fault 1: kill n1: outage 400 ms (0 ms to 2.412 s), too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
     not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
     too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
     no-fault: no fault in the plan: nothing to recover from
-    ended-by-heal: fault 1: kill n1: outage 3.500 s ± 12 ms, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+    ended-by-heal: fault 1: kill n1: outage 3.500 s (3.488 s to 3.512 s), allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
     ");
 }
 
@@ -218,8 +218,8 @@ fn redundancy_findings() -> Vec<Finding> {
 #[test]
 fn redundancy_is_described() {
     insta::assert_snapshot!(summaries(&redundancy_findings()), @r#"
-    ok: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s
-    redundancy-too-slow: fault 1: kill n1: all members caught up 5.700 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    ok: all members caught up 1.500 s (900 ms to 2.100 s) after the heal, allowed 5s
+    redundancy-too-slow: fault 1: kill n1: all members caught up 5.700 s (5.100 s to 6.300 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s
     already-degraded: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; not full before the first fault either
     members-not-polled: the states of the members were not recorded: the drill had no check `redundancy`, or ended before the load
@@ -229,14 +229,14 @@ fn redundancy_is_described() {
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s, its process died at 8.400 s: exit code 1
     member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; let your client answer the question `standings` (docs/exec-client.md)
     fault-not-proven: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; the heal is not proven: the fault may still affect it
-    ok: all members caught up 1.000 s ± 600 ms after the heal, allowed 5s
+    ok: all members caught up 1.000 s (400 ms to 1.600 s) after the heal, allowed 5s
     "#);
 }
 
 #[test]
 fn evidence_of_redundancy() {
     insta::assert_snapshot!(evidence_lines(&redundancy_findings()), @r#"
-    fault 1: kill n1: all members caught up 1.500 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    fault 1: kill n1: all members caught up 1.500 s (900 ms to 2.100 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     0.100 s  n1: full
     4.500 s  n1: absent: no connection: Connection refused
     13.700 s  n1: full
@@ -256,7 +256,7 @@ fn evidence_of_redundancy() {
     4.500 s  n1: absent: no connection: Connection refused
     13.500 s  n1: last poll: unchanged
     fault 1: kill n1: all members caught up at most 3.000 s after the heal
-    fault 2: kill n1: all members caught up 1.000 s ± 600 ms after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
+    fault 2: kill n1: all members caught up 1.000 s (400 ms to 1.600 s) after the heal, allowed 5s; the last was n1, absent: no connection: Connection refused
     "#);
 }
 
@@ -293,8 +293,8 @@ fn probes_are_described() {
     ok: errors: 0.2% in 100 samples, resolution 95 ms; required at most 1%
     probe-failed: errors: 20% at 3.200 s, during fault 1: kill n1, resolution 95 ms; required at most 1%
     probe-without-data: errors: 100 of 100 samples have no result, the first at 0.000 s: no data; required at most 1%
-    ok: errors: back after 1.505 s ± 105 ms; required at most 1% within 3s of the injection
-    probe-too-slow: fault 1: kill n1: errors back after 1.505 s ± 105 ms; the last bad sample was 20% at 4.400 s; required at most 1% within 1s of the injection
+    ok: errors: back after 1.505 s (1.400 s to 1.610 s); required at most 1% within 3s of the injection
+    probe-too-slow: fault 1: kill n1: errors back after 1.505 s (1.400 s to 1.610 s); the last bad sample was 20% at 4.400 s; required at most 1% within 1s of the injection
     "#);
 }
 
@@ -339,10 +339,10 @@ fn alert_findings() -> Vec<Finding> {
 #[test]
 fn alerts_are_described() {
     insta::assert_snapshot!(summaries(&alert_findings()), @r#"
-    ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was resolved 1.005 s ± 105 ms after the heal, allowed 9s
-    ok: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, which `until: heal` forbids
-    alert-cleared-early: Down fired 505 ms ± 105 ms after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
-    alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s ± 105 ms after the heal, allowed 1s
+    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was resolved 1.005 s (900 ms to 1.110 s) after the heal, allowed 9s
+    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, which `until: heal` forbids
+    alert-cleared-early: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
+    alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s (2.900 s to 3.110 s) after the heal, allowed 1s
     alert-missing: fault 1: kill n1: Down did not fire within 2.000 s of the injection, allowed 1s
     alert-already-firing: fault 1: kill n1: Down was already firing before the fault
     other-alert: DiskFull fired at 4.100 s, during fault 1: kill n1; allowed only Down

@@ -26,7 +26,7 @@ fn recorded_histories_are_described() {
     lines.sort();
     insta::assert_snapshot!(lines.join("\n"), @r#"
     alert--fires-too-late
-        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.858 s ± 1.006 s after the injection, allowed 1s
+        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.858 s (2.852 s to 4.864 s) after the injection, allowed 1s
     availability--dropped-operations-count
         availability 90.09% (500 of 555), required 99%
     availability--refused-operations-count
@@ -108,7 +108,7 @@ fn recorded_histories_are_described() {
     node-deaths--none-allowed
         1 node death that firedrill did not cause, allowed 0
     probe--member-is-back-too-late
-        fault 1: kill e1 (a): up back after 1.886 s ± 1.013 s; the last bad sample was 0 at 19.565 s; required at least 1 within 500ms of the heal
+        fault 1: kill e1 (a): up back after 1.886 s (873 ms to 2.899 s); the last bad sample was 0 at 19.565 s; required at least 1 within 500ms of the heal
     queue--acknowledged-element-lost
         1 element of k0 acknowledged and lost
     queue--element-delivered-twice
@@ -122,13 +122,13 @@ fn recorded_histories_are_described() {
     queue--taken-from-where-nothing-was-put
         element 7 of k0 was taken, and never enqueued
     recovery--back-too-late
-        fault 1: kill n1: outage 1.240 s ± 22 ms, allowed 1s
+        fault 1: kill n1: outage 1.240 s (1.218 s to 1.262 s), allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: outage 3.020 s ± 22 ms, allowed 2s
+        fault 1: kill n1: outage 3.020 s (2.998 s to 3.042 s), allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
-        fault 1: kill n1: outage 500 ms ± 22 ms; after the heal 2.500 s, allowed 2s
+        fault 1: kill n1: outage 500 ms (478 ms to 522 ms); after the heal 2.500 s, allowed 2s
     redundancy--back-too-late-after-the-second-heal
-        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s ± 510 ms after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
+        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s (2.277 s to 3.297 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again
         fault 1: kill n3 (dc3): n3 is not back 3.016 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 4.322 s, its process died at 5.363 s: exit code 1
     sessions--answer-before-its-question

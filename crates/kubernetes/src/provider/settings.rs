@@ -71,6 +71,11 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
     }
 }
 
+/// Whether `redundancy` may have to judge nodes by their load, because the client cannot ask them.
+pub(super) fn judges_load(scenario: &Scenario) -> bool {
+    scenario.has_check("redundancy") && scenario.client().is_some_and(|one| one.http().is_some())
+}
+
 pub(super) fn loses_zones(scenario: &Scenario) -> bool {
     scenario.all_faults().any(|(_, fault)| matches!(fault.value, Spec::DatacenterLoss(_)))
 }

@@ -208,12 +208,15 @@ pub struct Step {
     pub ended_at: Option<Time>,
     /// Why it failed, if it did.
     pub error: Option<String>,
+    /// The end of what a command of a backup or a restore has printed, if it succeeded.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub output: String,
 }
 
 impl Step {
     /// Creates a step that has just started.
     pub fn new(stage: Stage, command: String, started_at: Time) -> Step {
-        Step { stage, command, started_at, ended_at: None, error: None }
+        Step { stage, command, started_at, ended_at: None, error: None, output: String::new() }
     }
 }
 

@@ -1,6 +1,5 @@
 //! The part of a page for auditors: who ran the drill, what it changed, and the proofs.
 
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::Page;
@@ -8,17 +7,6 @@ use super::axis::instant;
 use crate::layout::{date, millis};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
-
-/// The lines of one node's log around one fault.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct LogExcerpt {
-    /// The fault's position in the plan, from 0.
-    pub fault: u32,
-    /// The node.
-    pub node: String,
-    /// The lines, and firedrill's remarks between them.
-    pub lines: Vec<String>,
-}
 
 /// `limit`: the maximum length of lists.
 pub(super) fn audit(page: Page, limit: usize) -> Value {
@@ -28,12 +16,19 @@ pub(super) fn audit(page: Page, limit: usize) -> Value {
         let result = step.error.as_deref().unwrap_or(ended);
         json!([instant(step.started_at.as_secs_f64()), step.stage, step.command, result])
     });
+    let printed = page.run.iter().flat_map(|run| &run.steps);
+    let printed = printed.filter(|step| !step.output.is_empty() && page.diagnosis.is_some());
+    let outputs = printed.map(|step| {
+        let at = instant(step.started_at.as_secs_f64());
+        [format!("Output at {at} of {}", step.command), step.output.clone()]
+    });
     let events = report.events.iter().map(|event| [instant(event.at_s), event.what.clone()]);
     json!({
         "facts": facts(report),
         "repeat": commands::repeat(report),
         "faults": report.faults.iter().take(limit).map(|f| fault(page, f)).collect::<Vec<_>>(),
         "steps": steps.collect::<Vec<_>>(),
+        "outputs": outputs.collect::<Vec<_>>(),
         "events": events.collect::<Vec<_>>(),
     })
 }
@@ -66,6 +61,7 @@ fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
         ("Seed", report.seed.map(|seed| seed.to_string())),
         ("Digest of the plan", report.plan_digest.clone()),
         ("Versions", Some(format!("run by firedrill {}, page by {this}", report.version))),
+        ("Commit of firedrill", Some(origin.commit)),
         ("Ended early", report.aborted.clone()),
         ("Restored", Some(restored)),
     ];
@@ -76,7 +72,7 @@ fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
 
 fn fault(page: Page, fault: &FaultReport) -> Value {
     let applied = |change: &Applied| {
-        let took = millis((change.effective_s - change.issued_s) * 1e3);
+        let took = millis(change.seconds() * 1e3);
         let at = instant(change.effective_s);
         json!({"at": at, "took": took, "proof": change.proof, "unproven": change.unproven})
     };
@@ -93,6 +89,5 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         "injected": fault.injected.as_ref().map(applied),
         "healed": fault.healed.as_ref().map(applied),
         "noticed": fault.noticed,
-        "logs": page.logs.iter().filter(|log| log.fault == fault.id).collect::<Vec<_>>(),
     })
 }

@@ -72,6 +72,6 @@ pub(super) fn round_up(value: f64) -> f64 {
 }
 
 /// A time on the axis, rounded for people: `12.35 s`.
-pub(super) fn instant(seconds: f64) -> String {
+pub(crate) fn instant(seconds: f64) -> String {
     format!("{} s", number((seconds * 100.0).round() / 100.0))
 }

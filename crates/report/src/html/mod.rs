@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `summary`, `tiles` | the verdict, the figures, and the checks with their evidence |
+//! | `diagnosis` | the stories of operations, the clients' errors, and the logs |
 //! | `audit` | who changed what, and the proofs |
 //! | `axis`, `chart`, `rates`, `lane` | the geometry of the timeline |
 //! | `timeline`, `load`, `nodes`, `probes`, `people` | its rows |
@@ -20,6 +21,7 @@ mod axis;
 mod calls;
 mod chart;
 mod deploys;
+mod diagnosis;
 mod lane;
 mod load;
 mod map;
@@ -42,9 +44,10 @@ use minijinja::{Environment, escape_formatter};
 use serde::Serialize;
 use serde_json::json;
 
+use crate::diagnosis::Diagnosis;
 use crate::layout::date;
 use crate::{ReportError, RunReport, plain};
-pub use audit::LogExcerpt;
+pub(crate) use axis::instant;
 use firedrill_core::secret::scrub;
 use firedrill_record::history::run::Run;
 pub use probes::Threshold;
@@ -59,10 +62,11 @@ const TEXT_MAX: usize = 4_000;
 /// The same for the text below the verdict.
 const DETAIL_MAX: usize = 400;
 
-const TEMPLATES: [(&str, &str); 13] = [
+const TEMPLATES: [(&str, &str); 14] = [
     ("base.html", include_str!("templates/base.html")),
     ("run.html", include_str!("templates/run.html")),
     ("timeline.html", include_str!("templates/timeline.html")),
+    ("diagnosis.html", include_str!("templates/diagnosis.html")),
     ("map.html", include_str!("templates/map.html")),
     ("history.html", include_str!("templates/history.html")),
     ("exploration.html", include_str!("templates/exploration.html")),
@@ -84,15 +88,15 @@ pub struct Page<'a> {
     pub run: Option<&'a Run>,
     /// The limits to draw into the charts.
     pub thresholds: &'a [Threshold],
-    /// The nodes' log lines around the faults.
-    pub logs: &'a [LogExcerpt],
+    /// What the system has answered and logged. `None`: the page has none of that, and no output of commands.
+    pub diagnosis: Option<&'a Diagnosis>,
     /// What is missing from the run's files.
     pub warnings: &'a [String],
 }
 
 /// Renders the page of a run.
 pub fn page(page: Page) -> Result<String, ReportError> {
-    let mut text = String::new();
+    let (mut text, diagnosed) = (String::new(), page.run.zip(page.diagnosis));
     for limit in LIST_LIMITS {
         let context = json!({
             "report": page.report,
@@ -102,6 +106,8 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "timeline": page.run.and_then(|run| timeline::timeline(page, run, limit, false)),
             "tiles": tiles::tiles(page.report),
             "map": page.run.and_then(|run| map::map(run, limit, false)),
+            "logs": diagnosed.and_then(|(run, found)| diagnosis::logs(run, found, limit)),
+            "errors": diagnosed.map(|(run, found)| diagnosis::errors(run, found)),
             "responses": page.run.map(people::responses),
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),

@@ -6,16 +6,26 @@ use serde_json::{Value, json};
 
 use super::Page;
 use super::axis::instant;
+use super::diagnosis::stories;
 use crate::causes::first_clause;
+use crate::diagnosis::is_loss;
 use crate::layout::plural;
 use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Record, Stage};
+use firedrill_record::shorten;
 
 /// How many drawings of a check a page has.
 const DRAWINGS_MAX: usize = 3;
+/// How many characters of a probe's summary the sentence has.
+const SENTENCE_MAX: usize = 240;
+
+/// Whether a probe has failed. The name of such a case does not say which one.
+fn is_probe(case: &CaseReport) -> bool {
+    matches!(case.code, Code::ProbeFailed | Code::ProbeTooSlow)
+}
 
 /// The verdict in one sentence.
 pub(crate) fn sentence(report: &RunReport) -> String {
@@ -38,6 +48,9 @@ pub(crate) fn sentence(report: &RunReport) -> String {
     let (clause, _) = first_clause(&case.summary);
     let summary = if clause.ends_with('.') { clause } else { clause + "." };
     match (case.status, case.kind) {
+        (Status::Fail, _) if is_probe(case) => {
+            format!("A probe missed its limit: {}.", shorten::text(&case.summary, SENTENCE_MAX))
+        }
         (Status::Fail, _) => match report.explanation(case) {
             Some(entry) => {
                 format!("The system failed the check “{}”. {}", case.name, entry.meaning)
@@ -52,11 +65,6 @@ pub(crate) fn sentence(report: &RunReport) -> String {
             None => format!("There is no verdict on “{}”: {summary}", case.name),
         },
     }
-}
-
-/// Whether the operations of a case are writes that went missing at some later time.
-fn is_loss(case: &CaseReport) -> bool {
-    matches!(case.code, Code::LostWrite | Code::DataLossTooHigh | Code::NothingRestored)
 }
 
 /// When the first lost write or the last operation that shows a result began, or else when its fault was injected, in
@@ -139,6 +147,7 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
     cases.sort_by_key(|case| std::cmp::Reverse(case.status));
     let (listed, routine): (Vec<_>, Vec<_>) =
         cases.into_iter().partition(|c| c.status != Status::Pass || c.kind == CaseKind::Check);
+    let diagnosed = page.run.zip(page.diagnosis);
     let describe = |case: &&CaseReport| {
         let drawings = case.explanations.iter().take(DRAWINGS_MAX.min(limit / 8)).map(|drawing| {
             // As an image, a drawing keeps its styles to itself.
@@ -154,17 +163,21 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             "line": case.line,
             "is_deciding": report.cause().is_some_and(|first| first.name == case.name),
             "detail": match (report.explanation(case), case.status, case.kind) {
+                (Some(entry), ..) if is_probe(case) => entry.meaning,
                 (Some(_), Status::Fail, _) | (Some(_), _, CaseKind::Check) => &case.summary,
                 _ => first_clause(&case.summary).1,
             },
             "explanation": report.explanation(case),
             "when": when(case, page).filter(|_| case.status != Status::Pass),
             "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),
+            "facts": diagnosed.map(|(run, found)| found.facts(case, &run.record)),
+            "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),
             "drawings": drawings.collect::<Vec<_>>(),
         })
     };
     json!({
         "sentence": sentence(report),
+        "log_lines": diagnosed.filter(|_| report.verdict == Status::Fail).map(|(run, found)| found.log_lines(run)),
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),

@@ -1,11 +1,13 @@
 //! Tests of the page of a run. `tests/cli/pages.rs` opens pages in a browser.
 
 use super::*;
+use crate::logs::{Line, Search};
 use crate::{CaseReport, Headline, Limit, Status, fixtures};
+use firedrill_core::exchange::Exchange;
 use firedrill_record::history::{LoadSpan, Operation, Outcome, Sample, SampleValue, Stage, Time};
 
-fn render_run(report: &RunReport, run: &Run, logs: &[LogExcerpt]) -> String {
-    page(Page { report, run: Some(run), thresholds: &[], logs, warnings: &[] }).unwrap()
+fn render_run(report: &RunReport, run: &Run, diagnosis: Option<&Diagnosis>) -> String {
+    page(Page { report, run: Some(run), thresholds: &[], diagnosis, warnings: &[] }).unwrap()
 }
 
 #[test]
@@ -19,9 +21,16 @@ fn texts_of_users_and_servers_stay_text() {
     record.samples.push(Sample { probe: text.into(), at, returned: at, value });
     let mut report = RunReport { description: text.into(), ..fixtures::failed() };
     report.cases.iter_mut().for_each(|case| case.summary = text.into());
-    let lines = vec![text.into(), "login with p<a>ss&word-1".into()];
-    let page =
-        render_run(&report, &record.into(), &[LogExcerpt { fault: 0, node: text.into(), lines }]);
+    let (run, mut found) = (Run::from(record), Diagnosis::default());
+    let lines = [text, "login with p<a>ss&word-1"]
+        .map(|text| Line { at: Time(11_000_000_000), text: text.as_bytes() });
+    found.logs.add(text, &lines, &Search::new(&run, vec![]));
+    let [value, request, answer, trace] = [text; 4].map(String::from);
+    (found.exchanges, found.trace_url) = (
+        [(2, Exchange { value, request, answer, trace })].into(),
+        Some("https://t/{trace}".into()),
+    );
+    let page = render_run(&report, &run, Some(&found));
     for forbidden in ["<img src=x", "onerror=\"", "\u{1b}", "word-1"] {
         assert!(!page.contains(forbidden), "{forbidden}");
     }
@@ -42,7 +51,7 @@ fn large_run_fits_the_limit() {
     let mut report = fixtures::failed();
     report.faults[0].injected.as_mut().unwrap().proof = vec!["x".repeat(500); 300];
     report.faults = vec![report.faults[0].clone(); 60];
-    let page = render_run(&report, &record.into(), &[]);
+    let page = render_run(&report, &record.into(), None);
     assert!(page.len() <= SIZE_MAX && page.contains("and 180 more"), "{}", page.len());
     assert!(page.contains("other errors <b>19,996</b>"));
 }
@@ -79,7 +88,8 @@ fn frozen_run() -> Run {
 #[test]
 fn chart_shows_a_known_outage_and_no_other_drop() {
     let (report, run) = (fixtures::passed(), frozen_run());
-    let page = Page { report: &report, run: Some(&run), thresholds: &[], logs: &[], warnings: &[] };
+    let page =
+        Page { report: &report, run: Some(&run), thresholds: &[], diagnosis: None, warnings: &[] };
     let timeline = json!(timeline::timeline(page, &run, 9, false));
     let number = |value: &serde_json::Value| value.as_f64().unwrap();
     let [from, step, intervals] =
@@ -109,6 +119,7 @@ fn first_tile_is_the_failed_check() {
         label: label.into(),
         value: "1".into(),
         note: String::new(),
+        served_percent: None,
         limits,
     };
     let headlines = vec![headline("Data loss", vec![]), headline("Outage", vec![limit])];
@@ -128,8 +139,13 @@ fn first_screen_says_when_the_service_was_bad() {
         let mut report = fixtures::failed();
         report.cases = vec![CaseReport { code, ..CaseReport::new("service", Status::Fail, "bad") }];
         report.operations.as_mut().unwrap().reasons = vec![("out of memory".into(), 2)];
-        let page =
-            Page { report: &report, run: Some(&run), thresholds: &[], logs: &[], warnings: &[] };
+        let page = Page {
+            report: &report,
+            run: Some(&run),
+            thresholds: &[],
+            diagnosis: None,
+            warnings: &[],
+        };
         summary::summary(page, 9)["cases"][0]["when"].clone()
     };
     assert_eq!(

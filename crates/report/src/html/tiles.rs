@@ -2,10 +2,12 @@
 
 use crate::{Headline, Limit, RunReport, Status};
 use firedrill_judge::Code;
+use firedrill_record::shorten;
 
 /// The headlines, with the check that failed first. Empty if the load never began.
 pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
-    let mut tiles = report.headlines.clone();
+    let titled = |figure: &Headline| Headline { label: figure.title().into(), ..figure.clone() };
+    let mut tiles = Vec::from_iter(report.headlines.iter().map(titled));
     let Some(case) = report.cause().filter(|case| case.status == Status::Fail) else {
         return if report.load_began_s.is_some() { tiles } else { vec![] };
     };
@@ -19,9 +21,13 @@ pub(super) fn tiles(report: &RunReport) -> Vec<Headline> {
                 let figure = case.summary.split([',', ';']).next().unwrap_or_default();
                 figure.trim_start_matches("latency ").into()
             }
+            Code::ProbeFailed => {
+                shorten::text(case.summary.split(" at ").next().unwrap_or_default(), 40)
+            }
             code => code.name().replace('-', " "),
         },
         note: String::new(),
+        served_percent: None,
         limits: vec![Limit {
             status: Status::Fail,
             text: case.line.map(|line| format!("line {line} of the scenario")).unwrap_or_default(),

@@ -45,6 +45,9 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     rows.extend(lanes("Faults", faults));
     rows.extend(lanes("Service", recoveries.collect()));
     rows.extend(lanes("Problems", problems(&axis, page, run)));
+    let marks = page.diagnosis.map(|found| super::diagnosis::marks(&axis, found));
+    let marks = marks.filter(|marks| !marks.is_empty());
+    rows.extend(marks.map(|marks| Row::Lane(Lane::new("New in logs", marks))));
     rows.extend(charts);
     rows.extend(lanes("People", people::bars(&axis, run)));
     rows.extend(super::calls::rows(&axis, run, limit));
@@ -115,10 +118,12 @@ fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     let length = Metric::Recovery.format(time.figure.value);
     let (name, since) = match time.since {
         Since::Heal => ("recovery", "the heal of fault"),
+        _ if time.served_percent.is_some() => ("degraded", "fault"),
         _ => ("outage", "fault"),
     };
     let over = if time.figure.at_least { "over " } else { "" };
-    let text = format!("{name} {over}{length} after {since} {}", time.fault);
+    let share = time.served_percent.map(|share| format!(", {share}% served")).unwrap_or_default();
+    let text = format!("{name} {over}{length} after {since} {}{share}", time.fault);
     Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
 }
 

@@ -50,7 +50,7 @@ impl Jira {
         let report = &result.report;
         let has_failed =
             is_test || report.verdict == Status::Fail || !report.left_behind.is_empty();
-        if !has_failed && report.verdict != Status::Pass {
+        if !has_failed && (report.verdict != Status::Pass || report.is_unplanned()) {
             return Ok(());
         }
         let marker = self.marker(result);

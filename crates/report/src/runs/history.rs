@@ -8,7 +8,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::comparison::compare_figure;
-use super::{RunSummary, by_scenario, cell};
+use super::{RunSummary, by_scenario, cell, coverage};
 use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
 use crate::{ReportError, Status, html};
@@ -44,6 +44,8 @@ pub struct Document {
     pub refused: Vec<RunSummary>,
     #[serde(skip_deserializing)]
     scenarios: Vec<Overview>,
+    #[serde(skip_deserializing)]
+    coverage: Vec<coverage::System>,
 }
 
 /// One scenario on one target.
@@ -85,6 +87,7 @@ fn verdict(run: &RunSummary) -> &'static str {
     match run {
         RunSummary { unfinished: true, .. } => "unfinished",
         RunSummary { refused: true, .. } => "refused",
+        RunSummary { unplanned: true, .. } => "unplanned",
         _ => run.verdict.name(),
     }
 }
@@ -104,16 +107,16 @@ fn latest<'a>(runs: &'a [&'a RunSummary]) -> &'a [&'a RunSummary] {
     &runs[runs.len().saturating_sub(LATEST + EARLIER)..]
 }
 
-/// The run whose result is the current one. A refused run does not hide the result before it.
+/// The run whose result is the current one. A refused or unplanned run does not hide the result before it.
 fn current<'a>(runs: &[&'a RunSummary]) -> Option<&'a RunSummary> {
-    let started = || runs.iter().copied().filter(|run| !run.refused);
+    let started = || runs.iter().copied().filter(|run| !run.refused && !run.unplanned);
     started().rfind(|run| !run.unfinished).or(started().next_back()).or(runs.last().copied())
 }
 
 fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
     let last = current(runs)?;
     let age = options.now.duration_since(last.started_at());
-    let with = |verdict| runs.iter().rfind(|run| run.verdict == verdict);
+    let with = |verdict| runs.iter().rfind(|run| run.verdict == verdict && !run.unplanned);
     let failure = |run: &&RunSummary| {
         Some(Failure { began: run.began.clone(), reason: one_line(run.reason.as_ref()?) })
     };
@@ -126,14 +129,16 @@ fn overview(runs: &[&RunSummary], options: &Options) -> Option<Overview> {
         last_pass: with(Status::Pass).map(|run| run.began.clone()),
         last_failure: with(Status::Fail).and_then(failure),
         without_verdict: Some(&last).filter(|run| verdict(run) == "inconclusive").and_then(failure),
-        stale: last.refused || Duration::try_from(age).is_ok_and(|age| age > options.stale),
+        stale: last.refused
+            || last.unplanned
+            || Duration::try_from(age).is_ok_and(|age| age > options.stale),
         trends: TRENDS.iter().filter_map(|metric| trend(*metric, runs)).collect(),
     })
 }
 
 fn trend(metric: Metric, runs: &[&RunSummary]) -> Option<Trend> {
     let measured = runs.iter().filter_map(|run| {
-        let figures = run.comparable()?;
+        let figures = run.comparable().filter(|_| !run.unplanned)?;
         Some((figures, (figures.get(metric)?.ranked(), run.verdict)))
     });
     let (mut runs, mut values): (Vec<&KeyFigures>, Vec<_>) =
@@ -166,7 +171,8 @@ fn figures(run: &RunSummary) -> [String; 3] {
 /// Start, verdict, the figures, and the name. A refused run has its reason in place of a name.
 fn row(run: &RunSummary) -> Vec<String> {
     let remark = if run.left_behind.is_empty() { "" } else { ", not restored" };
-    let first = [date(&run.began), format!("{}{remark}", verdict(run))];
+    let own = if run.unplanned { format!(" ({})", run.verdict.name()) } else { String::new() };
+    let first = [date(&run.began), format!("{}{own}{remark}", verdict(run))];
     let name = run.reason.as_ref().filter(|_| run.refused).unwrap_or(&run.run);
     first.into_iter().chain(figures(run)).chain([one_line(name)]).collect()
 }
@@ -218,8 +224,9 @@ pub fn text(runs: &[RunSummary], options: &Options) -> String {
 /// Renders all runs, and the overview of each scenario.
 pub fn json(runs: &[RunSummary], options: &Options) -> Result<String, ReportError> {
     let scenarios = by_scenario(runs).iter().filter_map(|runs| overview(runs, options)).collect();
+    let coverage = coverage::systems(runs, options);
     let (refused, runs) = runs.iter().cloned().partition(|run| run.refused);
-    let document = Document { format: 1, runs, refused, scenarios };
+    let document = Document { format: 1, runs, refused, scenarios, coverage };
     Ok(serde_json::to_string_pretty(&document)? + "\n")
 }
 
@@ -284,6 +291,7 @@ pub fn page(
     };
     let context = serde_json::json!({
         "scenarios": all.iter().map(describe).collect::<Vec<_>>(),
+        "systems": coverage::systems(runs, options),
         "now": options.now.to_string(),
         "stale": humantime::format_duration(options.stale).to_string().replace("day", " day"),
     });

@@ -1,6 +1,8 @@
-//! Reports about several runs: their [`history`], the [`comparison`] of two sets, and the figures of [`repetitions`].
+//! Reports about several runs: their [`history`] and [`coverage`], the [`comparison`] of two sets,
+//! and the figures of [`repetitions`].
 
 pub mod comparison;
+pub mod coverage;
 pub mod history;
 pub mod repetitions;
 pub mod verdicts;
@@ -8,6 +10,7 @@ pub mod verdicts;
 use serde::{Deserialize, Serialize};
 
 use super::run::{RunReport, Status};
+use crate::coverage::Coverage;
 use firedrill_judge::key_figures::{Figure, KeyFigures, Metric};
 
 /// The part of a [`RunReport`] that reports about several runs need. It can be read from the same JSON.
@@ -35,6 +38,9 @@ pub struct RunSummary {
     /// Whether the drill was not allowed to start. Then it has no name and no folder.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refused: bool,
+    /// Whether it was a run of `inject` or `serve`, whose verdict is not that of its scenario.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unplanned: bool,
     /// Why it did not pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -50,6 +56,9 @@ pub struct RunSummary {
     /// Its key figures. `None`: it has no record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_figures: Option<KeyFigures>,
+    /// What it covers. `None`: it has no record, or its report is that of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
 }
 
 impl RunSummary {
@@ -75,8 +84,17 @@ impl From<&RunReport> for RunSummary {
             verdict: report.verdict,
             unfinished: false,
             refused: false,
+            unplanned: report.is_unplanned(),
+            coverage: report.coverage.clone(),
             reason: report.reason(),
-            headline_values: report.headlines.iter().map(|figure| figure.value.clone()).collect(),
+            headline_values: report
+                .headlines
+                .iter()
+                .map(|figure| match figure.served_percent {
+                    Some(_) => format!("{} degraded", figure.value),
+                    None => figure.value.clone(),
+                })
+                .collect(),
             left_behind: report.left_behind.clone(),
             page: report.page.clone(),
             key_figures: report.key_figures.clone(),

@@ -96,6 +96,7 @@ impl Converter<'_> {
             users: super::messages::users(workload),
             resends: workload.resends(),
             has_labels: false,
+            has_traces: false,
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,
             operations: self.operations(workload.model)?,

@@ -79,7 +79,7 @@ pub fn scenario_driver(
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
     let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());
-    let inner = workload_driver(workload, renewal, &name, has_labels);
+    let inner = workload_driver(workload, renewal, &name, [has_labels, scenario.traces.is_some()]);
     match model {
         Model::Access => {
             Box::new(move |book| Ok(Arc::new(WithAccess::new(inner(book)?, book, &run, timeout))))
@@ -93,14 +93,14 @@ fn workload_driver(
     workload: scenario::Workload,
     renewal: Option<std::num::NonZeroU64>,
     run: &str,
-    has_labels: bool,
+    [has_labels, has_traces]: [bool; 2],
 ) -> MakeDriver {
     let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
         return Box::new(move |book| {
             let (options, mut api) = http::options(&client, &workload)?;
-            api.has_labels = has_labels;
+            (api.has_labels, api.has_traces) = (has_labels, has_traces);
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
     }
@@ -296,6 +296,7 @@ pub(crate) fn options_with(
             notes: crate::traffic::notes(prepared),
             requests: workload.map(|workload| workload.request_names()).unwrap_or_default(),
             tolerated_stall: None,
+            exchanges: Default::default(),
         },
         plan: plan.clone(),
         admission: Some(shared),

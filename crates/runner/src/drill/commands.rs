@@ -10,7 +10,7 @@ use super::context::Context;
 use super::groups::Systems;
 use super::step::RunningStep;
 use crate::error::{Abort, GroupError};
-use firedrill_agent::command::{self, CommandEnv};
+use firedrill_agent::command::{self, CommandEnv, Output};
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
 use firedrill_record::history::run::Stage;
@@ -43,6 +43,8 @@ pub(super) struct CommandRunner<'a> {
     pub seed: u64,
     /// The value of `{backups}`.
     pub backups: Option<PathBuf>,
+    /// Whether the record may have the standard output of a backup, which may be the backup itself.
+    pub keeps_backup_stdout: bool,
 }
 
 impl CommandRunner<'_> {
@@ -81,12 +83,13 @@ impl CommandRunner<'_> {
         purpose: Purpose<'_>,
         end: impl Future,
     ) -> Option<Result<(), GroupError>> {
-        let step = RunningStep::begin(self.context, purpose.stage, &command.run);
+        let mut step = RunningStep::begin(self.context, purpose.stage, &command.run);
         let result = tokio::select! {
             biased;
             _ = end => None,
             result = self.run_for_nodes(command, purpose, step.env()) => Some(result),
         };
+        let result = result.map(|result| result.map(|output| step.keep_output(&output)));
         match &result {
             Some(Err(error)) if purpose.stage == Stage::Initialize => {
                 step.finish(Some(format!("initialize: {error}")));
@@ -97,12 +100,13 @@ impl CommandRunner<'_> {
         result
     }
 
+    /// Returns the output that the record keeps.
     async fn run_for_nodes(
         &self,
         command: &Initialize,
         purpose: Purpose<'_>,
         env: CommandEnv,
-    ) -> Result<(), GroupError> {
+    ) -> Result<String, GroupError> {
         let deadline = Instant::now() + command.timeout.0;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let (systems, placeholders) = (self.systems, &self.systems.placeholders);
@@ -115,19 +119,28 @@ impl CommandRunner<'_> {
         let argv = placeholders.fill(&command.run, &leaders)?;
         let is_inside = command.nodes.is_some();
         let purpose = if is_inside { Purpose { target: self.target, ..purpose } } else { purpose };
+        let mut kept = String::new();
         for node in self.command_nodes(command, purpose, &leaders)? {
             let argv = self.fill_for_node(&argv, node.as_ref(), purpose, is_inside).await?;
-            let node = node.as_ref().filter(|_| is_inside);
-            while let Err(error) = self.execute(node, &argv, purpose, remaining(), &env).await {
-                // An attempt that the deadline cuts short would hide why the earlier ones failed.
-                if !command.retry || remaining() < 3 * PAUSE {
-                    return Err(error);
+            let inside = node.as_ref().filter(|_| is_inside);
+            let output = loop {
+                match self.execute(inside, &argv, purpose, remaining(), &env).await {
+                    Ok(output) => break output,
+                    // An attempt that the deadline cuts short would hide why the earlier ones failed.
+                    Err(error) if !command.retry || remaining() < 3 * PAUSE => return Err(error),
+                    Err(error) => wait::report(error),
                 }
-                wait::report(error);
                 sleep(PAUSE).await;
-            }
+            };
+            let text = match purpose.stage {
+                Stage::Backup if !self.keeps_backup_stdout => output.stderr,
+                Stage::Backup | Stage::Recovery => output.text(),
+                _ => continue,
+            };
+            let prefix = node.map(|node| format!("{node}: ")).unwrap_or_default();
+            kept.extend(text.lines().map(|line| format!("{prefix}{line}\n")));
         }
-        Ok(())
+        Ok(kept)
     }
 
     /// The nodes for which a command runs. `None`: it runs once, on this machine.
@@ -205,7 +218,7 @@ impl CommandRunner<'_> {
         purpose: Purpose<'_>,
         limit: Duration,
         env: &CommandEnv,
-    ) -> Result<(), GroupError> {
+    ) -> Result<Output, GroupError> {
         let execution =
             node.and_then(|node| match purpose.are_down && purpose.nodes.contains(node) {
                 true => self.target.storage()?.execute_stopped(node, argv, limit),
@@ -213,7 +226,7 @@ impl CommandRunner<'_> {
             });
         match execution {
             Some(execution) => Ok(execution.await?),
-            None => Ok(command::run(argv.to_vec(), limit, env.clone()).await?),
+            None => Ok(command::run_with_output(argv.to_vec(), limit, env.clone()).await?),
         }
     }
 }

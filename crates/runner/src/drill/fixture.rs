@@ -84,6 +84,7 @@ impl Fixture {
             systems,
             seed: 0,
             backups: None,
+            keeps_backup_stdout: false,
         }
     }
 

@@ -72,6 +72,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::control::Commands;
 use crate::events::Subscriber;
+use crate::exchanges::Exchanges;
 use crate::journal::Journal;
 use crate::providers::Providers;
 use crate::watchdog::Watchdog;
@@ -129,6 +130,8 @@ pub struct RecordOptions {
     pub requests: Vec<String>,
     /// The longest stall of the runner that the user accepts in a pass.
     pub tolerated_stall: Option<Duration>,
+    /// Where the drill keeps the texts of its operations.
+    pub exchanges: Exchanges,
 }
 
 /// The steady state that the system must reach before the first fault.

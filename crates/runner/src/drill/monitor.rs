@@ -9,7 +9,9 @@ use tokio::sync::watch;
 
 use super::live_checker::Sender;
 use crate::events::Bus;
+use crate::exchanges::Exchanges;
 use firedrill_core::event::{EventKind, Progress};
+use firedrill_core::exchange::Exchange;
 use firedrill_judge::MISSED_START;
 use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
@@ -35,6 +37,8 @@ pub struct Monitor {
     bus: Arc<Bus>,
     clock: Clock,
     checker: Option<Sender>,
+    /// Where the texts of the operations go.
+    pub(super) exchanges: Exchanges,
     figures: Mutex<Figures>,
     /// When the write that was sent last was due.
     sent_write: watch::Sender<Time>,
@@ -133,6 +137,7 @@ impl Monitor {
     /// Creates a monitor that also passes the load's operations to the live checker.
     pub(super) fn new(bus: Arc<Bus>, checker: Option<Sender>) -> Monitor {
         Monitor {
+            exchanges: Exchanges::default(),
             clock: bus.clock,
             bus,
             checker,
@@ -349,6 +354,10 @@ impl Sink for Monitor {
             self.last_write.send_replace(intended);
         }
         self.count(at, counts, latency);
+    }
+
+    fn exchanged(&self, id: u64, exchange: Exchange, outcome: &Outcome, latency: Duration) {
+        self.exchanges.add(id, exchange, outcome, latency);
     }
 
     fn dropped(&self, intended: Time) {

@@ -391,7 +391,9 @@ impl Drill {
         let (journal, guard) = (safety.journal.clone(), safety.guard.clone());
         let checker = options.load.live_checker.take();
         let (checker, alarm) = checker.map(|checker| live_checker::start(checker, clock)).unzip();
-        let monitor = Arc::new(Monitor::new(bus.clone(), checker));
+        let mut monitor = Monitor::new(bus.clone(), checker);
+        monitor.exchanges = options.record.exchanges.clone();
+        let monitor = Arc::new(monitor);
         let context = Context { run, folder, clock, bus, stop, journal, guard };
         let search = Search::new(context.clone(), target.clone(), options.protection.clone());
         let (nodes, alarm) = (Arc::default(), alarm.unwrap_or_default());
@@ -528,7 +530,8 @@ impl Drill {
     pub fn commands<'a>(&'a self, systems: &'a Systems) -> CommandRunner<'a> {
         let (context, target, seed) = (&self.context, self.target.as_ref(), self.options.plan.seed);
         let backups = self.options.protection.as_ref().map(protection::Options::backups);
-        CommandRunner { context, target, systems, seed, backups }
+        let keeps_backup_stdout = self.scenario().is_some_and(Scenario::shows_logs);
+        CommandRunner { context, target, systems, seed, backups, keeps_backup_stdout }
     }
 
     pub fn health(&self) -> Health<'_> {

@@ -4,6 +4,7 @@ use super::context::Context;
 use crate::journal::Undo;
 use firedrill_agent::command::{self, CommandEnv};
 use firedrill_core::event::EventKind;
+use firedrill_core::transcript::mask;
 use firedrill_record::history::run::{Stage, Step};
 
 /// A step that has begun.
@@ -31,6 +32,11 @@ impl<'a> RunningStep<'a> {
     /// The environment of its processes.
     pub fn env(&self) -> CommandEnv {
         self.context.command_env(&self.mark)
+    }
+
+    /// Keeps what its command has printed, without secrets.
+    pub fn keep_output(&mut self, output: &str) {
+        self.step.output = mask(output.trim_end());
     }
 
     pub fn finish(self, error: Option<String>) {

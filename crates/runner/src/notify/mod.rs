@@ -155,7 +155,8 @@ impl Notifier {
         self.watchdog.iter().for_each(|notes| notes.send(&Note::Verdict(report.verdict)));
         let publication = self.publishes().then(|| {
             let (page, recent) = (self.page.take(), std::mem::take(&mut self.recent));
-            let (report, location) = (report.clone().scrubbed(), self.location.clone());
+            let (report, location) =
+                (report.clone().without_diagnosis().scrubbed(), self.location.clone());
             Arc::new(Publication { report, page, location, recent })
         });
         let (notice, outbox) =
@@ -180,7 +181,7 @@ impl Notifier {
 
 /// What a scenario says about the location of a running system. Unlike the address of a cluster, it is the same in
 /// each run.
-fn location(target: &Target) -> String {
+pub(crate) fn location(target: &Target) -> String {
     let parts = match target {
         Target::Local(_) => vec![],
         Target::Docker(docker) => vec![docker.project.as_ref().map(|project| &project.value)],

@@ -148,6 +148,8 @@ pub enum RuleError {
     NoGuarantees,
     #[error("`fail_fast` requires the check `linearizable` or `log`")]
     FailFastWithoutCheck,
+    #[error("`traces` requires the client `http` or `websocket`")]
+    TracesWithoutHttp,
     #[error("expected HOST:PORT as the `receiver`, found `{0}`")]
     InvalidAlertReceiver(String),
     #[error("duplicate probe `{0}`")]
@@ -246,6 +248,7 @@ impl RuleError {
             }
             Self::NoGuarantees => "add some, such as `guarantees: [read-your-writes]`",
             Self::FailFastWithoutCheck => "add one of them to `checks`, or leave out `fail_fast`",
+            Self::TracesWithoutHttp => "other clients send no `traceparent`; leave out `traces`",
             Self::InvalidAlertReceiver(_) => "for example 0.0.0.0:9099",
             Self::NothingObserved => {
                 "with a `workload`, clients generate the load; without one, the users do"

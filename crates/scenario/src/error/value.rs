@@ -13,6 +13,11 @@ pub enum ValueError {
          with a dot; found `{0}`"
     )]
     InvalidScenarioName(String),
+    #[error(
+        "expected a URL with `{{trace}}`, such as \"https://jaeger.example/trace/{{trace}}\"; \
+         found `{0}`"
+    )]
+    InvalidTraceUrl(String),
     #[error("expected a duration above 0s, found `0s`")]
     ZeroDuration,
     #[error("expected a lease from 1s to 1h, found `{0}`")]

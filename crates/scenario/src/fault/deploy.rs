@@ -31,10 +31,10 @@ pub struct Deploy {
     /// The new program with its arguments. For local nodes, they have the same placeholders as in the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<At<Argv>>,
-    /// Environment variables to add or change.
+    /// Environment variables to add or change. They are part of the plan, so keep secrets in the target.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, At<String>>,
-    /// The time between a node's readiness and the next replacement. Default: 5s.
+    /// The time between a node's readiness and the next replacement, in which clients use both versions. Default: 5s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<Span>,
     /// Replace all nodes together. Default: false.
@@ -46,7 +46,7 @@ pub struct Deploy {
     /// Confirms that the old version can run on what the new one leaves. Required on Kubernetes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rollback_is_safe: bool,
-    /// A migration before the first replacement: a command, or a list of steps as in a restore.
+    /// A migration before the first replacement: a command, or a list of steps as in a restore, without `when`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "migration")]
     pub before: Option<Restore>,
 }

@@ -97,12 +97,14 @@ pub struct RestoreStep {
     #[serde(default = "name_default")]
     pub name: String,
     /// The program with its arguments; not a shell command line. With a placeholder of a node, such as `{data}` or
-    /// `{name}`, it runs for each node.
+    /// `{name}`, it runs for each node. A relative path starts in the current folder, or else in that of the scenario.
     pub run: At<Argv>,
-    /// Run it in the container of each of these nodes. Default, and for local nodes: on this machine.
+    /// Run it in the container or pod of each of these nodes. For a node that is down, a new container has its image,
+    /// user, environment and volumes. Default, and for local nodes: on this machine.
     #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<At<Nodes>>,
-    /// Whether it runs before or after the nodes start. Default: before-start.
+    /// `before-start` or `after-start` of the nodes. Clients use the nodes as soon as they start, but `recovery` counts
+    /// until the last step has ended. Default: `before-start`.
     #[serde(default)]
     pub when: RestorePhase,
     /// Repeat it every second until it succeeds. Default: false.

@@ -39,9 +39,11 @@ impl<'de> Deserialize<'de> for JsonPath {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Receive {
-    /// The texts of the messages. Default: anywhere.
+    /// The JSONPath of the texts. Set it if a frame can repeat a text, for example in a preview, which would look like
+    /// a duplicate. Default: anywhere in the frame.
     pub value: Option<JsonPath>,
-    /// The value for `{cursor}`; the last one if there are several. Default: the ID of a server-sent event.
+    /// The JSONPath of the value for `{cursor}`; the last match counts. Of frames and events, only those with a message
+    /// count. If it matches nothing, the drill ends before the first fault. Default: the ID of a server-sent event.
     pub cursor: Option<JsonPath>,
     /// The value for `{cursor}` before the first message, such as 0. Default: an empty text.
     #[serde(skip_serializing_if = "Option::is_none")]

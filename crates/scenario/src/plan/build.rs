@@ -31,7 +31,10 @@ pub fn build(
     unsupported: &UnsupportedReason,
 ) -> Result<Plan, Vec<Diagnostic>> {
     let without_endpoints = |node: &Node| Node { endpoints: Default::default(), ..node.clone() };
-    let inventory = Inventory::new(inventory.nodes().iter().map(without_endpoints).collect());
+    let alias = |name: &str| Some((name.to_string(), inventory.get(name)?.id.clone()));
+    let aliases = inventory.names().filter_map(alias).filter(|(name, id)| name != id.as_str());
+    let nodes = inventory.nodes().iter().map(without_endpoints).collect();
+    let inventory = Inventory::new(nodes).with_aliases(aliases.collect());
     let mut builder = Builder::new(scenario, &inventory, seed, unsupported);
     builder.target();
     builder.clients();

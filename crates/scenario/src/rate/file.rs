@@ -21,9 +21,9 @@ pub(super) const RATE_MIN: f64 = 0.1;
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RateFile {
-    /// Its path, relative to the scenario.
+    /// The path of a CSV file, relative to the scenario, with at most 100,000 rows and 200 MiB.
     pub file: At<String>,
-    /// How many times faster it is replayed. Default: 1.
+    /// How many times faster it is replayed. The rates stay the same. Default: 1.
     #[serde(default = "one")]
     speed: f64,
     /// The factor of its rates, which are operations per second. Default: 1.
@@ -33,11 +33,12 @@ pub struct RateFile {
     column: Option<String>,
     /// The time in which a value without a unit counts operations. Default: as its heading says, or else 1s.
     per: Option<Span>,
-    /// The sign before the fraction of a number. Default: as the file shows.
+    /// The sign before the fraction of a number: `point` or `comma`. Default: as the file shows.
     decimal: Option<Decimal>,
-    /// Which of day and month comes first in a date. Default: as the file shows.
+    /// `day-first` or `month-first`. Default: as the file shows.
     date_order: Option<DateOrder>,
-    /// What times count if they are numbers. Default: as the file shows, and otherwise seconds.
+    /// What times count if they are numbers: `milliseconds`, `seconds`, `minutes`, `hours` or `days`. Default: as the
+    /// file shows, and otherwise seconds.
     time_unit: Option<TimeUnit>,
 }
 

@@ -23,7 +23,8 @@ const DEFAULT_ZONE: &str = "dc1";
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LocalGroup {
-    /// The number of nodes, all in zone dc1. The nodes of group `api` are named api1, api2 and so on.
+    /// The number of nodes, all in zone dc1. The nodes of group `api` are named api1, api2 and so on. Default: one node
+    /// with the group's name.
     pub count: Option<At<u32>>,
     /// The number of nodes in each zone. They are named as with `count`, in the order of the zones' names.
     pub zones: Option<At<BTreeMap<String, u32>>>,
@@ -34,7 +35,8 @@ pub struct LocalGroup {
     /// Names of the ports on which a node listens. Default: [client]; for the embedded store, [client, peer]. With
     /// [], a node is ready when it runs.
     pub ports: Option<At<Vec<String>>>,
-    /// How a node is written in `{peers}` and `{peers.GROUP}`. Default: the address of its first port.
+    /// How a node is written in `{peers}`, which is the node's own group, and in `{peers.GROUP}`. Default: the address
+    /// of its first port.
     pub peers: Option<At<Template>>,
     /// Environment variables of each node, in addition to those of the target.
     #[serde(default)]

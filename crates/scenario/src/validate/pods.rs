@@ -95,6 +95,7 @@ impl Rules<'_> {
         let error = match self.scenario.client().and_then(|client| client.http()) {
             _ if !is_valid => PodError::InvalidEntryPoint { field, text: text.value.clone() },
             Some(http) if http.node_access().is_some() => return,
+            None if self.scenario.inject_only && self.scenario.workload.is_none() => return,
             Some(_) => PodError::EntryPointWithUrl(field),
             _ => PodError::EntryPointWithoutHttp(field),
         };

@@ -40,6 +40,7 @@ mod request;
 mod session;
 mod state;
 mod template;
+mod trace;
 mod transport;
 mod trial;
 mod user;
@@ -62,7 +63,7 @@ use sha2::{Digest, Sha256};
 use super::subscriber::{History, Server, Subscriber, Texts};
 use super::tls;
 use super::{Client, ClientError, Driver, root_cause};
-use crate::client::{Answers, RunState, Subscriptions, Users};
+use crate::client::{RunState, Subscriptions, Users};
 use crate::error::{Error, HttpError, MessagingError};
 use balancer::Balancer;
 use connection::Connection;
@@ -140,7 +141,7 @@ struct Service {
     is_always_http2: bool,
     login: Vec<Step>,
     users: Option<Users>,
-    answers: Answers,
+    has_traces: bool,
     /// See [`Subscriptions::acknowledged`].
     acknowledged: Mutex<HashSet<(Key, Message)>>,
     resends: bool,
@@ -180,6 +181,7 @@ impl Http {
             users,
             resends,
             has_labels,
+            has_traces,
             prepare,
             cleanup,
             operations,
@@ -246,7 +248,7 @@ impl Http {
             is_always_http2: http2 == Some(true),
             login,
             users,
-            answers: Answers::default(),
+            has_traces,
             acknowledged: Mutex::default(),
             resends,
             probe,
@@ -284,7 +286,6 @@ impl Http {
         User {
             connection: Connection::new(service, session),
             next_request: None,
-            answer: None,
             service: Arc::clone(service),
             position: balancer.next_position(),
             balancer: Arc::clone(balancer),
@@ -445,10 +446,6 @@ impl Driver for Http {
 
     fn run_state(&self) -> Option<&dyn RunState> {
         Some(self)
-    }
-
-    fn answers(&self) -> Option<Answers> {
-        Some(self.service.answers.clone())
     }
 }
 

@@ -20,7 +20,6 @@
 
 pub mod access;
 pub mod addresses;
-mod answers;
 mod catch_up;
 #[cfg(feature = "etcd")]
 pub mod etcd;
@@ -71,7 +70,6 @@ mod users;
 mod wire;
 
 pub use crate::error::ClientError;
-pub use answers::Answers;
 pub use catch_up::MAX_LAG;
 pub use firedrill_core::ssl_mode;
 pub use firedrill_http::{root_cause, tls};
@@ -196,10 +194,6 @@ pub trait Driver: Send + Sync {
     }
     /// What it knows about this run's data that a new driver would not. `None`: nothing.
     fn run_state(&self) -> Option<&dyn RunState> {
-        None
-    }
-    /// The answers that have acknowledged its writes, if they have a content of the system's own.
-    fn answers(&self) -> Option<Answers> {
         None
     }
     /// The users of the system, if this client manages them itself.

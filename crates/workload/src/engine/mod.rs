@@ -44,6 +44,7 @@ use super::client::Driver;
 use super::generate::{Generator, Mix};
 use super::session::{Session, Sessions};
 use super::{Clock, Model, Share, Sink};
+use firedrill_core::exchange::{self, Exchange};
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
 use firedrill_record::quantity::Rate;
@@ -367,8 +368,12 @@ impl Shared {
             stage: Stage::Load,
             call: session.choose_request(&call),
         });
-        let outcome = self.invoke(session, &call).await;
-        self.sink.returned(id, intended, self.clock.now().max(intended), outcome.clone());
+        let (outcome, exchange) = exchange::capture(self.invoke(session, &call)).await;
+        let returned = self.clock.now().max(intended);
+        self.sink.returned(id, intended, returned, outcome.clone());
+        if exchange != Exchange::default() {
+            self.sink.exchanged(id, exchange, &outcome, returned.since(intended));
+        }
         match outcome.is_ok() && self.sessions.driver().retire_publisher(&call) {
             // The generator replaces a publisher after an unknown outcome.
             true => self.generator().observe(&call, &Outcome::Unknown("retired".into())),

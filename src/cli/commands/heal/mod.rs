@@ -223,7 +223,7 @@ fn run_of(folder: &Path) -> String {
 pub fn write_reports(folders: &BTreeSet<PathBuf>, healer: &str) {
     for folder in folders {
         match reports::after_heal(folder, healer) {
-            Ok((report, _)) => {
+            Ok(reports::Contents { report, .. }) => {
                 terminal::say(&format!("report: {}", report.page.unwrap_or_default()))
             }
             Err(error) => tracing::warn!("{error}"),

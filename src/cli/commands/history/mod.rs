@@ -11,8 +11,8 @@ use crate::cli::args::runs::HistoryArgs;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::history::encoding;
-use firedrill_report::runs::RunSummary;
 use firedrill_report::runs::history::{self, Options};
+use firedrill_report::runs::{RunSummary, coverage};
 use firedrill_runner::folder::replace_file;
 use firedrill_runner::{refused, runs};
 use firedrill_scenario::Outline;
@@ -30,7 +30,10 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
         true => return Err(crate::cli::not_built(firedrill_scenario::TargetKind::Kubernetes)),
     };
     all.sort_by_cached_key(RunSummary::started_at);
-    let runs = of_scenario(all, args.scenario.as_deref())?;
+    let mut runs = of_scenario(all, args.scenario.as_deref())?;
+    if (args.coverage || args.html.is_some()) && !args.cluster {
+        runs::add_coverage(&mut runs);
+    }
     let options = Options { now: Timestamp::now(), stale: args.stale, last: args.last };
     if let Some(file) = &args.html {
         let link = |page: &Path| Some(relative(page, file)?.display().to_string());
@@ -41,6 +44,10 @@ pub fn history(args: HistoryArgs) -> Result<Exit, CliError> {
         _ if args.csv => terminal::data(&history::csv(&runs))?,
         Some(file) => terminal::data(&format!("{}\n", file.display()))?,
         None if runs.is_empty() => terminal::say("there are no runs"),
+        None if args.coverage => match coverage::text(&runs, &options) {
+            none if none.is_empty() => terminal::say("no run of a scenario has a record"),
+            text => terminal::data(&text)?,
+        },
         None => terminal::data(&history::text(&runs, &options))?,
     }
     Ok(Exit::Pass)

@@ -19,6 +19,7 @@ use crate::cli::display::output;
 use crate::cli::exit::Exit;
 use crate::cli::terminal;
 use crate::cli::{CliError, UsageError, runner};
+use firedrill_agent::control::{UPGRADE, VERSION};
 use firedrill_core::runtime::{self, Runtime};
 use firedrill_core::secret::Secret;
 use firedrill_core::secret::files;
@@ -300,6 +301,10 @@ async fn fetch_records(job: &Job, args: &RunArgs, paths: &PathMap) -> Result<(),
     terminal::data(&paths.localize(&stdout))?;
     if let Some(report) = report {
         let report: Document = serde_json::from_slice(&report).map_err(|e| failed(e.into()))?;
+        if report.firedrill != VERSION {
+            let old = firedrill_report::plain(&report.firedrill);
+            terminal::say(&format!("warning: the image has firedrill {old}; {UPGRADE}"));
+        }
         metrics::update(args.metrics.as_deref(), &report.runs)?;
     }
     // Lets the job end now that the copy is complete. If this fails, the removal of the job ends it.

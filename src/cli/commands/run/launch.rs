@@ -116,7 +116,8 @@ impl Launch<'_> {
 /// The page of a run. One that did not start has none in a folder.
 fn page(report: &RunReport) -> String {
     let saved = report.page.as_ref().and_then(|path| std::fs::read_to_string(path).ok());
-    let short =
-        || html::page(Page { report, run: None, thresholds: &[], logs: &[], warnings: &[] }).ok();
+    let short = || {
+        html::page(Page { report, run: None, thresholds: &[], diagnosis: None, warnings: &[] }).ok()
+    };
     saved.or_else(short).unwrap_or_default()
 }

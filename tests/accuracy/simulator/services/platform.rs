@@ -28,6 +28,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
 use crate::simulator::{Millis, NEVER, duration};
+use firedrill_agent::command::Output;
 use firedrill_target::{Containers, Network, Versions};
 use firedrill_workload::client::{Leadership, Subscriptions};
 
@@ -269,13 +270,13 @@ impl Containers for Platform {
         _: &'a NodeId,
         argv: &'a [String],
         _: Duration,
-    ) -> BoxFuture<'a, Result<(), TargetError>> {
+    ) -> BoxFuture<'a, Result<Output, TargetError>> {
         Box::pin(async {
             let started_at = self.now();
             self.behavior.start_command(&argv[1], started_at);
             sleep(duration(self.behavior.command_time())).await;
             self.behavior.finish_command(&argv[1], started_at);
-            Ok(())
+            Ok(Output::default())
         })
     }
 }
@@ -328,7 +329,7 @@ impl Storage for Platform {
         node: &'a NodeId,
         argv: &'a [String],
         limit: Duration,
-    ) -> Option<BoxFuture<'a, Result<(), TargetError>>> {
+    ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         Some(Containers::execute(self, node, argv, limit))
     }
 }

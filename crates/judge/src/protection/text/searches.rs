@@ -51,7 +51,11 @@ pub fn erased_from(places: &BTreeSet<Place>) -> String {
             let later = places
                 .contains(&Place::Backups)
                 .then_some(" (of backups, those that began after the limit count)");
-            format!(", or found in the {}{}", names.join(" or the "), later.unwrap_or_default())
+            format!(
+                "; none was found in the {}{}",
+                names.join(" or the "),
+                later.unwrap_or_default()
+            )
         }
     }
 }

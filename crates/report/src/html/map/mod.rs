@@ -127,7 +127,9 @@ fn nodes(run: &Run) -> Rows {
     }
     let mut rows = traffic::nodes(run);
     if !counts.is_empty() {
-        let cells = |node| counts.get(node).copied().unwrap_or_default().map(count);
+        // The load may reach a node through other nodes.
+        let unknown = || ["unknown"; 2].map(String::from);
+        let cells = |node| counts.get(node).map_or_else(unknown, |counts| counts.map(count));
         let header = ["requests", "errors"].map(String::from);
         let cells = [header].into_iter().chain(run.record.header.inventory.ids().map(cells));
         rows.iter_mut().zip(cells).for_each(|(row, cells)| drop(row.splice(3..3, cells)));

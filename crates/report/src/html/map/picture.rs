@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::layout::{Curve, Layout, shorten};
 use super::units::{Unit, Units};
 use crate::html::nodes::{Span, states};
-use crate::traffic::{byte_rate, per_second};
+use crate::traffic::{per_second, rate_of};
 use firedrill_record::history::run::{NodeState, Run};
 use firedrill_record::history::traffic::{FaultedLink, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, NodeEvent, NodeEventKind, Time};
@@ -250,8 +250,8 @@ impl<'a> Painter<'a> {
         let is_measured = nodes.iter().all(|node| period.measures(node));
         let is_leader = kind != "down" && matches!(nodes[..], [node] if leaders.contains(&node));
         let own = links.iter().filter(|((a, b), _)| *a == at || *b == at);
-        let bytes = own.map(|(_, link)| link.volume).sum::<Volume>().bytes();
-        let rate = byte_rate(per_second(bytes, period));
+        let volume = own.map(|(_, link)| link.volume).sum::<Volume>();
+        let rate = rate_of(volume, per_second(volume.bytes(), period));
         let affected = states.iter().filter(|state| Some(*state) == worst).count();
         let notes = [
             worst.map(|_| match nodes.len() {
@@ -288,7 +288,7 @@ impl<'a> Painter<'a> {
         };
         let width_min = if kind > Kind::Usual { 1.6 } else { 0.8 };
         let width = ((34.0 * (rate / busiest).sqrt()).round() / 10.0).clamp(width_min, 4.5);
-        let title = format!("{route}, {}", byte_rate(rate));
+        let title = format!("{route}, {}", rate_of(link.volume, rate));
         Arrow { kind, title, width, curve: self.layout.curve(ends, link.heads) }
     }
 }

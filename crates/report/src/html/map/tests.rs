@@ -78,7 +78,8 @@ fn large() -> Run {
 
 fn render(run: &Run) -> String {
     let report = &fixtures::passed();
-    html::page(Page { report, run: Some(run), thresholds: &[], logs: &[], warnings: &[] }).unwrap()
+    html::page(Page { report, run: Some(run), thresholds: &[], diagnosis: None, warnings: &[] })
+        .unwrap()
 }
 
 fn arrows(run: &Run, phase: usize) -> Vec<(Kind, String)> {

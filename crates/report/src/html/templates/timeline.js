@@ -1,4 +1,4 @@
-// Zoom and hover for the timeline. The page is complete without this script.
+// Zoom and hover for the timeline, and the log lines at a time. The page is complete without this script.
 
 /**
  * @param {string} selector
@@ -19,6 +19,8 @@ const length = step * intervals;
 let view = { from: start, length };
 /** @type {number | undefined} Where a drag began, in pixels. */
 let dragFrom;
+/** @type {ReturnType<typeof setTimeout> | undefined} The timer of a click that may become a double click. */
+let click;
 
 /**
  * @param {number} value
@@ -92,6 +94,18 @@ function hover({ clientX: x, clientY: y }) {
   tooltip.style.top = `${y - box.top + 14}px`;
 }
 
+/**
+ * Opens the lines of all nodes, and marks the first one from this time.
+ * @param {number} time
+ */
+function showLog(time) {
+  const entries = all("#log .log > div");
+  const entry = entries.find(({ dataset }) => Number(dataset.at) >= time) ?? entries.at(-1);
+  entries.forEach((other) => other.classList.toggle("selected", other === entry));
+  entry?.closest("details")?.setAttribute("open", "");
+  entry?.scrollIntoView({ block: "center" });
+}
+
 rows.addEventListener("pointermove", hover);
 rows.addEventListener("pointerdown", (event) => {
   dragFrom = event.clientX;
@@ -102,6 +116,11 @@ rows.addEventListener("pointerup", (event) => {
   if (dragFrom !== undefined && Math.abs(event.clientX - dragFrom) > 8) {
     const ends = [timeAt(dragFrom), timeAt(event.clientX)];
     show(Math.min(...ends), Math.abs(ends[1] - ends[0]));
+  } else if (dragFrom !== undefined) {
+    const time = timeAt(event.clientX);
+    // The page must not move between the two clicks that reset the zoom.
+    clearTimeout(click);
+    click = setTimeout(() => showLog(time), 300);
   }
   dragFrom = undefined;
   hover(event);
@@ -112,7 +131,16 @@ for (const type of ["pointerleave", "pointercancel"]) {
     cursor.hidden = tooltip.hidden = true;
   });
 }
-rows.addEventListener("dblclick", () => show(start, length));
+rows.addEventListener("dblclick", () => {
+  clearTimeout(click);
+  show(start, length);
+});
+for (const link of all("a[data-at]")) {
+  link.addEventListener("click", (event) => {
+    event.preventDefault();
+    showLog(Number(link.dataset.at));
+  });
+}
 for (const button of all("button", controls)) {
   button.addEventListener("click", () => {
     const wanted = view.length * Number(button.dataset.zoom ?? 1);
@@ -120,4 +148,4 @@ for (const button of all("button", controls)) {
   });
 }
 controls.hidden = false;
-window.addEventListener("beforeprint", () => all("details").forEach((details) => details.setAttribute("open", "")));
+window.addEventListener("beforeprint", () => all("details:not(#log)").forEach((details) => details.setAttribute("open", "")));

@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use jiff::Timestamp;
 use parking_lot::Mutex;
 
-use crate::log_excerpts::time_of;
+use crate::node_logs::time_of;
 use firedrill_agent::plaintext::{Goal, Marks, Scan};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_target::Storage;

@@ -158,3 +158,13 @@ fn errors_name_the_line_and_the_remedy() {
         assert!(expected.iter().all(|part| error.contains(part)), "{error}");
     }
 }
+
+#[test]
+fn fault_may_name_a_node_by_its_alias() {
+    let scenario = Scenario::parse("app.yaml", &with_fault("kill: {nodes: pod-x}"), &[]).unwrap();
+    let Target::Local(local) = scenario.target.value.clone() else { panic!("not local") };
+    let inventory = local.inventory().with_aliases([("pod-x".into(), "db2".into())].into());
+    let plan = build(&scenario.with_members(local.members()), &inventory, 1, &|_, _| None).unwrap();
+    let effect = plan.faults[0].bind(&plan.inventory, &Default::default()).unwrap();
+    assert_eq!(effect.victims, [NodeId::new("db2")]);
+}

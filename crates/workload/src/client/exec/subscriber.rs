@@ -63,7 +63,7 @@ impl Client for Publisher {
             };
             let Program { multiplexer, texts, users, .. } = &self.program;
             let user = users.map(|users| users.of_publisher(message.sender));
-            let publish = Publication { key, value: &texts.text(key, message), user };
+            let publish = Publication { key, value: &texts.publish(key, message), user };
             let (request, process) = (Request::Publish { publish }, Some(message.sender));
             outcome(multiplexer.send(&request, process, self.limit).await)
         })

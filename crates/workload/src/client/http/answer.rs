@@ -19,7 +19,7 @@ use serde_json::Value;
 use super::transport::Response;
 use super::{paths, root_cause};
 use crate::error::{AnswerError, Error, HttpError};
-use firedrill_core::secret::{REDACTED, is_secret, scrub};
+use firedrill_core::secret::{REDACTED, is_secret};
 use firedrill_core::transcript;
 use firedrill_record::shorten;
 
@@ -165,7 +165,7 @@ pub(super) fn excerpt(body: &[u8], has_credentials: bool) -> String {
         Err(_) if has_credentials => hide_long_words(&String::from_utf8_lossy(body)),
         Err(_) => String::from_utf8_lossy(body).into_owned(),
     };
-    let text = scrub(&text);
+    let text = transcript::mask(&text);
     shorten::text(&text.trim().replace(char::is_control, " "), EXCERPT_LENGTH)
 }
 

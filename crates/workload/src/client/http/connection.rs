@@ -18,12 +18,15 @@ use super::request::{Purpose, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
 use super::transport::{Outgoing, Response, SendError, Transport};
-use super::{Service, redirect};
+use super::{Service, redirect, trace};
+use crate::Model;
 use crate::error::{AnswerError, Error, HttpError};
+use firedrill_core::exchange as operation;
 use reqwest::cookie::CookieStore;
 
 /// The status with which a service rejects a session.
 const UNAUTHORIZED: u16 = 401;
+const FORBIDDEN: u16 = 403;
 
 /// The connection of one user.
 pub(super) struct Connection {
@@ -66,6 +69,16 @@ impl RequestError {
     /// Whether the answer matches the request's `refused`.
     pub(super) fn is_refused(&self) -> bool {
         matches!(self.error.without_context(), Error::Http(HttpError::Refused(_)))
+    }
+    /// Whether the answer is one with which some services say that a session has ended.
+    fn may_lack_session(&self) -> bool {
+        let Error::Http(HttpError::Refused(text)) = self.error.without_context() else {
+            return self.status() == Some(FORBIDDEN);
+        };
+        let text = text.to_lowercase();
+        ["expired", "unauthorized", "invalid token", "log in", "login", "logged"]
+            .iter()
+            .any(|word| text.contains(word))
     }
     /// Whether the client or the server has given up waiting.
     pub(super) fn is_timeout(&self) -> bool {
@@ -170,6 +183,9 @@ impl Connection {
             let name = HeaderName::try_from(name).map_err(Error::external)?;
             headers.append(name, HeaderValue::try_from(value).map_err(Error::external)?);
         }
+        if self.service.has_traces {
+            trace::add(&mut headers);
+        }
         let body = body.unwrap_or_default().into();
         Ok(Outgoing { method: request.method.clone(), to, headers, body })
     }
@@ -196,6 +212,11 @@ impl Connection {
                 }
                 self.log_in(server, placeholders).await?;
                 self.send(server, request, placeholders, page).await
+            }
+            // The request may have failed for another reason, so only the next one has a new session.
+            Err(failure) if failure.may_lack_session() && !self.service.login.is_empty() => {
+                self.end_session();
+                Err(failure)
             }
             response => response,
         }
@@ -253,7 +274,7 @@ impl Connection {
                 return Ok(response);
             }
             // Servers often refuse a WebSocket with 400 or 403.
-            let is_refused = matches!(status, 400 | UNAUTHORIZED | 403);
+            let is_refused = matches!(status, 400 | UNAUTHORIZED | FORBIDDEN);
             if is_refused {
                 self.end_session();
             }
@@ -278,6 +299,7 @@ impl Connection {
         let sent = self.fill(server, request, placeholders, page, headers);
         let sent = sent.map_err(RequestError::unsent)?;
         let exchange = Exchange::new(request, &sent, &self.session, page.is_some());
+        self.note_request(request, &sent);
         let to = Arc::clone(&sent.to);
         match redirect::follow(&self.transport, (request, sent), &self.service, &self.session).await
         {
@@ -287,6 +309,36 @@ impl Connection {
                 Err(RequestError { error, answer: None, is_lost })
             }
         }
+    }
+
+    /// Whether this request or its answer may have credentials that no rule would recognize.
+    fn has_credentials(&self, request: &Request) -> bool {
+        let is_access = |data: &super::Data| data.operations.model == Model::Access;
+        self.is_logging_in
+            || request.returns_secret
+            || self.service.data.as_ref().is_some_and(is_access)
+    }
+
+    fn note_request(&self, request: &Request, Outgoing { method, to, body, .. }: &Outgoing) {
+        operation::note(|exchange| {
+            exchange.answer.clear();
+            exchange.request = match self.has_credentials(request) {
+                true => request.name.clone().unwrap_or_else(|| method.to_string()),
+                false => {
+                    let path = to.uri.path_and_query().map_or("/", |path| path.as_str());
+                    let head = format!("{method} {path}");
+                    operation::excerpt(&head, body, |text| self.session.redact(text))
+                }
+            };
+        });
+    }
+
+    fn note_answer(&self, request: &Request, answer: &Answer) {
+        operation::note(|exchange| {
+            let body = if self.has_credentials(request) { &[] } else { &answer.body[..] };
+            let head = format!("status {}", answer.status);
+            exchange.answer = operation::excerpt(&head, body, |text| self.session.redact(text));
+        });
     }
 
     async fn read(
@@ -321,6 +373,7 @@ impl Connection {
             || self.is_logging_in;
         let placeholders = self.own(placeholders);
         let mut answer = self.read(response, keeps_body, exchange).await?;
+        self.note_answer(request, &answer);
         if request.returns_secret {
             answer.cookies = self.session.cookies(&answer.url);
         }

@@ -88,7 +88,6 @@ impl User {
         let mut stranger = User {
             connection,
             next_request: None,
-            answer: None,
             service,
             balancer,
             position,

@@ -116,7 +116,7 @@ impl User {
         key: Key,
         message: Message,
     ) -> Outcome {
-        let (text, limit) = (self.service.texts.text(key, message), self.service.timeout);
+        let (text, limit) = (self.service.texts.publish(key, message), self.service.timeout);
         match self.send_message(request, (key, text), limit).await {
             Ok(()) => Outcome::Ok(Reply::Done),
             Err(failure) => self.outcome(request, failure),

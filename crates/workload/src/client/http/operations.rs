@@ -19,6 +19,7 @@ use super::request::Request;
 use super::values::{Found, Item, Values};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
+use firedrill_core::exchange::note_value;
 use firedrill_record::history::{Call, Key, Outcome, Reply};
 use firedrill_record::shorten;
 
@@ -253,8 +254,8 @@ impl User {
         key: Key,
         [from, to]: [Item; 2],
     ) -> Result<bool, RequestError> {
-        let text = |item| Value::from(data.values.text(key, item));
-        let arguments = [("from", text(from)), ("value", text(to))];
+        let [from, to] = [from, to].map(|item| data.values.text(key, item));
+        let arguments = [("from", from.into()), ("value", note_value(to).into())];
         let answer = self.request(data, cas, key, &arguments).await?;
         let flag = |selector: &Selector, answer: &Answer| {
             let value = selector.one(answer)?;
@@ -332,7 +333,7 @@ impl User {
         key: Key,
         item: Item,
     ) -> Result<Reply, RequestError> {
-        let value = Value::from(data.values.text(key, item));
+        let value = Value::from(note_value(data.values.text(key, item)));
         let offset = match item {
             Item::Number(element) if !data.operations.captures.is_empty() => {
                 self.create(data, key, element, &[("value", value)]).await.map(|()| None)?

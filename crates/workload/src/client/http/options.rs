@@ -36,6 +36,8 @@ pub struct Api {
     pub resends: bool,
     /// Whether the elements of sets are labels, which a search can find.
     pub has_labels: bool,
+    /// Whether each request has the header `traceparent`.
+    pub has_traces: bool,
     /// The requests before the load.
     pub prepare: Vec<Step>,
     /// The requests that remove the data.

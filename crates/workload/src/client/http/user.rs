@@ -12,7 +12,7 @@ use super::balancer::{Balancer, Position, Server};
 use super::connection::{Connection, RequestError};
 use super::next_page::Page;
 use super::reach::Reach;
-use super::request::{Purpose, Request};
+use super::request::Request;
 use super::session::Session;
 use super::template::Placeholders;
 use super::{Http, Service};
@@ -24,16 +24,11 @@ use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
 use firedrill_record::inventory::NodeId;
 
-/// The bytes of an answer that are searched for tokens before its start is kept.
-const ANSWER_START: usize = 2048;
-
 /// The client of one process.
 pub(super) struct User {
     pub(super) connection: Connection,
     /// The index of the request for the next call.
     pub(super) next_request: Option<usize>,
-    /// The status and the start of the answer to its last write.
-    pub(super) answer: Option<String>,
     pub(super) service: Arc<Service>,
     pub(super) balancer: Arc<Balancer>,
     pub(super) position: Position,
@@ -107,12 +102,6 @@ impl User {
         if self.balancer.finish(&mut self.position, &server, is_open) || is_lost {
             self.connection.close();
         }
-        if let Some(answer) = result.as_ref().ok().filter(|_| request.purpose == Purpose::Write) {
-            let start =
-                String::from_utf8_lossy(&answer.body[..answer.body.len().min(ANSWER_START)]);
-            let start = self.connection.session.redact(&start);
-            self.answer = Some(format!("status {} {start}", answer.status));
-        }
         result.map_err(|failure| {
             let login = self.service.login.get(self.connection.login_step);
             let login = login.filter(|_| self.connection.is_logging_in).map(|step| &step.request);
@@ -153,17 +142,12 @@ impl Client for User {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let service = Arc::clone(&self.service);
-            let outcome = match (&service.data, &service.messaging, call) {
-                (Some(data), ..) => Some(self.operate(data, call).await),
+            match (&service.data, &service.messaging, call) {
+                (Some(data), ..) => return self.operate(data, call).await,
                 (_, Some(messaging), Call::Append { key, message }) => {
-                    Some(self.publish(messaging.probe(), *key, *message).await)
+                    return self.publish(messaging.probe(), *key, *message).await;
                 }
-                _ => None,
-            };
-            if let Some(outcome) = outcome {
-                let answer = self.answer.take().filter(|_| outcome.is_ok());
-                answer.iter().for_each(|answer| service.answers.add(call, answer));
-                return outcome;
+                _ => {}
             }
             let index = self.next_request.take().unwrap_or_else(|| service.requests.next());
             let (Call::Read { key }, Some(request)) = (call, service.requests.all().get(index))

@@ -25,8 +25,9 @@ use crate::client::Client;
 use crate::client::subscriber::publisher::{Protocol, Publisher};
 use crate::client::subscriber::{History, Inbox, Route, Server, Subscriber};
 use crate::error::{Error, MessagingError};
+use firedrill_core::exchange;
 use firedrill_core::transcript;
-use firedrill_record::history::{Call, Key, Message, Outcome, Process, Reply};
+use firedrill_record::history::{Key, Message, Outcome, Process, Reply};
 
 /// The library's default of 128 KiB is too much for thousands of connections.
 const READ_BUFFER: usize = 2048;
@@ -359,10 +360,12 @@ impl Protocol for Sender {
         key: Key,
         message: Message,
     ) -> Result<Outcome, Error> {
-        let outcome = link.publish(self.service.texts.text(key, message)).await?;
+        let outcome = link.publish(self.service.texts.publish(key, message)).await?;
         if outcome.is_ok() {
-            let answer = link.socket.session.redact(&link.answer);
-            self.service.answers.add(&Call::Append { key, message }, &answer);
+            let redact = |text: &str| link.socket.session.redact(text);
+            exchange::note(|own| {
+                own.answer = exchange::excerpt("", link.answer.as_bytes(), redact)
+            });
         }
         Ok(outcome)
     }

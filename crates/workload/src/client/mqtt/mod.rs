@@ -284,7 +284,7 @@ impl Protocol for Publishing {
         message: Message,
     ) -> Result<Outcome, Error> {
         let Brokers { options, texts, .. } = &*self.brokers;
-        let (topic, text) = (&texts.channel(&options.topic, key), &texts.text(key, message));
+        let (topic, text) = (&texts.channel(&options.topic, key), &texts.publish(key, message));
         let (qos, id) = (options.qos, (message.sequence % u32::from(u16::MAX)) as u16 + 1);
         connection.send(Outgoing::Publish { topic, qos, id, text }).await?;
         if qos == 0 {

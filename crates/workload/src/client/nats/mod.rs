@@ -359,7 +359,7 @@ impl Protocol for Arc<Cluster> {
         key: Key,
         message: Message,
     ) -> Result<Outcome, Error> {
-        let (subject, text) = (self.subject(key), self.texts.text(key, message));
+        let (subject, text) = (self.subject(key), self.texts.publish(key, message));
         if self.options.jetstream.is_none() {
             connection.publish(&subject, &text).await?;
             return connection.flush().await.map(|()| Outcome::Ok(Reply::Done));

@@ -43,6 +43,11 @@ impl Texts {
         format!("{}{key}-{sender}-{sequence}", self.prefix)
     }
 
+    /// The text of the message that the current operation publishes.
+    pub fn publish(&self, key: Key, message: Message) -> String {
+        firedrill_core::exchange::note_value(self.text(key, message))
+    }
+
     /// Whether a text that has a message consists of nothing else.
     pub fn is_plain(&self, text: &str) -> bool {
         let rest = text.strip_prefix(self.prefix.as_str());

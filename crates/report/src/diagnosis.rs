@@ -1,0 +1,257 @@
+//! Leads from a violation to its cause: tells the *story* of the operations that show it, with the texts that their
+//! clients sent and got, and with the nodes' log lines.
+//!
+//! Invariant: what a system has answered or logged reaches a report only through a [`Diagnosis`], and
+//! [`RunReport::without_diagnosis`] removes it again for notifications.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::from_record::generalize_reason;
+use crate::layout::{count, millis, seconds};
+use crate::logs::{Excerpt, Logs};
+use crate::{CaseReport, RunReport, Status};
+use firedrill_consistency::describe;
+use firedrill_consistency::names::Names;
+use firedrill_core::exchange::Exchange;
+use firedrill_judge::Code;
+use firedrill_record::history::run::{Run, Stage as StepStage};
+use firedrill_record::history::{
+    NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage, Time,
+};
+use firedrill_record::shorten;
+
+/// How many operations of a failed check have a story.
+const STORIES_MAX: usize = 3;
+/// How many kinds of errors and how many slow operations a page lists.
+const ERRORS_MAX: usize = 12;
+const SLOWEST_MAX: usize = 3;
+/// How many log lines the terminal and JUnit get.
+const LOG_LINES_MAX: usize = 3;
+/// How many lines of a command's output count as facts of a failure.
+const OUTPUT_LINES_MAX: usize = 2;
+
+/// What the system has answered and logged.
+#[derive(Debug, Clone, Default)]
+pub struct Diagnosis {
+    /// The texts of operations, by their IDs.
+    pub exchanges: BTreeMap<u64, Exchange>,
+    /// The page of a trace, with `{trace}` for its ID.
+    pub trace_url: Option<String>,
+    /// The nodes' logs.
+    pub logs: Logs,
+}
+
+/// Whether the operations of a case are writes that went missing at some later time.
+pub(crate) fn is_loss(case: &CaseReport) -> bool {
+    use Code::{DataLossTooHigh, LostMessage, LostWrite, NothingRestored};
+    matches!(case.code, LostWrite | LostMessage | DataLossTooHigh | NothingRestored)
+}
+
+fn load(record: &Record) -> impl Iterator<Item = &Operation> {
+    let began = record.load.filter(|_| record.steady.is_none_or(|steady| steady.held));
+    let began = began.map_or(Time::ZERO, |load| load.began);
+    record.operations.iter().filter(move |o| o.stage == Stage::Load && o.invoked >= began)
+}
+
+/// For each kind of error from this time, its first operation and its count. The most frequent kind is first.
+pub(crate) fn errors(record: &Record, from: Time) -> Vec<(&str, &Operation, u64)> {
+    let mut kinds = BTreeMap::new();
+    for operation in load(record).filter(|o| o.returned.is_some_and(|at| at >= from)) {
+        if let Outcome::Fail(error) | Outcome::Unknown(error) = &operation.outcome {
+            kinds.entry(generalize_reason(record, error)).or_insert((operation, 0)).1 += 1;
+        }
+    }
+    let mut kinds = Vec::from_iter(kinds.into_iter().map(|(kind, (o, count))| (kind, o, count)));
+    kinds.sort_by_key(|(.., count)| Reverse(*count));
+    kinds.truncate(ERRORS_MAX);
+    kinds
+}
+
+pub(crate) fn latency(operation: &Operation) -> Duration {
+    operation.returned.map_or(Duration::ZERO, |at| at.since(operation.intended))
+}
+
+/// The slowest operations that succeeded.
+pub(crate) fn slowest(record: &Record) -> Vec<&Operation> {
+    let mut all = Vec::from_iter(load(record).filter(|o| o.outcome.is_ok()));
+    all.sort_by_key(|o| Reverse(latency(o)));
+    all.truncate(SLOWEST_MAX);
+    all
+}
+
+/// The operations that show why a case failed, the most telling first.
+pub(crate) fn violations<'a>(case: &CaseReport, record: &'a Record) -> Vec<&'a Operation> {
+    let operations = &record.operations;
+    let find = |id| operations.get(operations.binary_search_by_key(id, |o| o.id).ok()?);
+    let mut all = Vec::from_iter(case.operations.iter().filter_map(find));
+    match case.code {
+        _ if case.status != Status::Fail => all.clear(),
+        Code::LatencyTooHigh => all = slowest(record),
+        Code::AvailabilityTooLow | Code::RecoveryTooSlow | Code::NotRecovered => {
+            let fault = record.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
+            let from = fault.and_then(|fault| Some(fault.injected.as_ref()?.issued));
+            all = errors(record, from.unwrap_or_default()).into_iter().map(|kind| kind.1).collect();
+        }
+        _ if is_loss(case) => all.retain(|o| !o.call.is_read()),
+        // The evidence starts with the writes that the last operation contradicts.
+        _ => all.sort_by_key(|o| (o.stage != Stage::Load, Reverse(o.invoked))),
+    }
+    all.truncate(STORIES_MAX);
+    all
+}
+
+/// The IDs of the operations whose texts the reports show.
+pub fn shown_operations(report: &RunReport, record: &Record) -> BTreeSet<u64> {
+    let of_cases = report.cases.iter().flat_map(|case| violations(case, record));
+    let errors = errors(record, Time::ZERO).into_iter().map(|(_, first, _)| first);
+    of_cases.chain(errors).chain(slowest(record)).map(|operation| operation.id).collect()
+}
+
+/// The time of day in UTC, as logs have it: `07:26:01.120`.
+pub(crate) fn time_of_day(record: &Record, at: Time) -> Option<String> {
+    let began: jiff::Timestamp = record.header.began.parse().ok()?;
+    Some(began.checked_add(Duration::from_nanos(at.0)).ok()?.strftime("%T%.3f").to_string())
+}
+
+/// A time of the drill, also in UTC.
+pub(crate) fn instant(record: &Record, at: Time) -> String {
+    let utc = time_of_day(record, at).map(|time| format!(" ({time} UTC)"));
+    seconds(at.as_secs_f64()) + &utc.unwrap_or_default()
+}
+
+/// The faults that were active during an operation, or else the nearest change of one.
+fn faults(record: &Record, operation: &Operation) -> String {
+    let (from, to) = (operation.invoked, operation.returned.unwrap_or(operation.invoked));
+    let active = record.faults.iter().filter(|fault| {
+        fault.injected.as_ref().is_some_and(|change| change.issued <= to)
+            && fault.healed.as_ref().is_none_or(|change| change.effective >= from)
+    });
+    match describe::joined(Vec::from_iter(active.map(describe::fault)).into_iter()) {
+        none if none.is_empty() => format!("none; it was {}", describe::place(record, from)),
+        active => active,
+    }
+}
+
+/// The nodes that were last seen as the leaders, for the workload and for each group.
+fn leaders(run: &Run, at: Time) -> String {
+    let last = |events: &[NodeEvent]| {
+        let leads = events.iter().rfind(|e| e.kind == NodeEventKind::Leads && e.at <= at)?;
+        Some(leads.node.to_string())
+    };
+    let all = run.groups.iter().map(|group| &group.events).chain([&run.record.nodes]);
+    Vec::from_iter(BTreeSet::from_iter(all.filter_map(|events| last(events)))).join(", ")
+}
+
+impl Diagnosis {
+    /// The values and the IDs of traces to search the logs for.
+    pub fn searched_texts(&self, report: &RunReport, record: &Record) -> Vec<String> {
+        let operations = report.cases.iter().flat_map(|case| violations(case, record));
+        let exchanges = operations.filter_map(|operation| self.exchanges.get(&operation.id));
+        let texts = exchanges.flat_map(|exchange| [&exchange.value, &exchange.trace]);
+        BTreeSet::from_iter(texts.filter(|text| !text.is_empty()).cloned()).into_iter().collect()
+    }
+
+    pub(crate) fn trace_link(&self, operation: &Operation) -> Option<String> {
+        let trace = &self.exchanges.get(&operation.id)?.trace;
+        let is_id = trace.len() == 32 && trace.bytes().all(|byte| byte.is_ascii_hexdigit());
+        self.trace_url.as_ref().filter(|_| is_id).map(|url| url.replace("{trace}", trace))
+    }
+
+    /// The facts of an operation, each with its label. Those that are unknown are left out.
+    pub(crate) fn story(&self, run: &Run, operation: &Operation) -> Vec<(&'static str, String)> {
+        let Exchange { value, request, answer, .. } =
+            self.exchanges.get(&operation.id).cloned().unwrap_or_default();
+        let (record, took) = (&run.record, millis(latency(operation).as_secs_f64() * 1e3));
+        let result = match &operation.outcome {
+            Outcome::Ok(_) if !operation.call.is_read() => format!("acknowledged after {took}"),
+            Outcome::Ok(reply) => {
+                let reply = shorten::text(&describe::reply(reply, &Names::default()), 200);
+                format!("after {took}: {reply}")
+            }
+            Outcome::Fail(why) => format!("failed after {took}: {why}"),
+            Outcome::Unknown(why) => format!("unknown after {took}: {why}"),
+        };
+        let all = [
+            ("Sent at", instant(record, operation.invoked)),
+            ("Value", value),
+            ("Request", request),
+            ("To", operation.node.as_ref().map(ToString::to_string).unwrap_or_default()),
+            ("Answer", answer),
+            ("Result", result),
+            ("Faults", faults(record, operation)),
+            ("Leader", leaders(run, operation.invoked)),
+        ];
+        all.into_iter().filter(|(_, text)| !text.is_empty()).collect()
+    }
+
+    /// The log entries with the value or the trace of an operation, in order.
+    pub(crate) fn mentions(&self, operation: &Operation) -> Vec<&Excerpt> {
+        let texts =
+            self.exchanges.get(&operation.id).into_iter().flat_map(|e| [&e.value, &e.trace]);
+        let mut all = Vec::from_iter(texts.filter_map(|t| self.logs.mentions.get(t)).flatten());
+        all.sort_by_key(|excerpt| (excerpt.at, &excerpt.node));
+        all.dedup();
+        all
+    }
+
+    /// The most telling operation of a case in a few lines, if its client has noted any text.
+    pub(crate) fn facts(&self, case: &CaseReport, record: &Record) -> Vec<String> {
+        let first = violations(case, record).into_iter().next();
+        let Some((operation, exchange)) = first.and_then(|o| Some((o, self.exchanges.get(&o.id)?)))
+        else {
+            return vec![];
+        };
+        let sent = if exchange.request.is_empty() { &exchange.value } else { &exchange.request };
+        let to = operation.node.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
+        let at = instant(record, operation.invoked);
+        let name = match () {
+            () if is_loss(case) => "a lost write",
+            () if case.code == Code::LatencyTooHigh => "the slowest operation",
+            () if operation.outcome.is_ok() => "this operation",
+            () => "the first of the most frequent errors",
+        };
+        let all = [
+            Some(format!("{name} was sent{to} at {at}: {sent}")),
+            (!exchange.answer.is_empty()).then(|| format!("its answer: {}", exchange.answer)),
+            self.trace_link(operation).map(|url| format!("its trace: {url}")),
+        ];
+        all.into_iter().flatten().collect()
+    }
+
+    /// The most telling lines of the logs, after the errors that successful backups and restores have printed.
+    pub(crate) fn log_lines(&self, run: &Run) -> Vec<String> {
+        let printed = run.steps.iter().rev().flat_map(|step| {
+            let name = if step.stage == StepStage::Backup { "a backup" } else { "a restore" };
+            let alarming = step.output.lines().filter(|line| crate::logs::is_alarming(line));
+            alarming.take(1).map(move |line| format!("{name} succeeded, but printed: {line}"))
+        });
+        let mut printed = Vec::from_iter(BTreeSet::from_iter(printed));
+        printed.truncate(OUTPUT_LINES_MAX);
+        let logged = self.logs.most_telling().map(|(new, nodes, times)| {
+            let times =
+                if times > 1 { format!("{} times from", count(times)) } else { "at".into() };
+            let (nodes, at) =
+                (shorten::list(nodes, 3), super::html::instant(new.first.at.as_secs_f64()));
+            format!("{nodes}, {times} {at}: {}", new.title)
+        });
+        printed.into_iter().chain(logged).take(LOG_LINES_MAX).collect()
+    }
+}
+
+impl RunReport {
+    /// Adds the facts of the failed cases, and with `shows_logs` the most telling log lines.
+    pub fn add_diagnosis(&mut self, run: &Run, diagnosis: &Diagnosis, shows_logs: bool) {
+        self.cases.iter_mut().for_each(|case| case.facts = diagnosis.facts(case, &run.record));
+        let is_shown = shows_logs && self.verdict == Status::Fail;
+        self.log_lines = if is_shown { diagnosis.log_lines(run) } else { vec![] };
+    }
+
+    /// Removes what the system has answered and logged.
+    #[must_use]
+    pub fn without_diagnosis(mut self) -> RunReport {
+        self.cases.iter_mut().for_each(|case| case.facts.clear());
+        RunReport { log_lines: vec![], ..self }
+    }
+}

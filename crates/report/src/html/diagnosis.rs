@@ -1,0 +1,131 @@
+//! The parts of a page that show what the system has answered and logged.
+
+use serde_json::{Value, json};
+
+use super::axis::{Axis, instant};
+use super::lane::Bar;
+use crate::CaseReport;
+use crate::diagnosis::{self, Diagnosis, time_of_day};
+use crate::layout::{count, millis};
+use crate::logs::{Excerpt, NewPattern, Severity};
+use firedrill_consistency::describe;
+use firedrill_consistency::names::Names;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Operation, Record, Time};
+use firedrill_record::shorten;
+
+/// How many new patterns of a node are listed, and how many of all nodes are marked on the timeline.
+const PATTERNS_MAX: usize = 30;
+const MARKS_MAX: usize = 100;
+
+fn time(record: &Record, at: Time) -> Value {
+    let seconds = (at.as_secs_f64() * 1e3).round() / 1e3;
+    json!({"seconds": seconds, "text": instant(seconds), "utc": time_of_day(record, at)})
+}
+
+fn entry(record: &Record, Excerpt { at, node, text, severity }: &Excerpt) -> Value {
+    json!({"at": time(record, *at), "node": node, "text": text, "kind": severity})
+}
+
+/// The story of each of the first violations of a case.
+pub(super) fn stories(case: &CaseReport, run: &Run, diagnosis: &Diagnosis) -> Vec<Value> {
+    let story = |operation: &Operation| {
+        let mentions = diagnosis.mentions(operation).into_iter();
+        json!({
+            "title": match run.requests.is_empty() {
+                true => describe::call(&operation.call, &Names::default()),
+                false => run.operation_name(&operation.call).into(),
+            },
+            "at": time(&run.record, operation.invoked),
+            "facts": diagnosis.story(run, operation),
+            "trace": diagnosis.trace_link(operation),
+            "has_value": diagnosis.exchanges.get(&operation.id).map(|e| !e.value.is_empty()),
+            "entries": Vec::from_iter(mentions.map(|excerpt| entry(&run.record, excerpt))),
+        })
+    };
+    diagnosis::violations(case, &run.record).into_iter().map(story).collect()
+}
+
+/// The first operation of each kind of error, and the slowest ones if they have traces.
+pub(super) fn errors(Run { record, .. }: &Run, diagnosis: &Diagnosis) -> Vec<Value> {
+    let errors = diagnosis::errors(record, Time::ZERO).into_iter();
+    let errors = errors.map(|(kind, first, times)| (count(times), kind.to_string(), first));
+    let slowest = diagnosis::slowest(record).into_iter();
+    let slowest = slowest.filter(|operation| diagnosis.trace_link(operation).is_some()).map(|o| {
+        let took = millis(diagnosis::latency(o).as_secs_f64() * 1e3);
+        (String::new(), format!("among the slowest successes: {took}"), o)
+    });
+    let row = |(count, kind, operation): (String, String, &Operation)| {
+        json!({
+            "count": count,
+            "kind": kind,
+            "at": time(record, operation.invoked),
+            "node": operation.node,
+            "exchange": diagnosis.exchanges.get(&operation.id),
+            "trace": diagnosis.trace_link(operation),
+        })
+    };
+    errors.chain(slowest).map(row).collect()
+}
+
+/// The new patterns by node, and the sample with the changes of faults. `limit`: the maximum length of lists.
+pub(super) fn logs(Run { record, .. }: &Run, diagnosis: &Diagnosis, limit: usize) -> Option<Value> {
+    let logs = Some(&diagnosis.logs).filter(|logs| !logs.sample.is_empty())?;
+    let mut nodes: Vec<(&String, Vec<&NewPattern>)> = vec![];
+    for new in &logs.patterns {
+        match nodes.iter_mut().find(|(node, _)| **node == new.first.node) {
+            Some((_, own)) => own.push(new),
+            None => nodes.push((&new.first.node, vec![new])),
+        }
+    }
+    let pattern = |new: &&NewPattern| {
+        json!({
+            "first": entry(record, &new.first), "title": new.title, "count": count(new.count),
+            "has_value": new.has_value, "is_from_start": new.is_from_start,
+        })
+    };
+    let nodes = nodes.iter().take(limit).map(|(node, all)| {
+        let shown = Vec::from_iter(all.iter().take(PATTERNS_MAX.min(limit / 4 + 1)).map(pattern));
+        json!({"name": node, "hidden": all.len() - shown.len(), "patterns": shown})
+    });
+    let changes = record.faults.iter().flat_map(|fault| {
+        [(&fault.injected, "injection"), (&fault.healed, "heal")].map(|(change, name)| {
+            let text = format!("the {name} of {} begins", describe::fault(fault));
+            let at = change.as_ref()?.issued;
+            Some((at, json!({"at": time(record, at), "text": text, "kind": "change"})))
+        })
+    });
+    // A page that is too large keeps every n-th entry.
+    let step = super::LIST_LIMITS[0] / limit;
+    let sample =
+        logs.sample.iter().step_by(step).map(|excerpt| (excerpt.at, entry(record, excerpt)));
+    let mut entries = Vec::from_iter(changes.flatten().take(limit).chain(sample));
+    entries.sort_by_key(|(at, _)| *at);
+    let omitted = logs.omitted.iter().map(|(node, n)| format!("{} of {node}", count(*n as u64)));
+    Some(json!({
+        "nodes": Vec::from_iter(nodes),
+        "has_faults": record.faults.iter().any(|fault| fault.injected.is_some()),
+        "entries": Vec::from_iter(entries.into_iter().map(|(_, entry)| entry)),
+        "omitted": shorten::list(omitted, 10),
+        "step": step,
+        "has_coarse_times": logs.has_coarse_times,
+    }))
+}
+
+/// A mark at the first time of each new pattern. The most telling ones are drawn last, on top.
+pub(super) fn marks(axis: &Axis, diagnosis: &Diagnosis) -> Vec<Bar> {
+    let patterns = diagnosis.logs.patterns.iter().take(MARKS_MAX).rev();
+    let bar = |NewPattern { first, title, .. }: &NewPattern| {
+        let kind = match first.severity {
+            Some(Severity::Error) => "logged red",
+            Some(Severity::Warning) => "logged orange",
+            _ => "logged grey",
+        };
+        let (at, text) = (first.at.as_secs_f64(), shorten::text(title, 160));
+        Bar {
+            text: String::new(),
+            ..Bar::new(axis, (at, at), kind, &format!("{}: {text}", first.node))
+        }
+    };
+    patterns.filter(|new| new.first.at.as_secs_f64() <= axis.end()).map(bar).collect()
+}

@@ -1,0 +1,275 @@
+//! Finds what the nodes' logs say about a drill: the patterns that the steady state did not have, the lines with an
+//! operation's value, and a sample of all lines in the order of time.
+//!
+//! Invariants: logs never change a verdict. What is kept of a log has a fixed limit, and has passed through `mask`.
+
+mod entries;
+mod pattern;
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use aho_corasick::{AhoCorasick, MatchKind};
+
+use crate::plain;
+use entries::Entry;
+use firedrill_core::transcript::mask;
+use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::{self, Time};
+use firedrill_record::shorten;
+pub(crate) use pattern::Severity;
+
+/// How many entries of all nodes the sample has at most.
+const SAMPLE_MAX: usize = 6_000;
+/// A log that exceeds its part of the sample is sampled in this many equal times, and after each change of a fault.
+const SLICES: usize = 50;
+/// How many patterns of a node are told apart, and how many new ones are kept of each severity.
+const KNOWN_MAX: usize = 100_000;
+const NEW_MAX: usize = 200;
+/// How many entries of a node are kept for each value.
+const MENTIONS_MAX: usize = 20;
+/// How many bytes of a line are read for its pattern and searched for secrets, and how many characters are kept.
+const LINE_READ: usize = 8_192;
+const LINE_KEPT: usize = 300;
+/// How many lines of a stack trace are kept.
+const TRACE_MAX: usize = 40;
+
+/// A line of a log, without its line break.
+#[derive(Debug, Clone, Copy)]
+pub struct Line<'a> {
+    /// When it was written.
+    pub at: Time,
+    /// Its text.
+    pub text: &'a [u8],
+}
+
+/// An entry that is kept.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Excerpt {
+    pub at: Time,
+    pub node: String,
+    pub text: String,
+    /// The severity of its pattern, if that is new.
+    pub severity: Option<Severity>,
+}
+
+/// A pattern that a node did not have in the steady state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NewPattern {
+    hash: u64,
+    pub first: Excerpt,
+    /// The line of that entry that says what happened.
+    pub title: String,
+    pub count: u64,
+    /// Whether one of its entries has the value of a violation.
+    pub has_value: bool,
+    /// Whether the node also logged it when it started, so that it may only show a restart.
+    pub is_from_start: bool,
+}
+
+/// What is kept of the logs.
+#[derive(Debug, Clone, Default)]
+pub struct Logs {
+    /// The most telling first.
+    pub(crate) patterns: Vec<NewPattern>,
+    /// The entries that have a searched text, by that text.
+    pub(crate) mentions: HashMap<String, Vec<Excerpt>>,
+    pub(crate) sample: Vec<Excerpt>,
+    /// For each node, how many entries the sample lacks.
+    pub(crate) omitted: Vec<(String, usize)>,
+    /// Whether some lines have only the time of the next injection or heal.
+    pub has_coarse_times: bool,
+}
+
+/// What to look for in the logs of a run.
+#[derive(Debug)]
+pub struct Search {
+    /// The first operation, the first injection, and the end of what the drill observed. Without an injection, there is
+    /// no steady state to compare with, so the first two are zero.
+    times: [Time; 3],
+    /// The starts of the injections and heals, in order.
+    changes: Vec<Time>,
+    texts: Vec<String>,
+    searcher: Option<AhoCorasick>,
+    /// The part of the sample that each node gets.
+    sample_max: usize,
+}
+
+/// Whether a line sounds like an error or a warning.
+pub(crate) fn is_alarming(line: &str) -> bool {
+    pattern::severity(line.as_bytes()) > Severity::Info
+}
+
+/// When a node first had a pattern.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Seen {
+    AtStart,
+    InSteadyState,
+    /// With its position in [`Logs::patterns`].
+    Later(usize),
+}
+
+impl Search {
+    /// `texts`: the values and the IDs of traces to find.
+    pub fn new(run: &Run, texts: Vec<String>) -> Search {
+        let record = &run.record;
+        let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
+        let mut changes = Vec::from_iter(changes.map(|change| change.issued));
+        changes.sort();
+        let first = record.operations.iter().find(|o| o.stage == history::Stage::Load);
+        let load = first.map(|o| o.invoked).or(record.load.map(|load| load.began));
+        let (load, injection) = load.zip(changes.first().copied()).unwrap_or_default();
+        let is_end = |stage: &Stage| matches!(stage, Stage::Cleanup | Stage::Restore);
+        let end = run.stages.iter().find(|(_, stage)| is_end(stage)).map(|(at, _)| *at);
+        let searcher = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(&texts);
+        Search {
+            times: [load, injection, end.unwrap_or(Time(u64::MAX))],
+            changes,
+            searcher: searcher.ok().filter(|_| !texts.is_empty()),
+            texts,
+            sample_max: SAMPLE_MAX / record.header.inventory.nodes().len().max(1),
+        }
+    }
+
+    /// The searched texts in a line. `v0-14` is not in `v0-140`.
+    fn find<'a>(&'a self, line: &'a [u8]) -> impl Iterator<Item = &'a String> {
+        let found = self.searcher.iter().flat_map(move |searcher| searcher.find_iter(line));
+        let whole = found.filter(|found| !line.get(found.end()).is_some_and(u8::is_ascii_digit));
+        whole.map(|found| &self.texts[found.pattern()])
+    }
+
+    /// The start of a line, and the part with a searched text if that comes later.
+    fn shown(&self, line: &[u8]) -> String {
+        let text =
+            mask(&plain(String::from_utf8_lossy(&line[..line.len().min(LINE_READ)]).trim_end()));
+        let start = shorten::text(&text, LINE_KEPT);
+        let later = self.find(line).find(|found| !start.contains(*found));
+        later.map_or(start.clone(), |found| format!("{start} {found} ..."))
+    }
+
+    fn excerpt(&self, node: &str, entry: &Entry, severity: Option<Severity>) -> Excerpt {
+        let (first, rest) = entry.lines.split_at(entry.lines.len().min(TRACE_MAX));
+        let mut lines = Vec::from_iter(first.iter().map(|line| self.shown(line.text)));
+        lines.extend(rest.last().map(|last| format!("[...]\n{}", self.shown(last.text))));
+        let text = lines.join("\n").trim_end().into();
+        Excerpt { at: entry.lines[0].at, node: node.into(), text, severity }
+    }
+}
+
+impl Logs {
+    /// Adds the log of a node.
+    pub fn add(&mut self, node: &str, lines: &[Line], search: &Search) {
+        let [load, injection, end] = search.times;
+        let lines = &lines[..lines.iter().rposition(|line| line.at <= end).map_or(0, |at| at + 1)];
+        let mut sampler = Sampler::new(lines, search);
+        let (mut known, mut json_patterns) = (HashMap::new(), HashMap::new());
+        let (mut counts, mut omitted) = ([0; 3], 0);
+        for entry in entries::split(lines).filter(|entry| !entry.title.is_empty()) {
+            let (at, title) = (entry.lines[0].at, &entry.title[..entry.title.len().min(LINE_READ)]);
+            let mut hash = pattern::hash(title);
+            // Parsing is slow, and lines with the same words have the same fields.
+            if title.starts_with(b"{") {
+                let parse =
+                    || pattern::json_title(title).map_or(hash, |t| pattern::hash(t.as_bytes()));
+                (json_patterns.len() >= KNOWN_MAX).then(|| json_patterns.clear());
+                hash = *json_patterns.entry(hash).or_insert_with(parse);
+            }
+            let mut seen = known.get(&hash).copied();
+            if at < injection && known.len() < KNOWN_MAX {
+                known.insert(hash, if at < load { Seen::AtStart } else { Seen::InSteadyState });
+            } else if at >= injection && matches!(seen, None | Some(Seen::AtStart)) {
+                let title = pattern::json_title(title).map_or(title.into(), String::into_bytes);
+                let severity = pattern::severity(&title);
+                let is_noise = search.changes.is_empty() && severity == Severity::Info;
+                if counts[severity as usize] < NEW_MAX && !is_noise {
+                    counts[severity as usize] += 1;
+                    self.patterns.push(NewPattern {
+                        hash,
+                        first: search.excerpt(node, &entry, Some(severity)),
+                        title: search.shown(&title),
+                        count: 0,
+                        has_value: false,
+                        is_from_start: seen.is_some(),
+                    });
+                    seen = Some(Seen::Later(self.patterns.len() - 1));
+                    known.extend(seen.map(|seen| (hash, seen)));
+                } else if known.len() < KNOWN_MAX {
+                    known.insert(hash, Seen::InSteadyState);
+                }
+            }
+            let mut new = match seen {
+                Some(Seen::Later(position)) => self.patterns.get_mut(position),
+                _ => None,
+            };
+            new.iter_mut().for_each(|new| new.count += 1);
+            let severity = new.as_ref().and_then(|new| new.first.severity);
+            for text in entry.lines.iter().flat_map(|line| search.find(line.text)) {
+                new.iter_mut().for_each(|new| new.has_value = true);
+                let all = self.mentions.entry(text.clone()).or_default();
+                if all.iter().filter(|other| other.node == node).count() < MENTIONS_MAX {
+                    all.push(search.excerpt(node, &entry, severity));
+                    all.dedup();
+                }
+            }
+            match sampler.takes(at, new.is_some()) {
+                true => self.sample.push(search.excerpt(node, &entry, severity)),
+                false => omitted += 1,
+            }
+        }
+        self.omitted.extend((omitted > 0).then(|| (node.into(), omitted)));
+        self.sample.sort_by_key(|excerpt| excerpt.at);
+        self.mentions.values_mut().for_each(|all| all.sort_by_key(|excerpt| excerpt.at));
+        self.patterns.sort_by_key(|new| {
+            (Reverse((new.has_value, !new.is_from_start, new.first.severity)), new.first.at)
+        });
+    }
+
+    /// The most telling new patterns, each with all nodes that have it, and its count on all of them.
+    pub(crate) fn most_telling(&self) -> impl Iterator<Item = (&NewPattern, Vec<&str>, u64)> {
+        let same = |new: &NewPattern| {
+            let hash = new.hash;
+            self.patterns.iter().filter(move |other| other.hash == hash)
+        };
+        let is_best = move |new: &&NewPattern| same(new).next() == Some(new) && !new.is_from_start;
+        self.patterns.iter().filter(is_best).map(move |new| {
+            let nodes = same(new).map(|other| other.first.node.as_str()).collect();
+            (new, nodes, same(new).map(|other| other.count).sum())
+        })
+    }
+}
+
+/// Chooses the entries of one log for the sample: in each slice of time the first ones, and the first new ones.
+struct Sampler<'a> {
+    changes: &'a [Time],
+    /// The length of a slice, in nanoseconds.
+    length: u64,
+    /// How many entries of each of the two kinds a slice gets.
+    quota: usize,
+    slice: (u64, usize),
+    counts: [usize; 2],
+}
+
+impl<'a> Sampler<'a> {
+    fn new(lines: &[Line], search: &'a Search) -> Sampler<'a> {
+        let slices = SLICES.min(search.sample_max / 4).max(1);
+        let quota = match lines.len() <= search.sample_max {
+            true => usize::MAX,
+            false => (search.sample_max / (2 * (slices + search.changes.len()))).max(1),
+        };
+        let span =
+            lines.first().zip(lines.last()).map_or(0, |(a, b)| b.at.0.saturating_sub(a.at.0));
+        let length = span / slices as u64 + 1;
+        Sampler { changes: &search.changes, length, quota, slice: (0, 0), counts: [0; 2] }
+    }
+
+    fn takes(&mut self, at: Time, is_new: bool) -> bool {
+        let slice = (at.0 / self.length, self.changes.partition_point(|change| *change <= at));
+        if slice > self.slice {
+            (self.slice, self.counts) = (slice, [0; 2]);
+        }
+        self.counts[usize::from(is_new)] += 1;
+        self.counts[usize::from(is_new)] <= self.quota
+    }
+}

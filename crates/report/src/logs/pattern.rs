@@ -1,0 +1,127 @@
+//! The *pattern* of a line is its words, without numbers and IDs. Lines that one statement prints have one pattern.
+
+use serde::Serialize;
+use serde_json::Value;
+
+/// Parts of dates that have no digit.
+const DATE_WORDS: &str =
+    "Mon Tue Wed Thu Fri Sat Sun Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec";
+/// The usual names of the fields of a JSON line.
+const LEVEL_FIELDS: [&str; 5] = ["level", "severity", "lvl", "log.level", "s"];
+const MESSAGE_FIELDS: [&str; 4] = ["msg", "message", "event", "@message"];
+const ERROR_FIELDS: [&str; 3] = ["error", "err", "exception"];
+/// Beginnings of words, in lower case.
+const ERROR_WORDS: [&str; 7] = ["err", "fatal", "panic", "critical", "emerg", "alert", "severe"];
+const WARNING_WORDS: [&str; 14] = [
+    "warn",
+    "fail",
+    "refus",
+    "timeout",
+    "timed",
+    "lost",
+    "drop",
+    "discard",
+    "reject",
+    "unable",
+    "cannot",
+    "unavailable",
+    "corrupt",
+    "denied",
+];
+
+/// How alarming a line sounds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Severity {
+    Info,
+    Warning,
+    Error,
+}
+
+fn words(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let is_gap =
+        |byte: &u8| byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"_-".contains(byte);
+    text.split(is_gap).filter(|word| !word.is_empty())
+}
+
+/// Whether a word differs between the lines of one statement.
+fn is_variable(word: &[u8]) -> bool {
+    let count = |is: fn(&u8) -> bool| word.iter().filter(|byte| is(byte)).count();
+    word.iter().any(u8::is_ascii_digit)
+        || match word.len() {
+            3 => {
+                word[0].is_ascii_uppercase()
+                    && DATE_WORDS.as_bytes().chunks(4).any(|d| d[..3] == *word)
+            }
+            // Random letters of both cases; a name such as `NullPointerException` has few capitals.
+            length @ 12.. => (length / 3..length * 3 / 4).contains(&count(u8::is_ascii_uppercase)),
+            _ => false,
+        }
+}
+
+/// The first digit of a status from 400 to 599, or of a numeric level. These numbers are part of a pattern.
+fn class(name: &[u8], word: &[u8]) -> Option<u8> {
+    let is_status = || {
+        name == b"HTTP" || name.get(..6).is_some_and(|start| start.eq_ignore_ascii_case(b"status"))
+    };
+    match word {
+        [class @ (b'4' | b'5'), b'0'..=b'9', b'0'..=b'9'] if is_status() => Some(*class),
+        [class, b'0'] if name == b"level" => Some(*class),
+        _ => None,
+    }
+}
+
+/// A hash of the pattern of a line (FNV-1a).
+pub(super) fn hash(line: &[u8]) -> u64 {
+    let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    let (mut hash, mut name) = (0xcbf2_9ce4_8422_2325, &b""[..]);
+    for word in words(line) {
+        if !is_variable(word) {
+            (hash, name) = (word.iter().chain(b" ").fold(hash, add), word);
+        } else if let Some(class) = class(name, word) {
+            hash = add(hash, &class);
+        }
+    }
+    hash
+}
+
+/// The level, the message, the status and the error of a JSON line, whose other fields often differ between requests.
+/// `None`: it is no such line.
+pub(super) fn json_title(line: &[u8]) -> Option<String> {
+    let json: Value = serde_json::from_slice(line).ok()?;
+    let field = |names: &[&str]| names.iter().find_map(|name| json.get(name));
+    let message = field(&MESSAGE_FIELDS)?.as_str()?;
+    let level = match field(&LEVEL_FIELDS) {
+        Some(level) if level == "E" || level == "F" || level.as_u64() >= Some(50) => "error",
+        Some(level) if level == "W" || level.as_u64() == Some(40) => "warning",
+        level => level.and_then(Value::as_str).unwrap_or_default(),
+    };
+    let status = field(&["status", "statusCode"]).or(json.pointer("/res/statusCode"));
+    let status = status.map(|status| format!(", status {status}")).unwrap_or_default();
+    let error =
+        field(&ERROR_FIELDS).and_then(|error| error.get("message").unwrap_or(error).as_str());
+    let error = error.map(|error| format!(": {error}")).unwrap_or_default();
+    Some(format!("{} {message}{status}{error}", level.to_uppercase()).trim().into())
+}
+
+/// The severity of a line, by its words.
+pub(super) fn severity(line: &[u8]) -> Severity {
+    let mut name = &b""[..];
+    let of_word = |word| {
+        let lower = String::from_utf8_lossy(word).to_lowercase();
+        let starts = |all: &[&str]| all.iter().any(|start| lower.starts_with(start));
+        let is_server_error = class(name, word) == Some(b'5');
+        name = if is_variable(word) { name } else { word };
+        match () {
+            () if starts(&ERROR_WORDS)
+                || lower.ends_with("error")
+                || lower.ends_with("exception") =>
+            {
+                Severity::Error
+            }
+            () if starts(&WARNING_WORDS) || is_server_error => Severity::Warning,
+            () => Severity::Info,
+        }
+    };
+    words(line).map(of_word).max().unwrap_or(Severity::Info)
+}

@@ -1,0 +1,100 @@
+use super::*;
+use crate::fixtures;
+
+/// Adds a log with these lines at these seconds. The load begins at about 2 s, and the fault at 10 s.
+fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
+    let lines = all.iter().flat_map(|(second, text)| {
+        text.lines().map(move |line| Line { at: Time(second * 1_000_000_000), text: line.as_bytes() })
+    });
+    let search =
+        Search::new(&fixtures::record().into(), texts.iter().map(|t| t.to_string()).collect());
+    let mut logs = Logs::default();
+    logs.add("n1", &Vec::from_iter(lines), &search);
+    logs
+}
+
+fn titles(logs: &Logs) -> Vec<(&str, u64)> {
+    logs.most_telling().map(|(new, _, count)| (new.title.as_str(), count)).collect()
+}
+
+#[test]
+fn numbers_ids_and_dates_make_no_new_pattern() {
+    let logs = logs(
+        &[
+            (0, "ERROR no config"),
+            (9, "[31/Dec/2026:23:59:59] \"GET /a/17 HTTP/1.1\" 200 req=9f3c-aa sid2 xKdPwQbnRtLm"),
+            (11, "[01/Jan/2027:00:00:01] \"GET /a/2 HTTP/1.1\" 201 req=0b1d-7c sid9 MqzTYhbWceOa"),
+            (12, "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9"),
+            (13, "elected in term 4"),
+            (14, "ERROR pool is empty after 12ms"),
+            (15, "ERROR pool is empty after 1.5s"),
+            (16, "ERROR no config"),
+        ],
+        &[],
+    );
+    let failed = "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9";
+    assert_eq!(
+        titles(&logs),
+        [("ERROR pool is empty after 12ms", 2), (failed, 1), ("elected in term 4", 1)]
+    );
+    assert!(logs.patterns[3].is_from_start);
+}
+
+#[test]
+fn json_lines_are_grouped_by_level_and_message() {
+    let logs = logs(
+        &[
+            (9, r#"{"level":30,"msg":"saved","user":"ann"}"#),
+            (11, r#"{"user":"bob","level":30,"msg":"saved"}"#),
+            (12, r#"{"level":50,"msg":"saved","user":"bob","err":{"message":"no primary"}}"#),
+            (13, r#"{"level":50,"msg":"saved","user":"eve","err":{"message":"no primary"}}"#),
+        ],
+        &[],
+    );
+    assert_eq!(titles(&logs), [("ERROR saved: no primary", 2)]);
+}
+
+#[test]
+fn stack_traces_stay_together() {
+    let traces = [
+        "Traceback (most recent call last):\n  File \"a.py\", line 1\n    f()\nKeyError: 'room'",
+        "java.io.IOException: closed\n\tat A.b(A.java:1)\nCaused by: java.net.SocketException\n\t... 3 more",
+        "panic: nil map\n\ngoroutine 1 [running]:\nmain.main()\n\t/src/main.go:5 +0x1d\ncreated by net/http\n\t/go/a.go:1",
+        "Error: connect ECONNREFUSED\n    at connect (node:net:1:2) {\n  errno: -111\n}",
+    ];
+    let logs = logs(&traces.map(|trace| (11, trace)), &[]);
+    assert_eq!(Vec::from_iter(logs.patterns.iter().map(|new| &new.first.text)), traces);
+    assert_eq!(logs.patterns[0].title, "KeyError: 'room'");
+}
+
+#[test]
+fn line_with_the_value_is_found_and_most_telling() {
+    let long = format!("batch {} has fdv0-14", "x ".repeat(400));
+    let all = [
+        (11, "FATAL no database"),
+        (12, "dropping fdv0-140"),
+        (13, "dropping fdv0-14, token=abc"),
+        (14, &long),
+    ];
+    let logs = logs(&all, &["fdv0-14"]);
+    let found = Vec::from_iter(logs.mentions["fdv0-14"].iter().map(|excerpt| &excerpt.text));
+    assert!(
+        found.len() == 2
+            && found[0] == "dropping fdv0-14, token=<redacted>"
+            && found[1].ends_with("... fdv0-14 ..."),
+        "{found:?}"
+    );
+    assert_eq!(titles(&logs)[0].0, found[0]);
+}
+
+#[test]
+fn long_log_is_sampled_over_its_whole_time() {
+    let mut all = Vec::from_iter((0..60_000).map(|n| (n / 1_000, "ok")));
+    all[30_999].1 = "WARN rare";
+    let logs = logs(&all, &[]);
+    assert!(logs.sample.len() <= SAMPLE_MAX / 3 && logs.sample.len() + logs.omitted[0].1 == 60_000);
+    assert!(
+        logs.sample.iter().any(|excerpt| excerpt.text == "WARN rare")
+            && logs.sample.last().unwrap().at.as_secs_f64() > 57.0
+    );
+}

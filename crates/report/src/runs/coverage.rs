@@ -1,0 +1,207 @@
+//! What the drills of each system have tried, and what they never have. All functions take the runs in the order of
+//! their start.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::RunSummary;
+use super::history::Options;
+use crate::Status;
+use crate::coverage::{Part, PartKind};
+use crate::layout::table;
+use crate::plain::one_line;
+
+/// How many gaps of a system the text lists.
+const GAPS_MAX: usize = 12;
+
+/// One system on one target.
+#[derive(Debug, Serialize)]
+pub(super) struct System {
+    system: String,
+    target: String,
+    scenarios: Vec<String>,
+    tables: Vec<Table>,
+}
+
+/// The parts of one kind.
+#[derive(Debug, Serialize)]
+struct Table {
+    kind: PartKind,
+    parts: Vec<Row>,
+}
+
+#[derive(Debug, Serialize)]
+struct Row {
+    name: String,
+    cells: Vec<Cell>,
+}
+
+/// One kind of failure at one part.
+#[derive(Debug, Serialize)]
+struct Cell {
+    failure: &'static str,
+    /// `passed`, `failed`, `stale` or `never`.
+    state: &'static str,
+    /// The run that decides the state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run: Option<String>,
+    /// The entry of `faults` that would try it, if no run has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    yaml: Option<String>,
+}
+
+/// A system has the parts that the latest run of any of its scenarios had.
+pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
+    let mut by_system = BTreeMap::<_, Vec<_>>::new();
+    for run in runs.iter().filter(|run| !run.unplanned) {
+        let Some(coverage) = &run.coverage else { continue };
+        by_system.entry((&coverage.system, &run.target)).or_default().push((run, &coverage.parts));
+    }
+    let system = |((name, target), runs): ((&String, &String), Vec<(&RunSummary, &Vec<Part>)>)| {
+        let latest = BTreeMap::from_iter(runs.iter().map(|(run, parts)| (&run.scenario, *parts)));
+        let mut tables = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for part in latest.values().copied().flatten() {
+            let cell = |(failure, fault): &(&'static str, &str)| {
+                let results = runs.iter().filter_map(|(run, parts)| {
+                    let same =
+                        parts.iter().find(|p| (p.kind, &p.name) == (part.kind, &part.name))?;
+                    Some((*run, *same.results.get(*failure)?))
+                });
+                cell(failure, results, options).unwrap_or_else(|| Cell {
+                    failure,
+                    state: "never",
+                    run: None,
+                    yaml: Some(yaml(fault, part, target)),
+                })
+            };
+            let cells = part.kind.failures().iter().map(cell).collect();
+            let row = Row { name: part.name.clone(), cells };
+            tables.entry(part.kind).or_default().insert(&part.name, row);
+        }
+        let tables = tables
+            .into_iter()
+            .map(|(kind, rows)| Table { kind, parts: rows.into_values().collect() });
+        let scenarios = latest.into_keys().cloned().collect();
+        System { system: name.clone(), target: target.clone(), scenarios, tables: tables.collect() }
+    };
+    by_system.into_iter().map(system).collect()
+}
+
+/// A pass of one scenario does not hide the recent failure of another one. `None`: there are no results.
+fn cell<'a>(
+    failure: &'static str,
+    results: impl Iterator<Item = (&'a RunSummary, Status)>,
+    options: &Options,
+) -> Option<Cell> {
+    let is_stale = |run: &RunSummary| {
+        let age = options.now.duration_since(run.started_at());
+        Duration::try_from(age).is_ok_and(|age| age > options.stale)
+    };
+    let latest = BTreeMap::from_iter(results.map(|(run, status)| (&run.scenario, (run, status))));
+    let rank = |(run, status): &(&RunSummary, Status)| {
+        (!is_stale(run) && *status == Status::Fail, run.started_at())
+    };
+    let (run, status) = latest.into_values().max_by_key(rank)?;
+    let state = match status {
+        Status::Fail => "failed",
+        _ if is_stale(run) => "stale",
+        _ => "passed",
+    };
+    Some(Cell { failure, state, run: Some(run.run.clone()), yaml: None })
+}
+
+fn yaml(fault: &str, part: &Part, target: &str) -> String {
+    let is_plain = part.selector.starts_with(char::is_alphabetic)
+        && part.selector.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c));
+    let selector =
+        if is_plain { part.selector.clone() } else { serde_json::json!(part.selector).to_string() };
+    let version = match target {
+        "local" => "command: [COMMAND]",
+        "kubernetes" => "image: IMAGE, rollback_is_safe: true",
+        _ => "image: IMAGE",
+    };
+    let length = if part.kind == PartKind::Data { "" } else { " for: 15s," };
+    let fault = fault.replace("VERSION", version).replace("PART", &selector);
+    format!("- {{at: 10s,{length} inject: {{{fault}}}}}")
+}
+
+/// Renders a table for each kind of part, and the lines that would close the first gaps.
+pub fn text(runs: &[RunSummary], options: &Options) -> String {
+    let render = |System { system, target, scenarios, tables }: System| {
+        let scenarios = firedrill_record::shorten::list(scenarios, 5);
+        let mut out = one_line(&format!("{system} on {target}, by {scenarios}")) + "\n";
+        let mut gaps = vec![];
+        for Table { kind, parts } in &tables {
+            let names = kind.failures().iter().map(|(name, _)| name.to_string());
+            let header =
+                Vec::from_iter([format!("{kind:?}").to_lowercase()].into_iter().chain(names));
+            let rows = parts.iter().map(|Row { name, cells }| {
+                gaps.extend(
+                    (0..).zip(cells).filter_map(|(at, cell)| Some((at, cell.yaml.as_ref()?))),
+                );
+                [one_line(name)]
+                    .into_iter()
+                    .chain(cells.iter().map(|cell| cell.state.into()))
+                    .collect()
+            });
+            out += &format!("\n{}", table(&Vec::from_iter([header].into_iter().chain(rows))));
+        }
+        // The first columns find the most defects.
+        gaps.sort_by_key(|(column, _)| *column);
+        out.extend(
+            gaps.first().map(|_| "\nto close a gap, add its line to the `faults` of a scenario:\n"),
+        );
+        out.extend(gaps.iter().take(GAPS_MAX).map(|(_, line)| format!("  {}\n", one_line(line))));
+        if let hidden @ 1.. = gaps.len().saturating_sub(GAPS_MAX) {
+            out += &format!("  and {hidden} more, which --html and --json list\n");
+        }
+        out
+    };
+    Vec::from_iter(systems(runs, options).into_iter().map(render)).join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::coverage::Coverage;
+    use crate::runs::tests::summary;
+
+    #[test]
+    fn latest_result_of_each_scenario_decides() {
+        let run = |day, scenario: &str, failure: &str, verdict| {
+            let results = [(failure.into(), verdict)].into();
+            let part = Part {
+                kind: PartKind::Group,
+                name: "db".into(),
+                selector: "db/one".into(),
+                results,
+            };
+            let coverage = Some(Coverage { system: "shop".into(), parts: vec![part] });
+            RunSummary { scenario: scenario.into(), coverage, ..summary(day, 1.0) }
+        };
+        let runs = [
+            run(1, "a", "pause", Status::Pass),
+            run(2, "retired", "latency", Status::Fail),
+            run(20, "a", "kill", Status::Fail),
+            run(20, "a", "partition", Status::Fail),
+            run(21, "a", "kill", Status::Pass),
+            run(22, "b", "partition", Status::Pass),
+            run(22, "b", "latency", Status::Pass),
+            RunSummary { unplanned: true, ..run(23, "a", "restart", Status::Pass) },
+        ];
+        let now = "2026-12-24T00:00:00Z".parse().unwrap();
+        insta::assert_snapshot!(text(&runs, &Options { now, stale: Duration::from_secs(7 * 86_400), last: 3 }), @r"
+        shop on local, by a, b, retired
+
+        group  kill    partition  pause  latency  restart  limits  deploy
+        db     passed  failed     stale  passed   never    never   never
+
+        to close a gap, add its line to the `faults` of a scenario:
+          - {at: 10s, for: 15s, inject: {restart: {nodes: db/one}}}
+          - {at: 10s, for: 15s, inject: {cpu-limit: {nodes: db/one, cpus: 0.2}}}
+          - {at: 10s, for: 15s, inject: {deploy: {nodes: db/one, command: [COMMAND]}}}
+        ");
+    }
+}
