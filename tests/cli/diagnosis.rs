@@ -55,7 +55,8 @@ fn lost_write_has_its_request_its_log_line_and_its_trace() {
     assert!([text, page, junit].iter().all(|report| !report.contains("hunter2")));
     home.write("quiet.yaml", &(home.read("s.yaml") + "show_logs: false\n"));
     let quiet = home.run(&format!("check reports/{name} --scenario quiet.yaml"));
-    assert!(!quiet.expect(1, &["its answer"]).out.contains("buffer full"), "{}", quiet.out);
+    let quiet = quiet.expect(1, &["its answer"]).out;
+    assert!(!quiet.contains("buffer full"), "{quiet}");
 }
 
 #[test]

@@ -4,7 +4,8 @@ use crate::fixtures;
 /// Adds a log with these lines at these seconds. The load begins at about 2 s, and the fault at 10 s.
 fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
     let lines = all.iter().flat_map(|(second, text)| {
-        text.lines().map(move |line| Line { at: Time(second * 1_000_000_000), text: line.as_bytes() })
+        text.lines()
+            .map(move |line| Line { at: Time(second * 1_000_000_000), text: line.as_bytes() })
     });
     let search =
         Search::new(&fixtures::record().into(), texts.iter().map(|t| t.to_string()).collect());

@@ -52,6 +52,8 @@ struct Cell {
     yaml: Option<String>,
 }
 
+type RunsWithParts<'a> = Vec<(&'a RunSummary, &'a Vec<Part>)>;
+
 /// A system has the parts that the latest run of any of its scenarios had.
 pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
     let mut by_system = BTreeMap::<_, Vec<_>>::new();
@@ -59,7 +61,7 @@ pub(super) fn systems(runs: &[RunSummary], options: &Options) -> Vec<System> {
         let Some(coverage) = &run.coverage else { continue };
         by_system.entry((&coverage.system, &run.target)).or_default().push((run, &coverage.parts));
     }
-    let system = |((name, target), runs): ((&String, &String), Vec<(&RunSummary, &Vec<Part>)>)| {
+    let system = |((name, target), runs): ((&String, &String), RunsWithParts)| {
         let latest = BTreeMap::from_iter(runs.iter().map(|(run, parts)| (&run.scenario, *parts)));
         let mut tables = BTreeMap::<_, BTreeMap<_, _>>::new();
         for part in latest.values().copied().flatten() {
