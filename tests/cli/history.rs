@@ -184,7 +184,7 @@ fn coverage_shows_felt_faults_and_lines_that_close_the_gaps() {
     assert!(gaps.len() > 5, "{text}");
     for line in gaps {
         let scenario = format!(
-            "name: a\ntarget: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}\nworkload: {{client: store, model: register}}\nchecks: [linearizable]\nfaults:\n{line}\n"
+            "name: a\ntarget: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}\nworkload: {{client: store, model: register, rate: 9/s}}\nchecks: [linearizable]\nfaults:\n{line}\n"
         );
         firedrill::scenario::Scenario::parse("a", &scenario, &[])
             .unwrap_or_else(|errors| panic!("{line}: {}", errors[0].render()));

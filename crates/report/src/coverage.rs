@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{RunReport, Status};
+use crate::Status;
 use firedrill_judge::not_tested::was_felt;
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{GroupRecord, NodeState, Run};
@@ -99,13 +99,13 @@ fn failure(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<&'static str> 
 }
 
 /// What the run says about a fault. A failure at another fault says nothing about this one.
-fn verdict(report: &RunReport, fault: &FaultSpan) -> Option<Status> {
+fn verdict(of_run: Status, failures: &[Option<u32>], fault: &FaultSpan) -> Option<Status> {
     fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
-    let mut failed = report.cases.iter().filter(|case| case.status == Status::Fail);
-    match report.verdict {
+    let is_own = |number: &Option<u32>| number.is_none_or(|n| n == fault.id + 1);
+    match of_run {
         Status::Pass => Some(Status::Pass),
         _ => {
-            failed.any(|case| case.fault.is_none_or(|n| n == fault.id + 1)).then_some(Status::Fail)
+            failures.iter().any(is_own).then_some(Status::Fail)
         }
     }
 }
@@ -128,18 +128,18 @@ fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
 }
 
 impl Coverage {
-    /// `location`: what the scenario says about the place of a running system, if anything. `dependencies`: their
-    /// names.
-    pub fn of(report: &RunReport, run: &Run, location: &str, dependencies: &[&str]) -> Coverage {
+    /// `of_run`: the run's verdict. `failures`: for each failed case, the number of its fault, if it has one.
+    /// `location`: what the scenario says about the place of a running system. `dependencies`: their names.
+    pub fn of(of_run: Status, failures: &[Option<u32>], run: &Run, location: &str, dependencies: &[&str]) -> Coverage {
         let header = &run.record.header;
         // A failure shows that the load felt the fault.
         let is_felt =
-            |fault: &FaultSpan, node| report.verdict != Status::Pass || was_felt(run, fault, node);
+            |fault: &FaultSpan, node| of_run != Status::Pass || was_felt(run, fault, node);
         let part =
             |kind, name: &str, selector: &str, met: &dyn Fn(&FaultSpan) -> Option<&'static str>| {
                 let mut results = BTreeMap::new();
                 for fault in &run.record.faults {
-                    let Some((failure, verdict)) = met(fault).zip(verdict(report, fault)) else {
+                    let Some((failure, verdict)) = met(fault).zip(verdict(of_run, failures, fault)) else {
                         continue;
                     };
                     let worst = results.entry(failure.to_string()).or_insert(verdict);

@@ -105,6 +105,11 @@ pub(super) fn number(x: f64) -> String {
     rounded.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
+/// A time of the drill, rounded for people: `12.35 s`.
+pub(crate) fn instant(seconds: f64) -> String {
+    format!("{} s", number((seconds * 100.0).round() / 100.0))
+}
+
 /// Aligns rows in columns, without trailing spaces.
 pub fn table(rows: &[Vec<String>]) -> String {
     let mut widths = vec![0; rows.iter().map(Vec::len).max().unwrap_or(0)];

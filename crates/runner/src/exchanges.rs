@@ -11,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::error::Error;
-use crate::reports;
+use crate::folder;
 use firedrill_core::exchange::Exchange;
 use firedrill_record::history::Outcome;
 
@@ -66,7 +66,7 @@ impl Exchanges {
         let needed = all.filter(|(id, _)| operations.contains(id));
         let needed = BTreeMap::from_iter(needed.map(|(id, texts)| (id, texts.masked())));
         match serde_json::to_string_pretty(&needed) {
-            Ok(text) if !needed.is_empty() => reports::replace(folder, FILE, &text),
+            Ok(text) if !needed.is_empty() => folder::replace(folder, FILE, &text),
             _ => Ok(()),
         }
     }

@@ -111,6 +111,16 @@ pub fn replace_file(path: &Path, text: &str) -> Result<(), Error> {
     written.inspect_err(|_| drop(fs::remove_file(&partial))).map_err(Error::write(path))
 }
 
+/// Replaces a file atomically with one that only its owner can read.
+pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
+    let partial = folder.join(format!(".{name}.{:08x}", rand::random::<u32>()));
+    let written =
+        files::write(&partial, text).and_then(|()| fs::rename(&partial, folder.join(name)));
+    written
+        .inspect_err(|_| drop(fs::remove_file(&partial)))
+        .map_err(Error::write(&folder.join(name)))
+}
+
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::{FileTypeExt, symlink};

@@ -9,7 +9,8 @@
 //! | `prepare`, [`config`], [`secrets`], [`consent`], [`programs`], [`traffic`] | from a file to a planned scenario |
 //! | [`assemble`] | converts the scenario into the options of a drill; only this module knows both |
 //! | `run`, [`folder`], [`judge`], [`metrics`] | one run: its folder, its drill, its report |
-//! | [`reports`], [`live`], `diagnosis`, `node_logs`, [`exchanges`], [`operator`] | the page and the result in a run's folder |
+//! | [`reports`], [`live`], [`operator`] | the page and the result in a run's folder |
+//! | `diagnosis`, `node_logs`, [`exchanges`] | the logs and answers that show the cause of a failure |
 //! | [`runs`], [`baseline`] | several runs: their list, and the figures to compare with |
 //! | [`shared`] | whether a drill may run: stop switch, windows, locks, preflight; what dead drills have left |
 //! | [`tryout`] | the stages before the first fault, without a run |

@@ -5,7 +5,7 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
-use crate::reports;
+use crate::folder;
 use firedrill_core::secret::scrub;
 use firedrill_report::RunReport;
 use firedrill_report::runs::RunSummary;
@@ -22,7 +22,7 @@ pub fn add(out: &Path, report: &RunReport) {
     let text = fs::read_to_string(out.join(FILE)).unwrap_or_default();
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
     if lines.len() >= 2 * KEPT {
-        let _ = reports::replace(out, FILE, &lines[lines.len() - KEPT..].concat());
+        let _ = folder::replace(out, FILE, &lines[lines.len() - KEPT..].concat());
     }
     let file = fs::File::options().create(true).append(true).open(out.join(FILE));
     if let Err(error) = file.and_then(|mut file| file.write_all(line.as_bytes())) {

@@ -10,10 +10,9 @@ use serde_json::Value;
 
 use crate::diagnosis;
 use crate::error::Error;
-use crate::folder::{self, PLAN_FILE};
+use crate::folder::{self, PLAN_FILE, replace};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
-use firedrill_core::secret::files;
 use firedrill_judge::{Code, Spec};
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::quantity::Level;
@@ -168,7 +167,9 @@ impl Contents {
         let scenario = self.scenario.as_ref()?;
         let dependencies = Vec::from_iter(scenario.dependencies.keys().map(String::as_str));
         let location = crate::notify::location(&scenario.target);
-        Some(Coverage::of(&self.report, self.run.as_ref()?, &location, &dependencies))
+        let failed = self.report.cases.iter().filter(|case| case.status == Status::Fail);
+        let failures = Vec::from_iter(failed.map(|case| case.fault));
+        Some(Coverage::of(self.report.verdict, &failures, self.run.as_ref()?, &location, &dependencies))
     }
 
     /// Writes the page to the run's folder, and the result if it is final.
@@ -189,16 +190,6 @@ pub(crate) fn save_result(folder: &Path, report: &RunReport) -> Result<(), Error
         Status::Inconclusive | Status::Skipped => 3,
     };
     replace(folder, JSON_FILE, &json::render(&[report.clone().scrubbed()], exit_code)?)
-}
-
-/// Replaces a file atomically with one that only its owner can read.
-pub(crate) fn replace(folder: &Path, name: &str, text: &str) -> Result<(), Error> {
-    let partial = folder.join(format!(".{name}.{:08x}", rand::random::<u32>()));
-    let written =
-        files::write(&partial, text).and_then(|()| fs::rename(&partial, folder.join(name)));
-    written
-        .inspect_err(|_| drop(fs::remove_file(&partial)))
-        .map_err(Error::write(&folder.join(name)))
 }
 
 /// Writes the reports of a run whose runner died after the drill. Runs no program of the scenario.

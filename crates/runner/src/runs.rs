@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
-use crate::folder::{OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE};
+use crate::folder::{self, OVERRIDES_FILE, PLAN_FILE, SCENARIO_FILE};
 use crate::journal::{self, Runner};
 use crate::judge::CheckOptions;
 use crate::reports::{self, HTML_FILE, JSON_FILE};
@@ -68,7 +68,7 @@ pub fn list(out: &Path) -> Result<Vec<RunSummary>, Error> {
     if (has_new || !old.is_empty())
         && let Ok(text) = serde_json::to_string(&index)
     {
-        let _ = reports::replace(out, INDEX_FILE, &text);
+        let _ = folder::replace(out, INDEX_FILE, &text);
     }
     runs.sort_by_cached_key(|run| (run.started_at(), run.run.clone()));
     Ok(runs)

@@ -61,7 +61,7 @@ pub fn early_end(EarlyEnd { fault, lead, doubt }: &EarlyEnd, is_required: bool) 
             format!("; but it gave the all-clear {lead} before the heal of {fault}")
         }
         None => format!(
-            "; it gave the all-clear {lead} before the heal of {fault}, which `until: heal` forbids"
+            "; it gave the all-clear {lead} before the heal of {fault}, too early for `until: heal`"
         ),
     }
 }

@@ -41,7 +41,7 @@ fn judge(record: &Record, seconds: u64) -> Finding {
 fn service_is_back_when_its_rare_request_is() {
     let record = mix(200, 6000.0..16_000.0);
     insta::assert_snapshot!(judge(&record, 5).summary, @r"
-    fault 1: kill n1: outage 10.005 s (9.003 s to 11.007 s) for request 2 of the mix, allowed 5s
+    fault 1: kill n1: degraded 10.005 s (9.003 s to 11.007 s) for request 2 of the mix with 99% of all operations served, allowed 5s
     ");
     let record = mix(200, 6000.0..14_000.0);
     let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);

@@ -72,7 +72,7 @@ fn figure_name(result: &FaultResult) -> &'static str {
 }
 
 fn served(result: &FaultResult) -> String {
-    let text = |share| format!(" with {share}% of the operations served");
+    let text = |share| format!(" with {share}% of all operations served");
     result.served.map(text).unwrap_or_default()
 }
 

@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::delivery::MessageCheck;
 use crate::fixtures::{kill, ms, unknown};
 use crate::{Code, Finding};
+use firedrill_record::history::Call;
 use firedrill_record::history::deliveries::SubscriberEvent;
 use firedrill_record::history::run::{HISTORY_FILE, Run};
 
@@ -22,7 +23,26 @@ fn judged() -> Vec<(String, Finding)> {
 }
 
 pub(super) fn all() -> Vec<Finding> {
-    judged().into_iter().map(|(_, finding)| finding).collect()
+    judged().into_iter().map(|(_, finding)| finding).chain([shared_login()]).collect()
+}
+
+/// The message that no subscriber got was acknowledged by another connection of the drill.
+fn shared_login() -> Finding {
+    let mut run = recorded("lost-message--acknowledged-before-the-kill");
+    let check: MessageCheck = serde_json::from_str(&run.record.header.labels["check"]).unwrap();
+    let lost = check.check(&run).operations[0];
+    let Call::Append { key, message } = run.record.operations[lost as usize].call else {
+        panic!("operation {lost} sent no message")
+    };
+    run.subscriptions.acknowledged.push((key, message));
+    check.check(&run)
+}
+
+#[test]
+fn shared_login_points_to_direct_messages() {
+    let finding = shared_login();
+    assert_eq!(finding.code, Code::SharedLogin);
+    assert!(finding.summary.contains("`conversations: direct`"), "{}", finding.summary);
 }
 
 #[test]

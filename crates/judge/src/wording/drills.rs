@@ -170,15 +170,15 @@ fn recoveries() -> Vec<Finding> {
 #[test]
 fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
-    ok: outage 1.000 s (988 ms to 1.012 s), allowed 5s
-    recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.488 s to 1.512 s), allowed 1s
-    too-uncertain: fault 1: kill n1: outage 1.000 s (988 ms to 1.012 s), too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
-    too-uncertain: fault 1: kill n1: outage 400 ms (0 ms to 2.412 s), too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
-    not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
-    too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
-    no-fault: no fault in the plan: nothing to recover from
-    ended-by-heal: fault 1: kill n1: outage 3.500 s (3.488 s to 3.512 s), allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
-    ");
+ok: outage 1.000 s (988 ms to 1.012 s), allowed 5s
+recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.488 s to 1.512 s), allowed 1s
+too-uncertain: fault 1: kill n1: outage 1.000 s (988 ms to 1.012 s), too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
+too-uncertain: fault 1: kill n1: outage 400 ms (0 ms to 2.412 s), too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
+not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
+too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
+no-fault: no fault in the plan: nothing to recover from
+ended-by-heal: fault 1: kill n1: outage 3.500 s (3.488 s to 3.512 s), allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+");
 }
 
 fn redundancy_findings() -> Vec<Finding> {
@@ -340,7 +340,7 @@ fn alert_findings() -> Vec<Finding> {
 fn alerts_are_described() {
     insta::assert_snapshot!(summaries(&alert_findings()), @r#"
     ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was resolved 1.005 s (900 ms to 1.110 s) after the heal, allowed 9s
-    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, which `until: heal` forbids
+    ok: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; it gave the all-clear 495 ms before the heal of fault 1: kill n1, too early for `until: heal`
     alert-cleared-early: Down fired 505 ms (400 ms to 610 ms) after the injection, allowed 1s; was not firing at the heal; but it gave the all-clear 995 ms before the heal of fault 1: kill n1
     alert-too-slow: fault 1: kill n1: Down was resolved 3.005 s (2.900 s to 3.110 s) after the heal, allowed 1s
     alert-missing: fault 1: kill n1: Down did not fire within 2.000 s of the injection, allowed 1s

@@ -26,7 +26,7 @@ fn recorded_histories_are_described() {
     lines.sort();
     insta::assert_snapshot!(lines.join("\n"), @r#"
     alert--fires-too-late
-        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.858 s (2.852 s to 4.864 s) after the injection, allowed 1s
+        fault 1: kill e1 (a): EtcdMemberDown{cluster="im"} fired 3.858 s (2.853 s to 4.864 s) after the injection, allowed 1s
     availability--dropped-operations-count
         availability 90.09% (500 of 555), required 99%
     availability--refused-operations-count
@@ -124,11 +124,11 @@ fn recorded_histories_are_described() {
     recovery--back-too-late
         fault 1: kill n1: outage 1.240 s (1.218 s to 1.262 s), allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: outage 3.020 s (2.998 s to 3.042 s), allowed 2s
+        fault 1: kill n1: degraded 3.020 s (2.998 s to 3.042 s) with 49% of all operations served, allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
         fault 1: kill n1: outage 500 ms (478 ms to 522 ms); after the heal 2.500 s, allowed 2s
     redundancy--back-too-late-after-the-second-heal
-        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s (2.277 s to 3.297 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
+        fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s (2.276 s to 3.297 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again
         fault 1: kill n3 (dc3): n3 is not back 3.016 s after the heal, allowed 3s: absent (connection lost: Connection reset by peer (os error 104)), not full since 4.322 s, its process died at 5.363 s: exit code 1
     sessions--answer-before-its-question

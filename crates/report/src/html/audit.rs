@@ -3,8 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Page;
-use super::axis::instant;
-use crate::layout::{date, millis};
+use crate::layout::{date, millis, instant};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
 

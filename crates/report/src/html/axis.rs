@@ -70,8 +70,3 @@ pub(super) fn round_up(value: f64) -> f64 {
     let candidates = [1.0, 2.0, 5.0].into_iter().map(|factor| factor * power);
     candidates.into_iter().find(|round| *round >= value * 0.999_999).unwrap_or(10.0 * power)
 }
-
-/// A time on the axis, rounded for people: `12.35 s`.
-pub(crate) fn instant(seconds: f64) -> String {
-    format!("{} s", number((seconds * 100.0).round() / 100.0))
-}

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::axis::{Axis, instant};
+use super::axis::Axis;
 use super::lane::Bar;
 use crate::CaseReport;
 use crate::diagnosis::{self, Diagnosis, time_of_day};
-use crate::layout::{count, millis};
+use crate::layout::{count, millis, instant};
 use crate::logs::{Excerpt, NewPattern, Severity};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::axis::{Axis, instant};
+use super::axis::Axis;
 
 /// The maximum number of bars in a lane. Further ones are merged into the last, which says so.
 const BARS_MAX: usize = 1_500;

@@ -47,7 +47,6 @@ use serde_json::json;
 use crate::diagnosis::Diagnosis;
 use crate::layout::date;
 use crate::{ReportError, RunReport, plain};
-pub(crate) use axis::instant;
 use firedrill_core::secret::scrub;
 use firedrill_record::history::run::Run;
 pub use probes::Threshold;

@@ -5,11 +5,10 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
 use super::Page;
-use super::axis::instant;
 use super::diagnosis::stories;
 use crate::causes::first_clause;
 use crate::diagnosis::is_loss;
-use crate::layout::plural;
+use crate::layout::{plural, instant};
 use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::{CaseKind, Code};
@@ -175,9 +174,10 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
             "drawings": drawings.collect::<Vec<_>>(),
         })
     };
+    let failed = diagnosed.filter(|_| report.verdict == Status::Fail);
     json!({
         "sentence": sentence(report),
-        "log_lines": diagnosed.filter(|_| report.verdict == Status::Fail).map(|(run, found)| found.log_lines(run)),
+        "log_lines": failed.map(|(run, found)| found.log_lines(run)),
         "cases": listed.iter().map(describe).collect::<Vec<_>>(),
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),

@@ -71,16 +71,27 @@ fn class(name: &[u8], word: &[u8]) -> Option<u8> {
     }
 }
 
+/// The name of the number after `word`, if `name` was that of `word`. A status uses its name up, so that the size in
+/// `HTTP/1.1" 200 512` is no status.
+fn next_name<'a>(name: &'a [u8], word: &'a [u8]) -> &'a [u8] {
+    match (is_variable(word), word.len()) {
+        (false, _) => word,
+        (true, 3) => b"",
+        (true, _) => name,
+    }
+}
+
 /// A hash of the pattern of a line (FNV-1a).
 pub(super) fn hash(line: &[u8]) -> u64 {
     let add = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     let (mut hash, mut name) = (0xcbf2_9ce4_8422_2325, &b""[..]);
     for word in words(line) {
         if !is_variable(word) {
-            (hash, name) = (word.iter().chain(b" ").fold(hash, add), word);
+            hash = word.iter().chain(b" ").fold(hash, add);
         } else if let Some(class) = class(name, word) {
             hash = add(hash, &class);
         }
+        name = next_name(name, word);
     }
     hash
 }
@@ -111,7 +122,7 @@ pub(super) fn severity(line: &[u8]) -> Severity {
         let lower = String::from_utf8_lossy(word).to_lowercase();
         let starts = |all: &[&str]| all.iter().any(|start| lower.starts_with(start));
         let is_server_error = class(name, word) == Some(b'5');
-        name = if is_variable(word) { name } else { word };
+        name = next_name(name, word);
         match () {
             () if starts(&ERROR_WORDS)
                 || lower.ends_with("error")

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::RunSummary;
-use super::history::Options;
+use super::options::Options;
 use crate::Status;
 use crate::coverage::{Part, PartKind};
 use crate::layout::table;

@@ -8,6 +8,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
 use super::comparison::compare_figure;
+pub use super::options::Options;
 use super::{RunSummary, by_scenario, cell, coverage};
 use crate::layout::{date, plural, table, wrap};
 use crate::plain::one_line;
@@ -20,17 +21,6 @@ const TRENDS: [Metric; 3] = [Metric::Recovery, Metric::Loss, Metric::Availabilit
 const LATEST: usize = 5;
 const EARLIER: usize = 20;
 const PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'-').remove(b'_');
-
-/// What the overviews show.
-#[derive(Debug, Clone, Copy)]
-pub struct Options {
-    /// The current time.
-    pub now: Timestamp,
-    /// A scenario is stale if no run of it has started for this long.
-    pub stale: Duration,
-    /// How many runs of each scenario to list.
-    pub last: usize,
-}
 
 /// The JSON document.
 #[derive(Debug, Serialize, Deserialize)]

@@ -4,6 +4,7 @@
 pub mod comparison;
 pub mod coverage;
 pub mod history;
+mod options;
 pub mod repetitions;
 pub mod verdicts;
 

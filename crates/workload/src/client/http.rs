@@ -299,6 +299,10 @@ impl Service {
         if self.messaging.as_ref().is_some_and(|m| m.frames.is_some()) { "websocket" } else { NAME }
     }
 
+    fn tests_credentials(&self) -> bool {
+        self.data.as_ref().is_some_and(|data| data.operations.model == crate::Model::Access)
+    }
+
     /// The placeholders of a new operation.
     fn placeholders(&self, key: u32) -> Placeholders<'_> {
         let id = self.requests.next_id();

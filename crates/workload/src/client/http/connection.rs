@@ -19,7 +19,6 @@ use super::session::Session;
 use super::template::Placeholders;
 use super::transport::{Outgoing, Response, SendError, Transport};
 use super::{Service, redirect, trace};
-use crate::Model;
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::exchange as operation;
 use reqwest::cookie::CookieStore;
@@ -313,10 +312,9 @@ impl Connection {
 
     /// Whether this request or its answer may have credentials that no rule would recognize.
     fn has_credentials(&self, request: &Request) -> bool {
-        let is_access = |data: &super::Data| data.operations.model == Model::Access;
         self.is_logging_in
             || request.returns_secret
-            || self.service.data.as_ref().is_some_and(is_access)
+            || self.service.tests_credentials()
     }
 
     fn note_request(&self, request: &Request, Outgoing { method, to, body, .. }: &Outgoing) {
