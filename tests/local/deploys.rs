@@ -63,6 +63,8 @@ fn same_version_is_a_rolling_replacement() {
         return;
     };
     run(&home, "s.yaml", &[]).expect(0, &["deployed what the nodes already ran"]);
+    let injection = case(&home, "fault 1 deploy: injected")["summary"].to_string();
+    assert!(injection.ends_with(" s\"") && !injection.contains(" 0.0 "), "{injection}");
     assert_eq!(case(&home, VERSIONS)["figures"]["new_errors"], 0.0);
 }
 

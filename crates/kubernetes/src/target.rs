@@ -173,7 +173,10 @@ impl Kubernetes {
         // The loss of a zone only uses the traffic to say what it spares, so it does not risk an image that fails.
         let is_useful = self.options.loses_zones && has_process_agent(&target.context).await;
         if !is_network_affected && (self.options.needs_traffic || is_useful) {
-            count_calls(&target.context).await;
+            let is_counted = count_calls(&target.context).await;
+            // The check also needs the traffic of replacements.
+            let is_needed = is_counted && self.options.needs_traffic;
+            target.network.needs_agents.fetch_or(is_needed, Ordering::Release);
         }
         if upcoming.values().any(crate::needs_services) {
             target.network.services().find_service_traffic().await;
@@ -239,14 +242,13 @@ async fn has_process_agent(context: &Context) -> bool {
     join_all(context.members.values().map(has_agent)).await.contains(&true)
 }
 
-/// Starts the agents that count the nodes' traffic. The drill also runs without them.
-async fn count_calls(context: &Context) {
+/// Starts the agents that count the nodes' traffic. The drill also runs without them. Returns whether all run.
+async fn count_calls(context: &Context) -> bool {
     let started = context.members.values().map(async |member| {
-        if let Err(e) = member.network_agent(context, &mut *member.state.lock().await).await {
-            tracing::info!("its calls are not counted: {e}");
-        }
+        let agent = member.network_agent(context, &mut *member.state.lock().await).await;
+        agent.inspect_err(|e| tracing::info!("its calls are not counted: {e}")).is_ok()
     });
-    join_all(started).await;
+    !join_all(started).await.contains(&false)
 }
 
 impl Target for Kubernetes {

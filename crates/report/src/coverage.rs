@@ -104,9 +104,7 @@ fn verdict(of_run: Status, failures: &[Option<u32>], fault: &FaultSpan) -> Optio
     let is_own = |number: &Option<u32>| number.is_none_or(|n| n == fault.id + 1);
     match of_run {
         Status::Pass => Some(Status::Pass),
-        _ => {
-            failures.iter().any(is_own).then_some(Status::Fail)
-        }
+        _ => failures.iter().any(is_own).then_some(Status::Fail),
     }
 }
 
@@ -130,7 +128,13 @@ fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
 impl Coverage {
     /// `of_run`: the run's verdict. `failures`: for each failed case, the number of its fault, if it has one.
     /// `location`: what the scenario says about the place of a running system. `dependencies`: their names.
-    pub fn of(of_run: Status, failures: &[Option<u32>], run: &Run, location: &str, dependencies: &[&str]) -> Coverage {
+    pub fn of(
+        of_run: Status,
+        failures: &[Option<u32>],
+        run: &Run,
+        location: &str,
+        dependencies: &[&str],
+    ) -> Coverage {
         let header = &run.record.header;
         // A failure shows that the load felt the fault.
         let is_felt =
@@ -139,7 +143,8 @@ impl Coverage {
             |kind, name: &str, selector: &str, met: &dyn Fn(&FaultSpan) -> Option<&'static str>| {
                 let mut results = BTreeMap::new();
                 for fault in &run.record.faults {
-                    let Some((failure, verdict)) = met(fault).zip(verdict(of_run, failures, fault)) else {
+                    let Some((failure, verdict)) = met(fault).zip(verdict(of_run, failures, fault))
+                    else {
                         continue;
                     };
                     let worst = results.entry(failure.to_string()).or_insert(verdict);

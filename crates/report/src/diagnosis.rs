@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::from_record::generalize_reason;
-use crate::layout::{count, millis, seconds, instant};
+use crate::layout::{count, millis, seconds};
 use crate::logs::{Excerpt, Logs};
 use crate::{CaseReport, RunReport, Status};
 use firedrill_consistency::describe;
@@ -233,7 +233,7 @@ impl Diagnosis {
             let times =
                 if times > 1 { format!("{} times from", count(times)) } else { "at".into() };
             let (nodes, at) =
-                (shorten::list(nodes, 3), instant(new.first.at.as_secs_f64()));
+                (shorten::list(nodes, 3), crate::layout::instant(new.first.at.as_secs_f64()));
             format!("{nodes}, {times} {at}: {}", new.title)
         });
         printed.into_iter().chain(logged).take(LOG_LINES_MAX).collect()

@@ -169,7 +169,13 @@ impl Contents {
         let location = crate::notify::location(&scenario.target);
         let failed = self.report.cases.iter().filter(|case| case.status == Status::Fail);
         let failures = Vec::from_iter(failed.map(|case| case.fault));
-        Some(Coverage::of(self.report.verdict, &failures, self.run.as_ref()?, &location, &dependencies))
+        Some(Coverage::of(
+            self.report.verdict,
+            &failures,
+            self.run.as_ref()?,
+            &location,
+            &dependencies,
+        ))
     }
 
     /// Writes the page to the run's folder, and the result if it is final.

@@ -34,7 +34,7 @@ fn shared_login() -> Finding {
     let Call::Append { key, message } = run.record.operations[lost as usize].call else {
         panic!("operation {lost} sent no message")
     };
-    run.subscriptions.acknowledged.push((key, message));
+    run.subscriptions.as_mut().unwrap().acknowledged.push((key, message));
     check.check(&run)
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Page;
-use crate::layout::{date, millis, instant};
+use crate::layout::{date, instant, millis};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
 

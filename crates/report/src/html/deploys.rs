@@ -15,7 +15,7 @@ pub(super) fn deploys(run: &Run) -> Vec<Value> {
             json!([phase.name, length, phase.operations, phase.errors, p50, p99])
         });
         let steps = deploy.steps.iter().filter_map(|step| {
-            Some([super::axis::instant(step.from.as_secs_f64()), describe_step(step)?.0])
+            Some([crate::layout::instant(step.from.as_secs_f64()), describe_step(step)?.0])
         });
         let (rows, steps) = (Vec::from_iter(rows), Vec::from_iter(steps));
         let fault = deploy.fault;

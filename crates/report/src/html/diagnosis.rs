@@ -6,7 +6,7 @@ use super::axis::Axis;
 use super::lane::Bar;
 use crate::CaseReport;
 use crate::diagnosis::{self, Diagnosis, time_of_day};
-use crate::layout::{count, millis, instant};
+use crate::layout::{count, instant, millis};
 use crate::logs::{Excerpt, NewPattern, Severity};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;

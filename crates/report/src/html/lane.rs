@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::axis::Axis;
+use crate::layout::instant;
 
 /// The maximum number of bars in a lane. Further ones are merged into the last, which says so.
 const BARS_MAX: usize = 1_500;

@@ -8,7 +8,7 @@ use super::Page;
 use super::diagnosis::stories;
 use crate::causes::first_clause;
 use crate::diagnosis::is_loss;
-use crate::layout::{plural, instant};
+use crate::layout::{instant, plural};
 use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
 use firedrill_judge::{CaseKind, Code};

@@ -232,7 +232,11 @@ impl Logs {
             let hash = new.hash;
             self.patterns.iter().filter(move |other| other.hash == hash)
         };
-        let is_best = move |new: &&NewPattern| same(new).next() == Some(new) && !new.is_from_start;
+        // A harmless line would only mislead.
+        let is_telling = |new: &NewPattern| {
+            new.has_value || !new.is_from_start && new.first.severity > Some(Severity::Info)
+        };
+        let is_best = move |new: &&NewPattern| same(new).next() == Some(new) && is_telling(new);
         self.patterns.iter().filter(is_best).map(move |new| {
             let nodes = same(new).map(|other| other.first.node.as_str()).collect();
             (new, nodes, same(new).map(|other| other.count).sum())

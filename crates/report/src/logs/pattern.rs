@@ -134,5 +134,7 @@ pub(super) fn severity(line: &[u8]) -> Severity {
             () => Severity::Info,
         }
     };
-    words(line).map(of_word).max().unwrap_or(Severity::Info)
+    let has_inability = line.windows(5).any(|part| part.eq_ignore_ascii_case(b"can't"));
+    let least = if has_inability { Severity::Error } else { Severity::Info };
+    words(line).map(of_word).fold(least, Severity::max)
 }

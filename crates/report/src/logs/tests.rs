@@ -26,7 +26,10 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
         &[
             (0, "ERROR no config"),
             (9, "[31/Dec/2026:23:59:59] \"GET /a/17 HTTP/1.1\" 200 req=9f3c-aa sid2 xKdPwQbnRtLm"),
-            (11, "[01/Jan/2027:00:00:01] \"GET /a/2 HTTP/1.1\" 201 512 req=0b1d-7c sid9 MqzTYhbWceOa"),
+            (
+                11,
+                "[01/Jan/2027:00:00:01] \"GET /a/2 HTTP/1.1\" 201 512 req=0b1d-7c sid9 MqzTYhbWceOa",
+            ),
             (12, "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9"),
             (13, "elected in term 4"),
             (14, "ERROR pool is empty after 12ms"),
@@ -36,10 +39,8 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
         &[],
     );
     let failed = "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9";
-    assert_eq!(
-        titles(&logs),
-        [("ERROR pool is empty after 12ms", 2), (failed, 1), ("elected in term 4", 1)]
-    );
+    assert_eq!(titles(&logs), [("ERROR pool is empty after 12ms", 2), (failed, 1)]);
+    assert_eq!(logs.patterns[2].title, "elected in term 4");
     assert!(logs.patterns[3].is_from_start);
 }
 

@@ -248,7 +248,9 @@ impl RuleError {
             }
             Self::NoGuarantees => "add some, such as `guarantees: [read-your-writes]`",
             Self::FailFastWithoutCheck => "add one of them to `checks`, or leave out `fail_fast`",
-            Self::TracesWithoutHttp => "other clients send no header for traces; leave out `traces`",
+            Self::TracesWithoutHttp => {
+                "other clients send no header for traces; leave out `traces`"
+            }
             Self::InvalidAlertReceiver(_) => "for example 0.0.0.0:9099",
             Self::NothingObserved => {
                 "with a `workload`, clients generate the load; without one, the users do"

@@ -312,9 +312,7 @@ impl Connection {
 
     /// Whether this request or its answer may have credentials that no rule would recognize.
     fn has_credentials(&self, request: &Request) -> bool {
-        self.is_logging_in
-            || request.returns_secret
-            || self.service.tests_credentials()
+        self.is_logging_in || request.returns_secret || self.service.tests_credentials()
     }
 
     fn note_request(&self, request: &Request, Outgoing { method, to, body, .. }: &Outgoing) {
