@@ -97,11 +97,17 @@ mod long {
     #[test]
     fn replacement_is_back_when_it_gets_its_share_through_the_service() {
         let Some(members) = web() else { return };
-        members.kubectl(&format!("label --overwrite namespace {} pod-security.kubernetes.io/enforce=privileged", members.namespace));
+        members.kubectl(&format!(
+            "label --overwrite namespace {} pod-security.kubernetes.io/enforce=privileged",
+            members.namespace
+        ));
         write_scenario(&members, &with_relays(&members), "2s");
         let fault = "faults: [{at: 4s, for: 6s, inject: {kill: {nodes: one}}}]";
         let text = members.home.read("s.yaml").replace("duration: 2s", fault);
-        members.home.write("s.yaml", &text.replace("availability: {at_least: 100%}", "redundancy: {within: 30s}"));
+        members.home.write(
+            "s.yaml",
+            &text.replace("availability: {at_least: 100%}", "redundancy: {within: 30s}"),
+        );
         run(&members).expect(0, &["ok    redundancy"]);
     }
 

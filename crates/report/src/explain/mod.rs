@@ -111,7 +111,8 @@ mod tests {
         let mut page = "# Codes\n\nEach case of a report has a code, which programs can compare. `ok` \
             and `not-applicable` are passes. `firedrill explain CODE`\nalso prints the usual causes \
             and the next step. A code never changes its name or meaning; later versions may add \
-            codes.\n\n<!-- Generated from crates/report/src/explain. -->\n\n\
+            codes.\n[Troubleshooting](troubleshooting.md#the-drill-is-inconclusive) has the \
+            remedies for the usual ones.\n\n<!-- Generated from crates/report/src/explain. -->\n\n\
             | code | result | meaning |\n|---|---|---|\n"
             .to_string();
         page.extend(

@@ -25,7 +25,7 @@ pub(crate) use pattern::Severity;
 const SAMPLE_MAX: usize = 6_000;
 /// A log that exceeds its part of the sample is sampled in this many equal times, and after each change of a fault.
 const SLICES: usize = 50;
-/// How many patterns of a node are told apart, and how many new ones are kept of each severity.
+/// How many different patterns of a node are known, and how many new ones are kept of each severity.
 const KNOWN_MAX: usize = 100_000;
 const NEW_MAX: usize = 200;
 /// How many entries of a node are kept for each value.

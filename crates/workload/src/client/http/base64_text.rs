@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
 
-/// Stands before each decoded word, so that a text that was encoded never equals one that was not.
+/// Precedes each decoded word, so that a text that was encoded never equals one that was not.
 const MARK: &str = "base64:";
 /// The name of a run has at least this many characters in base64.
 const MIN_LENGTH: usize = 16;
