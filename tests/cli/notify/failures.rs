@@ -93,7 +93,7 @@ fn answers_of_receivers_are_respected() {
     let report: Value = serde_json::from_str(&home.read("report.json")).unwrap();
     let undelivered = [
         "slack: status 302: redirect to /sign-in; check `url` and the login".to_string(),
-        format!("slack: status 400: {}", "x".repeat(200)),
+        format!("slack: status 400: {}...", "x".repeat(200)),
     ];
     assert_eq!(report["runs"][0]["undelivered"], json!(undelivered));
     assert!(receiver.requests_to("/sign-in").is_empty());
