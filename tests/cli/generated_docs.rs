@@ -235,12 +235,11 @@ fn list_of_shipped_drills_is_current() {
 fn examples_of_tasks_are_reference_drills() {
     let (drills, mut count) = (reference_drills(), 0);
     for (name, page) in super::manual::pages() {
-        let Some((_, example)) = page.split_once("\n## Try it\n") else { continue };
-        let (before, output) = example.split_once("```").unwrap();
-        let (output, line) = (
-            output.split_once("```").unwrap().0,
-            before.lines().rfind(|line| line.starts_with("    ")).unwrap(),
-        );
+        let Some((commands, output)) = super::manual::example(&page) else { continue };
+        if super::manual::PAGES_WITH_OTHER_COMMANDS.contains(&name.as_str()) {
+            continue;
+        }
+        let line = commands.last().unwrap();
         let found = drills.iter().flat_map(|(file, entry)| {
             variants(entry).into_iter().map(move |variant| (file, variant))
         });

@@ -1,4 +1,4 @@
-//! Plans each scenario that the manual shows, and parses each of its commands.
+//! Plans each scenario that the manual shows, parses each of its commands, and runs some examples.
 
 use std::fs;
 
@@ -29,6 +29,18 @@ pub fn pages() -> Vec<(String, String)> {
         (path.file_name().unwrap().display().to_string(), fs::read_to_string(path).unwrap())
     };
     pages.map(read).collect()
+}
+
+/// The pages whose example is no reference drill.
+pub const PAGES_WITH_OTHER_COMMANDS: [&str; 5] =
+    ["heal.md", "inject.md", "pipeline.md", "results.md", "schedules.md"];
+
+/// The commands under the heading "Try it", and their output.
+pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
+    let (_, example) = page.split_once("\n## Try it\n")?;
+    let mut parts = example.split("```");
+    let commands = parts.next()?.lines().filter(|line| line.starts_with("    "));
+    Some((commands.collect(), parts.next()?))
 }
 
 impl Surroundings {
@@ -164,4 +176,45 @@ fn commands_are_valid() {
     }
     assert!(count > 100 && errors.is_empty(), "{count} commands\n{}", errors.join("\n"));
     assert!(check_command(&surroundings, "firedrill run a.yaml --sed 1", true).is_some());
+}
+
+mod long {
+    use std::process::Command;
+
+    use firedrill_testkit::Home;
+
+    use super::*;
+
+    /// The words of a text, without numbers, names that have a number, and units of time.
+    fn words(text: &str) -> String {
+        let is_stable = |word: &&str| {
+            !word.contains(|letter: char| letter.is_ascii_digit())
+                && !["µs", "ms", "s"].contains(&word.trim_end_matches([':', ',']))
+        };
+        text.split_whitespace().filter(is_stable).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn examples_print_what_their_pages_show() {
+        for name in PAGES_WITH_OTHER_COMMANDS {
+            let page = fs::read_to_string(repository().join("docs").join(name)).unwrap();
+            let (commands, shown) = example(&page).unwrap();
+            let home = Home::new();
+            std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios"))
+                .unwrap();
+            let firedrill = home.command("");
+            let folder = std::path::Path::new(firedrill.get_program()).parent().unwrap();
+            let mut shell = Command::new("sh");
+            shell
+                .args(["-c", &format!("exec 2>&1\n{}", commands.join("\n"))])
+                .env_clear()
+                .envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))))
+                .env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()))
+                .current_dir(home.path(""));
+            let output = String::from_utf8(shell.output().unwrap().stdout).unwrap();
+            for part in shown.lines().flat_map(|line| line.split("...")) {
+                assert!(words(&output).contains(&words(part)), "{name}: no `{part}` in\n{output}");
+            }
+        }
+    }
 }

@@ -64,7 +64,10 @@ fn results_are_published(is_cloud: bool) {
     let site = site.lock();
     let (fields, comments) = (&site.issues[0].fields, &site.issues[0].comments);
     assert!(
-        fields["summary"].as_str().unwrap().starts_with("Drill chat (local): A probe missed its limit: lag"),
+        fields["summary"]
+            .as_str()
+            .unwrap()
+            .starts_with("Drill chat (local): A probe missed its limit: lag"),
         "{fields}"
     );
     assert_eq!(fields["labels"].is_array(), is_cloud);
