@@ -31,7 +31,7 @@ pub fn pages() -> Vec<(String, String)> {
     pages.map(read).collect()
 }
 
-/// The pages whose example is no reference drill.
+/// The pages whose example is not a reference drill.
 pub const PAGES_WITH_OTHER_COMMANDS: [&str; 5] =
     ["heal.md", "inject.md", "pipeline.md", "results.md", "schedules.md"];
 

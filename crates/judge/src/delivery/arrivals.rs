@@ -12,7 +12,7 @@ use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
 
 /// A message may be on its way to a device for this long while the device goes offline. Real users leave at such
-/// moments too, but what happens then is no effect of a fault.
+/// moments too, but what happens then is not an effect of a fault.
 const DEPARTURE: Duration = Duration::from_millis(250);
 
 /// The kinds of problems, the worst first.

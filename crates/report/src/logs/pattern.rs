@@ -72,7 +72,7 @@ fn class(name: &[u8], word: &[u8]) -> Option<u8> {
 }
 
 /// The name of the number after `word`, if `name` was that of `word`. A status uses its name up, so that the size in
-/// `HTTP/1.1" 200 512` is no status.
+/// `HTTP/1.1" 200 512` is not a status.
 fn next_name<'a>(name: &'a [u8], word: &'a [u8]) -> &'a [u8] {
     match (is_variable(word), word.len()) {
         (false, _) => word,
@@ -97,7 +97,7 @@ pub(super) fn hash(line: &[u8]) -> u64 {
 }
 
 /// The level, the message, the status and the error of a JSON line, whose other fields often differ between requests.
-/// `None`: it is no such line.
+/// `None`: the line has another format.
 pub(super) fn json_title(line: &[u8]) -> Option<String> {
     let json: Value = serde_json::from_slice(line).ok()?;
     let field = |names: &[&str]| names.iter().find_map(|name| json.get(name));

@@ -144,7 +144,7 @@ impl Listener {
                     stream.cancel();
                 }
                 event = stream.events.recv() => match event {
-                    // Closing the connection is no disconnection by the system.
+                    // Closing the connection is not a disconnection by the system.
                     Some(Event::Connecting | Event::Disconnected { .. }) if is_leaving => {}
                     Some(event) => state = self.record(event, state, inbox)?,
                     None => return Err(failure("`subscribe`", stream.end(&request).await?)),
