@@ -21,7 +21,7 @@ spec:
 "#;
 
 fn web() -> Option<Members> {
-    let lab = cluster().filter(|cluster| cluster.is_lab());
+    let lab = cluster().filter(|cluster| cluster.is_lab()).inspect(|lab| _ = lab.load_busybox());
     lab.map(|lab| lab.system(WEB, "deployments/web")).or_else(|| {
         println!("skipped: only the lab has the image");
         None
