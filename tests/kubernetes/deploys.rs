@@ -182,6 +182,7 @@ mod long {
         let output =
             drill.interrupt().expect(3, &["kubectl-set has changed web", "only its own fields"]);
         assert!(!output.out.contains("FAIL"), "{}", output.out);
+        assert!(!output.err.contains("injected in 0.00 ms"), "{}", output.err);
         assert!(state(&members, "deployment")[0].to_string().contains("OTHER"));
     }
 

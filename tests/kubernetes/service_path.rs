@@ -104,9 +104,11 @@ mod long {
         write_scenario(&members, &with_relays(&members), "2s");
         let fault = "faults: [{at: 4s, for: 6s, inject: {kill: {nodes: one}}}]";
         let text = members.home.read("s.yaml").replace("duration: 2s", fault);
+        let text = text.replace("deployment: web", "groups: {api: {deployment: web}}");
         members.home.write(
             "s.yaml",
-            &text.replace("availability: {at_least: 100%}", "redundancy: {within: 30s}"),
+            &text
+                .replace("availability: {at_least: 100%}", "redundancy: {group: api, within: 30s}"),
         );
         run(&members).expect(0, &["ok    redundancy"]);
     }

@@ -172,8 +172,9 @@ fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
 }
 
 fn describe_change(verb: &str, fault: &FaultSpan, change: &Change) -> (Severity, String) {
-    let (id, what, took) =
-        (fault.number(), &fault.what, millis(change.effective.since(change.issued)));
+    // A deploy takes effect with its first node, and is complete much later.
+    let end = if fault.fault == "deploy" { change.measured } else { change.effective };
+    let (id, what, took) = (fault.number(), &fault.what, millis(end.since(change.issued)));
     match &change.unproven {
         None => (Severity::Change, format!("fault {id}: {verb} in {took}: {what}")),
         Some(why) => (Severity::Alarm, format!("fault {id}: {verb}, NOT PROVEN: {what}: {why}")),

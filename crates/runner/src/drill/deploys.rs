@@ -191,9 +191,11 @@ impl<'a> Deploys<'a> {
         let (from, effect, is_new) =
             (self.context.now(), rollout.effect.clone(), !rollout.is_rollback);
         let mut change = self.reconciler.update(rollout.id, effect.clone(), nodes, is_new).await;
-        if let Some(controller) = self.target.orchestrator().filter(|_| change.unproven.is_none()) {
+        // A rollback is not proven after a change by another manager, but its controller still replaces the pods.
+        let is_proven = change.unproven.is_none();
+        if let Some(controller) = self.target.orchestrator().filter(|_| is_proven || !is_new) {
             self.follow_controller(controller, rollout, from, &mut before).await;
-            if !(rollout.has_stopped && is_new) {
+            if is_proven && !(rollout.has_stopped && is_new) {
                 change = self.reconciler.update(rollout.id, effect, nodes, is_new).await;
             }
         }
