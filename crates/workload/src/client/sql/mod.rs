@@ -3,11 +3,16 @@
 //! A process tries one node after another until it finds a session that accepts writes. It keeps this session until the
 //! session breaks or becomes read-only, and then continues with the next node.
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -22,6 +27,9 @@ use firedrill_record::inventory::{AddressBook, NodeId};
 
 /// How long `prepare` waits for a server that accepts writes.
 pub(super) const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long a login may continue after its timeout. See [`SlowLogins`].
+const SLOW_LOGIN: Duration = Duration::from_secs(30);
 
 /// Logs in to the servers of one kind of database.
 pub(super) trait Connector: Send + Sync + 'static {
@@ -88,7 +96,7 @@ impl<C: Connector> Server<C> {
 /// All servers.
 #[derive(Debug)]
 pub(super) struct Servers<C> {
-    all: Vec<Server<C>>,
+    all: Vec<Arc<Server<C>>>,
     /// The index of the server that last accepted writes. Out of range: none has yet.
     last_writable: AtomicUsize,
 }
@@ -96,6 +104,11 @@ pub(super) struct Servers<C> {
 /// The index of a server and a session with it that accepts writes, or else the index of the server to try first next
 /// time and the reason for the failure.
 type SearchResult<S> = Result<(usize, S), (usize, Error)>;
+
+/// The oldest login of a process that has timed out, by the index of its server. It continues next to a new one, which
+/// notices a heal sooner. A busy server works on logins in their order, also on abandoned ones. So if each process only
+/// started again, none might ever succeed.
+type SlowLogins<S> = Mutex<BTreeMap<usize, BoxFuture<'static, Result<S, Failure>>>>;
 
 impl<C: Connector> Servers<C> {
     /// Returns the servers at the nodes' endpoints `client`. Fails if there are none, or if one is not `host:port`.
@@ -110,7 +123,8 @@ impl<C: Connector> Servers<C> {
             if host_and_port(&address).is_none() {
                 return Err(SqlError::InvalidEndpoint { node, address }.into());
             }
-            all.push(Server { node, connector: Arc::clone(&connector), book: book.clone() });
+            let (connector, book) = (Arc::clone(&connector), book.clone());
+            all.push(Arc::new(Server { node, connector, book }));
         }
         if all.is_empty() {
             return Err(Error::NoNodes);
@@ -119,11 +133,11 @@ impl<C: Connector> Servers<C> {
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Server<C>> {
-        self.all.iter()
+        self.all.iter().map(Arc::as_ref)
     }
     /// Returns the server that last accepted writes.
     pub(super) fn last_writable(&self) -> Option<&Server<C>> {
-        self.all.get(self.last_writable.load(Ordering::Relaxed))
+        self.all().nth(self.last_writable.load(Ordering::Relaxed))
     }
     /// Converts a number to a server's index, modulo the number of servers.
     fn wrap_index(&self, number: usize) -> usize {
@@ -137,13 +151,23 @@ impl<C: Connector> Servers<C> {
         first: usize,
         attempt_timeout: Duration,
     ) -> SearchResult<C::Session> {
+        self.search(first, attempt_timeout, &SlowLogins::default()).await
+    }
+
+    async fn search(
+        &self,
+        first: usize,
+        attempt_timeout: Duration,
+        slow: &SlowLogins<C::Session>,
+    ) -> SearchResult<C::Session> {
         let last_writable = self.last_writable.load(Ordering::Relaxed);
         let all = (first..first + self.all.len()).map(|number| self.wrap_index(number));
         let preferred = self.all.get(last_writable).map(|_| last_writable).into_iter();
         let indexes = preferred.chain(all.filter(|index| *index != last_writable));
-        let attempts = indexes.map(|index| self.attempt(index, attempt_timeout));
+        let attempts = indexes.map(|index| self.attempt(index, attempt_timeout, slow));
         match first_success(attempts, Error::NoNodes).await {
             Ok((index, session)) => {
+                slow.lock().clear();
                 self.last_writable.store(index, Ordering::Relaxed);
                 Ok((index, session))
             }
@@ -153,12 +177,37 @@ impl<C: Connector> Servers<C> {
         }
     }
 
-    async fn attempt(&self, index: usize, limit: Duration) -> Result<(usize, C::Session), Error> {
-        let server = &self.all[index];
-        match timeout(limit, server.session(true)).await {
+    async fn attempt(
+        &self,
+        index: usize,
+        limit: Duration,
+        slow: &SlowLogins<C::Session>,
+    ) -> Result<(usize, C::Session), Error> {
+        let (server, mut earlier) = (&self.all[index], slow.lock().remove(&index));
+        let own = Arc::clone(server);
+        let mut new: BoxFuture<_> = Box::pin(async move {
+            let login = timeout(limit + SLOW_LOGIN, own.session(true)).await;
+            login.unwrap_or_else(|_| Err(Error::ConnectTimeout.into()))
+        });
+        let either = async {
+            let resumed = async {
+                let result = earlier.as_mut()?.await;
+                earlier = None;
+                result.ok()
+            };
+            tokio::select! {
+                biased;
+                Some(session) = resumed => Ok(session),
+                result = &mut new => result,
+            }
+        };
+        match timeout(limit, either).await {
             Ok(Ok(session)) => Ok((index, session)),
             Ok(Err(failure)) => Err(failure.at_server(&server.node).error),
-            Err(_) => Err(Error::ConnectTimeout.at_server(&server.node)),
+            Err(_) => {
+                slow.lock().insert(index, earlier.unwrap_or(new));
+                Err(Error::ConnectTimeout.at_server(&server.node))
+            }
         }
     }
 
@@ -166,7 +215,7 @@ impl<C: Connector> Servers<C> {
     pub(super) async fn first_session(&self) -> Result<C::Session, Failure> {
         let attempt_timeout = Duration::from_secs(2);
         // Check the certificates of all servers, because each may become the primary.
-        let logins = self.all.iter().map(|server| Self::refusal(server, attempt_timeout));
+        let logins = self.all().map(|server| Self::refusal(server, attempt_timeout));
         let refusals = join_all(logins).await.into_iter().flatten();
         let refusal = refusals.rev().max_by_key(|failure| failure.cause);
         if let Some(failure) = refusal.clone().filter(|failure| failure.cause == Cause::Tls) {
@@ -198,6 +247,7 @@ pub(super) struct SessionSlot<C: Connector> {
     /// The search for a server, until a session is open. It continues when an operation stops waiting for it. If each
     /// operation started new logins, a busy server might never complete one.
     search: Option<JoinHandle<SearchResult<C::Session>>>,
+    slow: Arc<SlowLogins<C::Session>>,
 }
 
 impl<C: Connector> SessionSlot<C> {
@@ -208,7 +258,8 @@ impl<C: Connector> SessionSlot<C> {
         attempt_timeout: Duration,
     ) -> SessionSlot<C> {
         let (servers, current) = (Arc::clone(servers), servers.wrap_index(process as usize));
-        SessionSlot { servers, attempt_timeout, current, session: None, search: None }
+        let slow = Arc::default();
+        SessionSlot { servers, attempt_timeout, current, session: None, search: None, slow }
     }
 
     /// The node of the session, or the one to try first.
@@ -241,8 +292,8 @@ impl<C: Connector> SessionSlot<C> {
     async fn await_search(&mut self, deadline: Instant) -> Result<C::Session, Error> {
         let search = self.search.get_or_insert_with(|| {
             let (servers, first) = (Arc::clone(&self.servers), self.current);
-            let attempt_timeout = self.attempt_timeout;
-            runtime::spawn(async move { servers.find_writable(first, attempt_timeout).await })
+            let (attempt_timeout, slow) = (self.attempt_timeout, Arc::clone(&self.slow));
+            runtime::spawn(async move { servers.search(first, attempt_timeout, &slow).await })
         });
         let found = timeout_at(deadline, search).await.map_err(|_| SqlError::SearchTimeout)?;
         self.search = None;

@@ -1,0 +1,62 @@
+//! Tests the search for a session against a server whose logins are slow or lost.
+
+use tokio::time::{sleep, sleep_until};
+
+use super::*;
+use firedrill_record::inventory::{Inventory, Node};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Works on one login after another, also on abandoned ones.
+struct Queue {
+    per_login: Duration,
+    free_at: Mutex<Instant>,
+    /// Earlier logins never get an answer.
+    healed_at: Instant,
+}
+
+impl Connector for Queue {
+    type Session = ();
+
+    async fn connect(&self, _: &str, _: u16, _: bool) -> Result<(), Failure> {
+        if Instant::now() < self.healed_at {
+            std::future::pending::<()>().await;
+        }
+        let done_at = {
+            let mut free_at = self.free_at.lock();
+            *free_at = Instant::now().max(*free_at) + self.per_login;
+            *free_at
+        };
+        sleep_until(done_at).await;
+        Ok(())
+    }
+}
+
+/// Returns how long 100 processes take until each has a session. Fails after a minute.
+async fn time_to_log_in(per_login: Duration, cut: Duration) -> Duration {
+    let endpoints = [("client".into(), "127.0.0.1:1".into())].into();
+    let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
+    let now = Instant::now();
+    let queue = Queue { per_login, free_at: Mutex::new(now), healed_at: now + cut };
+    let servers = &Arc::new(Servers::new(&(&inventory).into(), queue).unwrap());
+    let all = join_all((0..100).map(|process| async move {
+        let mut slot = SessionSlot::new(servers, process, TIMEOUT);
+        sleep(TIMEOUT * process / 100).await;
+        while slot.take(Instant::now() + TIMEOUT, |()| false).await.is_err() {}
+    }));
+    timeout(Duration::from_secs(60), all).await.unwrap();
+    now.elapsed()
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_processes_log_in_to_a_server_that_is_slower_than_their_timeout() {
+    let time = time_to_log_in(Duration::from_millis(50), Duration::ZERO).await;
+    assert_eq!(time, Duration::from_secs(5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_logins_do_not_delay_those_after_the_heal() {
+    let cut = Duration::from_secs(10);
+    let time = time_to_log_in(Duration::from_millis(1), cut).await;
+    assert!(time <= cut + TIMEOUT, "{time:?}");
+}
