@@ -76,7 +76,8 @@ impl Listener {
 
     /// Returns how many waiting connections it has reset.
     fn set_open(&self, is_open: bool) -> io::Result<usize> {
-        let mut waiting = 0;
+        // Closed only after the listener, so that a caller's next attempt is refused.
+        let mut waiting = vec![];
         if *self.is_open.borrow() != is_open {
             // Listening next to earlier connections needs this option. It would also let others bind meanwhile.
             self.socket.set_reuse_address(is_open)?;
@@ -84,13 +85,14 @@ impl Listener {
                 self.socket.listen(BACKLOG)
             } else {
                 let accepted = std::iter::from_fn(|| self.socket.accept().ok());
-                let reset = |(one, _): (Socket, _)| one.set_linger(Some(Duration::ZERO));
-                waiting = accepted.take(BACKLOG as usize).map(reset).filter(Result::is_ok).count();
+                let will_reset =
+                    |(one, _): &(Socket, _)| one.set_linger(Some(Duration::ZERO)).is_ok();
+                waiting.extend(accepted.take(BACKLOG as usize).filter(will_reset));
                 self.socket.shutdown(Shutdown::Read)
             }?;
             self.is_open.send_replace(is_open);
         }
-        Ok(waiting)
+        Ok(waiting.len())
     }
 }
 
