@@ -36,6 +36,8 @@ pub enum OperationError {
     UnknownPlaceholder { name: String, known: Vec<String> },
     #[error("`{{{0}}}` has no value in this request")]
     UnavailablePlaceholder(String),
+    #[error("`{{base64(` has no end")]
+    UnclosedBase64,
     #[error("invalid name for a captured value: `{0}`")]
     InvalidCapture(String),
     #[error("`{0}` is captured twice")]
@@ -86,6 +88,7 @@ impl OperationError {
             Self::UnavailablePlaceholder(_) => {
                 "capture it in an earlier request; if it belongs to a key, add `for_each: key`"
             }
+            Self::UnclosedBase64 => "end its text with `)}`, as in `{base64({value})}`",
             Self::InvalidCapture(_) => {
                 "use letters, digits, `-` and `_`; id, key, run, value, from and after are reserved"
             }

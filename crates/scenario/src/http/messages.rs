@@ -8,7 +8,9 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
-use super::operations::{OF_SUBSCRIBERS, is_only_placeholder, json_texts, placeholders};
+use super::operations::{
+    OF_SUBSCRIBERS, is_only_placeholder, json_texts, placeholders, unclosed_base64,
+};
 use super::results::Written;
 use super::{
     Errors, HttpClient, HttpRequest, Login, Selector, literal_text, path_error, split_url,
@@ -341,8 +343,9 @@ impl HttpClient {
         known.extend(["id", "uuid", "key", "run", "value", "attempt"].iter().chain(OF_SUBSCRIBERS));
         known.extend(self.session_values());
         let texts = self.subscription_texts();
-        for (text, _) in texts.iter().filter(|(_, is_strict)| *is_strict) {
-            let unknown = placeholders(text).find(|name| !known.contains(name));
+        for (text, is_strict) in &texts {
+            unclosed_base64(text).into_iter().for_each(|error| refuse(text.place, error));
+            let unknown = placeholders(text).find(|name| *is_strict && !known.contains(name));
             unknown.into_iter().for_each(|name| refuse(text.place, self.unknown(name, &known)));
         }
         let is_known = self.url.as_ref().is_none_or(|url| literal_text(url).is_some());

@@ -93,6 +93,12 @@ pub(super) fn placeholders(text: &str) -> impl Iterator<Item = &str> {
     names_in_braces(text).filter(|name| is_name(name))
 }
 
+/// The error of a text in which a `{base64(` has no end.
+pub(super) fn unclosed_base64(text: &str) -> Option<RuleError> {
+    let (_, rest) = text.rsplit_once("{base64(")?;
+    (!rest.contains(")}")).then(|| Invalid::UnclosedBase64.into())
+}
+
 fn is_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphabetic())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-')
@@ -360,6 +366,10 @@ impl HttpClient {
         for (_, path) in request.paths() {
             let unknown = names_in_braces(path).find(|name| !known.contains(name));
             errors.extend(unknown.map(|name| (path.place, self.unknown(name, known))));
+            errors.extend(unclosed_base64(path).map(|error| (path.place, error)));
+        }
+        for text in request.header_texts().chain(request.body_texts()) {
+            errors.extend(unclosed_base64(text.value).map(|error| (text.place, error)));
         }
         if !self.has_run() {
             return;

@@ -23,6 +23,7 @@ fn each_mistake_in_a_mapping_has_one_error() {
     for (right, wrong, message) in [
         ("insert", "add", "the model `set` has no operation `add`"),
         ("{value}", "hello", "`insert` does not send `{value}`"),
+        ("{value}", "{base64({value})", "`{base64(` has no end"),
         (", values: '$.m[*]'", "", "`elements` needs `values`"),
         ("'$.m[*]'", "m", "expected a JSONPath"),
         #[cfg(feature = "http")]
