@@ -192,6 +192,8 @@ fn redundancy_findings() -> Vec<Finding> {
     add_poll(&mut unknown, 100.0, "n1", MemberStatus::Unknown("the client cannot ask".into()));
     let mut exec_client = unknown.clone();
     exec_client.header.workload.client = "exec".into();
+    let mut http_client = unknown.clone();
+    http_client.header.workload.client = "http".into();
     let mut unproven = lost();
     unproven.faults[0].healed.as_mut().unwrap().unproven = Some("n1: not ready".into());
     let mut again = members(&[(4500.0, absent()), (11_000.0, full.clone())], 30_000.0);
@@ -210,6 +212,7 @@ fn redundancy_findings() -> Vec<Finding> {
         redundancy(&members(&[(4500.0, absent())], 10_000.0)),
         redundancy(&failed_restart()),
         redundancy(&exec_client),
+        redundancy(&http_client),
         redundancy(&unproven),
         redundancy(&again),
     ]
@@ -228,6 +231,7 @@ fn redundancy_is_described() {
     too-short: fault 1: kill n1: no figure, with only 2.000 s until the last poll of the members
     member-not-restored: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s, its process died at 8.400 s: exit code 1
     member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; let your client answer the question `standings` (docs/exec-client.md)
+    member-state-unknown: fault 1: kill n1: the state of n3 is unknown: it was not polled; this client cannot poll members, so name their `group` (docs/groups.md#check-a-group)
     fault-not-proven: fault 1: kill n1: n1 is not back 5.500 s after the heal, allowed 5s: absent (no connection: Connection refused), not full since 4.500 s; the heal is not proven: the fault may still affect it
     ok: all members caught up 1.000 s (400 ms to 1.600 s) after the heal, allowed 5s
     "#);
