@@ -75,10 +75,13 @@ pub(crate) fn latency(operation: &Operation) -> Duration {
 
 /// The slowest operations that succeeded.
 pub(crate) fn slowest(record: &Record) -> Vec<&Operation> {
-    let mut all = Vec::from_iter(load(record).filter(|o| o.outcome.is_ok()));
-    all.sort_by_key(|o| Reverse(latency(o)));
-    all.truncate(SLOWEST_MAX);
-    all
+    let mut slowest: Vec<&Operation> = vec![];
+    for operation in load(record).filter(|o| o.outcome.is_ok()) {
+        let rank = slowest.partition_point(|other| latency(other) >= latency(operation));
+        slowest.insert(rank, operation);
+        slowest.truncate(SLOWEST_MAX);
+    }
+    slowest
 }
 
 /// The operations that show why a case failed, the most telling first.
