@@ -99,10 +99,10 @@ fn failure(run: &Run, fault: &FaultSpan, node: &NodeId) -> Option<&'static str> 
 }
 
 /// What the run says about a fault. A failure at another fault says nothing about this one.
-fn verdict(of_run: Status, failures: &[Option<u32>], fault: &FaultSpan) -> Option<Status> {
+fn verdict(run_verdict: Status, failures: &[Option<u32>], fault: &FaultSpan) -> Option<Status> {
     fault.injected.as_ref().filter(|change| change.unproven.is_none())?;
     let is_own = |number: &Option<u32>| number.is_none_or(|n| n == fault.id + 1);
-    match of_run {
+    match run_verdict {
         Status::Pass => Some(Status::Pass),
         _ => failures.iter().any(is_own).then_some(Status::Fail),
     }
@@ -126,10 +126,10 @@ fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
 }
 
 impl Coverage {
-    /// `of_run`: the run's verdict. `failures`: for each failed case, the number of its fault, if it has one.
+    /// `failures`: for each failed case, the number of its fault, if it has one.
     /// `location`: what the scenario says about the place of a running system. `dependencies`: their names.
     pub fn of(
-        of_run: Status,
+        run_verdict: Status,
         failures: &[Option<u32>],
         run: &Run,
         location: &str,
@@ -138,12 +138,13 @@ impl Coverage {
         let header = &run.record.header;
         // A failure shows that the load felt the fault.
         let is_felt =
-            |fault: &FaultSpan, node| of_run != Status::Pass || was_felt(run, fault, node);
+            |fault: &FaultSpan, node| run_verdict != Status::Pass || was_felt(run, fault, node);
         let part =
             |kind, name: &str, selector: &str, met: &dyn Fn(&FaultSpan) -> Option<&'static str>| {
                 let mut results = BTreeMap::new();
                 for fault in &run.record.faults {
-                    let Some((failure, verdict)) = met(fault).zip(verdict(of_run, failures, fault))
+                    let Some((failure, verdict)) =
+                        met(fault).zip(verdict(run_verdict, failures, fault))
                     else {
                         continue;
                     };

@@ -244,7 +244,7 @@ fn fault(record: &Record, span: &FaultSpan, load_start: Time) -> FaultReport {
         planned_at_s: (load_start + span.planned_at).as_secs_f64(),
         planned_for_s: span.planned_for.as_secs_f64(),
         injected: span.injected.as_ref().map(|change| Applied {
-            completed_s: (span.fault == "deploy").then(|| change.measured.as_secs_f64()),
+            completed_s: span.late_completion(change).map(Time::as_secs_f64),
             ..applied(change)
         }),
         healed: span.healed.as_ref().map(applied),

@@ -172,8 +172,7 @@ fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
 }
 
 fn describe_change(verb: &str, fault: &FaultSpan, change: &Change) -> (Severity, String) {
-    // A deploy takes effect with its first node, and is complete much later.
-    let end = if fault.fault == "deploy" { change.measured } else { change.effective };
+    let end = fault.late_completion(change).unwrap_or(change.effective);
     let (id, what, took) = (fault.number(), &fault.what, millis(end.since(change.issued)));
     match &change.unproven {
         None => (Severity::Change, format!("fault {id}: {verb} in {took}: {what}")),

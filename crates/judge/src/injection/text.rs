@@ -18,11 +18,10 @@ pub fn summary(fault: &FaultSpan, kind: CaseKind, change: Option<&Change>) -> St
         None => format!("it was never {verb}"),
         Some(Change { unproven: Some(reason), .. }) => format!("not proven: {reason}"),
         Some(change) if change.evidence.is_empty() => "nothing was measured".into(),
-        // A deploy takes effect with its first node, and is complete much later.
-        Some(change) if fault.fault == "deploy" && kind == CaseKind::Injection => {
-            format!("{verb} in {:.1} s", change.measured.since(change.issued).as_secs_f64())
-        }
-        Some(change) => format!("{verb} in {:.1} ms", duration_ms(change)),
+        Some(change) => match fault.late_completion(change).filter(|_| kind != CaseKind::Heal) {
+            Some(end) => format!("{verb} in {:.1} s", end.since(change.issued).as_secs_f64()),
+            None => format!("{verb} in {:.1} ms", duration_ms(change)),
+        },
     };
     format!("{}: {what}", fault.what)
 }

@@ -199,6 +199,11 @@ impl FaultSpan {
     pub fn is_planned(&self) -> bool {
         self.planned_line().is_some()
     }
+
+    /// Returns when a change of this fault was complete, if it takes effect with its first node, as a deploy does.
+    pub fn late_completion(&self, change: &Change) -> Option<Time> {
+        (self.fault == "deploy").then_some(change.measured)
+    }
 }
 
 /// A measured injection or heal.
