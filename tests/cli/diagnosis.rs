@@ -28,6 +28,7 @@ fn lost_write_has_its_request_its_log_line_and_its_trace() {
     home.write("s.yaml", &lossy_api(&home));
     let output = home.run("run s.yaml --junit junit.xml");
     let text = output.expect(1, &["new in the logs:", "its answer: status 201"]).out.clone();
+    super::manual::assert_shown("causes.md", &text);
     let name = home.run_folder().file_name().unwrap().to_str().unwrap().to_string();
     let log = home.read(&format!("reports/{name}/nodes/api.log"));
     let value = log.split_once("dropping ").unwrap().1.split(' ').next().unwrap();

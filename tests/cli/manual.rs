@@ -32,8 +32,15 @@ pub fn pages() -> Vec<(String, String)> {
 }
 
 /// The pages whose example is not a reference drill.
-pub const PAGES_WITH_OTHER_COMMANDS: [&str; 5] =
-    ["heal.md", "inject.md", "pipeline.md", "results.md", "schedules.md"];
+pub const PAGES_WITH_OTHER_COMMANDS: [&str; 7] = [
+    "coverage.md",
+    "explore.md",
+    "heal.md",
+    "inject.md",
+    "pipeline.md",
+    "results.md",
+    "schedules.md",
+];
 
 /// The commands under the heading "Try it", and their output.
 pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
@@ -41,6 +48,25 @@ pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
     let mut parts = example.split("```");
     let commands = parts.next()?.lines().filter(|line| line.starts_with("    "));
     Some((commands.collect(), parts.next()?))
+}
+
+/// The words of a text, without numbers, names that have a number, and units of time.
+fn words(text: &str) -> String {
+    let is_stable = |word: &&str| {
+        !word.contains(|letter: char| letter.is_ascii_digit())
+            && !["µs", "ms", "s"].contains(&word.trim_end_matches([':', ',']))
+    };
+    text.split_whitespace().filter(is_stable).collect::<Vec<_>>().join(" ")
+}
+
+/// Asserts that `output` has each line of a page's example, or of its first output if it has no "Try it".
+pub fn assert_shown(name: &str, output: &str) {
+    let page = fs::read_to_string(repository().join("docs").join(name)).unwrap();
+    let first = || page.split_once("\n\n```\n").unwrap().1.split_once("```").unwrap().0;
+    let shown = example(&page).map_or_else(first, |(_, shown)| shown);
+    for part in shown.lines().flat_map(|line| line.split("...")) {
+        assert!(words(output).contains(&words(part)), "{name}: no `{part}` in\n{output}");
+    }
 }
 
 impl Surroundings {
@@ -185,20 +211,11 @@ mod long {
 
     use super::*;
 
-    /// The words of a text, without numbers, names that have a number, and units of time.
-    fn words(text: &str) -> String {
-        let is_stable = |word: &&str| {
-            !word.contains(|letter: char| letter.is_ascii_digit())
-                && !["µs", "ms", "s"].contains(&word.trim_end_matches([':', ',']))
-        };
-        text.split_whitespace().filter(is_stable).collect::<Vec<_>>().join(" ")
-    }
-
     #[test]
     fn examples_print_what_their_pages_show() {
         for name in PAGES_WITH_OTHER_COMMANDS {
             let page = fs::read_to_string(repository().join("docs").join(name)).unwrap();
-            let (commands, shown) = example(&page).unwrap();
+            let (commands, _) = example(&page).unwrap();
             let home = Home::new();
             std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios"))
                 .unwrap();
@@ -212,9 +229,7 @@ mod long {
                 .env("PATH", format!("{}:{}", folder.display(), std::env::var("PATH").unwrap()))
                 .current_dir(home.path(""));
             let output = String::from_utf8(shell.output().unwrap().stdout).unwrap();
-            for part in shown.lines().flat_map(|line| line.split("...")) {
-                assert!(words(&output).contains(&words(part)), "{name}: no `{part}` in\n{output}");
-            }
+            assert_shown(name, &output);
         }
     }
 }

@@ -111,6 +111,9 @@ fn test_names_what_is_wrong() {
         home.run_command(command(&home, "notify --test"))
     };
     home.run("notify --test").expect(2, &["no receiver"]);
+    let mut mistyped = receivers(&server, true);
+    mistyped[1]["confluence"]["parent"] = json!("Drills");
+    crate::manual::assert_shown("atlassian.md", &test(&mistyped).out);
     for (path, value, message) in [
         (
             "/0/jira/fields",
