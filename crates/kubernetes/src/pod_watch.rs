@@ -286,6 +286,9 @@ fn update_member(
         *member.last_pod.lock() = (current.pod.clone(), current.machine.clone());
     }
     target.backends.publish(member);
+    if target.context.agents.addresses.record(&member.id, &current.addresses).is_some() {
+        spawn_update_of_peers(target, member);
+    }
     let noticed = detection_times::changes_between(&before, &current).into_iter();
     let mut events: Vec<NodeEventKind> = noticed.map(NodeEventKind::Noticed).collect();
     let (before_container, container, same_pod) =
@@ -335,6 +338,21 @@ fn update_member(
     } else if is_scheduled {
         spawn_reinjection(target, member, "it is another pod");
     }
+}
+
+/// Extends the faults of the other nodes to a node's new address. That must not wait for the node's own agent or lock,
+/// because its new pod already calls them.
+fn spawn_update_of_peers(target: &Arc<RunningTarget>, member: &Member) {
+    let (target, id): (Arc<RunningTarget>, NodeId) = (target.clone(), member.id.clone());
+    runtime::spawn(async move {
+        let (context, updated) = (&target.context, target.network.update_peers(&id));
+        if let Some(Err(e)) = context.agents.shutdown.run_until_cancelled(updated).await
+            && let Some(member) = context.members.get(&id)
+        {
+            tracing::warn!("{e}");
+            member.state.lock().await.agents.note(e.to_string());
+        }
+    });
 }
 
 fn spawn_reinjection(target: &Arc<RunningTarget>, member: &Member, cause: &'static str) {
@@ -394,8 +412,6 @@ async fn reinject(
         state.agents.network.remove_agent();
     }
     let observed = state.current.clone();
-    let moved =
-        target.context.agents.addresses.record(&member.id, &state.current.addresses).is_some();
     if target.network.needs_network_agents() {
         member.network_agent(context, &mut state).await?;
     }
@@ -410,10 +426,6 @@ async fn reinject(
     // A new pod without faults is not a lapse, because its peers' agents still held the links. A lost agent is one.
     if agent_exited && same_pod {
         state.agents.note_gap(cause, faults);
-    }
-    drop(state);
-    if moved {
-        target.network.update_peers(&member.id).await?;
     }
     Ok(Some(observed))
 }

@@ -163,7 +163,6 @@ impl RunningTarget {
             life_result = member.retry_eviction(&self.context).await;
             state = member.state.lock().await;
         }
-        let moved = self.context.agents.addresses.record(id, &state.current.addresses).is_some();
         let uid = state.current.uid.clone();
         let mut agents_result = self.network.apply_network_faults(member, &mut state).await;
         agents_result =
@@ -177,15 +176,8 @@ impl RunningTarget {
         }
         let links_healthy = state.agents.network.links.is_healthy();
         drop(state);
-        let peers_result = if moved { self.network.update_peers(id).await } else { Ok(()) };
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
-        member.join_errors([
-            cluster_result,
-            life_result,
-            agents_result,
-            peers_result,
-            added_pods_result,
-        ])?;
+        member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;
         let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
         if condition.life == Life::Running && !may_be_absent && condition.machine.is_healthy() {
             let mut state = member.state.lock().await;

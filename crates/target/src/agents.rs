@@ -82,7 +82,7 @@ impl Agents {
 
     /// See [`crate::Network::traffic`].
     pub async fn traffic(&self, nodes: &impl Topology) -> Reading {
-        self.traffic.read(nodes).await
+        self.traffic.read(nodes, &self.addresses).await
     }
 
     /// See [`crate::Network::calls`].

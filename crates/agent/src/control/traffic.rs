@@ -9,7 +9,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::{Agent, NetworkNode, Topology};
+use super::{Agent, NetworkNode, NodeAddresses, Topology};
 use crate::network::protocol::{Done, NodeFlow, NodeTraffic, Order};
 use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
 use firedrill_record::inventory::NodeId;
@@ -31,6 +31,8 @@ struct State {
     nodes: BTreeMap<NodeId, KnownNode>,
     /// The last known owner of each address.
     parties: BTreeMap<IpAddr, Party>,
+    /// The addresses of each node at the previous reading.
+    addresses: BTreeMap<NodeId, BTreeSet<IpAddr>>,
     hosts: BTreeSet<IpAddr>,
     /// The routes on which a server has seen data. Others have had only tests of its port.
     used: BTreeSet<Route>,
@@ -45,7 +47,7 @@ struct KnownNode {
 
 impl TrafficMeter {
     /// Returns the traffic since the previous call. The first one starts to count.
-    pub async fn read(&self, topology: &impl Topology) -> Reading {
+    pub async fn read(&self, topology: &impl Topology, addresses: &NodeAddresses) -> Reading {
         let read_node = |id: NodeId| async move {
             let current = timeout(STATE_TIMEOUT, topology.network_node(&id)).await.ok().flatten();
             let node = self.0.lock().update(&id, current);
@@ -60,7 +62,9 @@ impl TrafficMeter {
             (id, traffic)
         };
         let all = join_all(topology.nodes().into_iter().map(read_node)).await;
-        self.0.lock().combine(all)
+        let mut state = self.0.lock();
+        all.iter().for_each(|(id, _)| state.note_addresses(id, addresses.of(id)));
+        state.combine(all)
     }
 }
 
@@ -76,6 +80,13 @@ impl State {
             self.nodes.insert(id.clone(), KnownNode { is_running: node.place.running, agent });
         }
         self.nodes.get(id).cloned().unwrap_or_default()
+    }
+
+    /// Notes new addresses of a node, which it uses long before its change is complete. Its old ones may belong to
+    /// another node by now.
+    fn note_addresses(&mut self, id: &NodeId, now: BTreeSet<IpAddr>) {
+        let before = self.addresses.insert(id.clone(), now.clone()).unwrap_or_default();
+        self.parties.extend(now.difference(&before).map(|at| (*at, Party::Node(id.clone()))));
     }
 
     fn route(&mut self, node: &NodeId, flow: &NodeFlow) -> Route {
@@ -123,6 +134,15 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn address_belongs_to_the_node_that_got_it_last() {
+        let (mut state, address) = (State::default(), IpAddr::from([10, 0, 0, 2]));
+        for id in ["stopped", "new", "stopped"] {
+            state.note_addresses(&id.into(), [address].into());
+        }
+        assert_eq!(state.parties[&address], Party::Node("new".into()));
+    }
 
     #[test]
     fn link_counts_once_and_tests_of_ports_do_not_count() {

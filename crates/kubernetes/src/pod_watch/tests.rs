@@ -45,6 +45,19 @@ async fn evicted_node_gets_a_running_replacement() {
 }
 
 #[tokio::test]
+async fn new_address_is_known_while_a_heal_waits_for_the_node() {
+    let target =
+        fake::running_target(&fake::Server::new(), &[("web-1", read_state(&pod(0), None))]);
+    let mut pod_watch = PodWatch::new(target.clone(), &Site::default());
+    let _heal = target.member(&"web-1".into()).unwrap().state.lock().await;
+    let mut next = serde_json::to_value(pod(1)).unwrap();
+    next["status"] = json!({"podIPs": [{"ip": "10.0.0.9"}]});
+    pod_watch.handle(watcher::Event::Delete(pod(0)));
+    pod_watch.handle(watcher::Event::Apply(serde_json::from_value(next).unwrap()));
+    assert_eq!(target.context.agents.addresses.listed(), [[10, 0, 0, 9].into()].into());
+}
+
+#[tokio::test]
 async fn only_a_selected_pod_of_its_workload_replaces_a_node() {
     let changed = |number, metadata| -> Pod {
         let mut pod = serde_json::to_value(pod(number)).unwrap();

@@ -54,7 +54,7 @@ impl NodeAddresses {
         (before != *now).then(|| now.difference(&before).copied().collect())
     }
 
-    pub(super) fn of(&self, node: &NodeId) -> BTreeSet<IpAddr> {
+    pub(in crate::control) fn of(&self, node: &NodeId) -> BTreeSet<IpAddr> {
         self.all().get(node).cloned().unwrap_or_default()
     }
 
