@@ -3,6 +3,7 @@
 //! A process tries one node after another until it finds a session that accepts writes. It keeps this session until the
 //! session breaks or becomes read-only, and then continues with the next node.
 
+mod logins;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -24,12 +25,10 @@ use crate::error::{Error, SqlError};
 use firedrill_core::runtime;
 use firedrill_record::history::{Outcome, Process};
 use firedrill_record::inventory::{AddressBook, NodeId};
+use logins::{Login, Logins};
 
 /// How long `prepare` waits for a server that accepts writes.
 pub(super) const PREPARE_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// How long a login may continue after its timeout. See [`SlowLogins`].
-const SLOW_LOGIN: Duration = Duration::from_secs(30);
 
 /// Logs in to the servers of one kind of database.
 pub(super) trait Connector: Send + Sync + 'static {
@@ -73,6 +72,7 @@ pub(super) struct Server<C> {
     pub(super) connector: Arc<C>,
     /// Has the server's address, at the node's endpoint `client`.
     pub(super) book: AddressBook,
+    logins: Logins,
 }
 
 impl<C: Connector> Server<C> {
@@ -105,10 +105,8 @@ pub(super) struct Servers<C> {
 /// time and the reason for the failure.
 type SearchResult<S> = Result<(usize, S), (usize, Error)>;
 
-/// The oldest login of a process that has timed out, by the index of its server. It continues next to a new one, which
-/// notices a heal sooner. A busy server works on logins in their order, also on abandoned ones. So if each process only
-/// started again, none might ever succeed.
-type SlowLogins<S> = Mutex<BTreeMap<usize, BoxFuture<'static, Result<S, Failure>>>>;
+/// The logins of a process that continue after their timeout, by the index of their server.
+type SlowLogins<S> = Mutex<BTreeMap<usize, Login<S>>>;
 
 impl<C: Connector> Servers<C> {
     /// Returns the servers at the nodes' endpoints `client`. Fails if there are none, or if one is not `host:port`.
@@ -124,7 +122,7 @@ impl<C: Connector> Servers<C> {
                 return Err(SqlError::InvalidEndpoint { node, address }.into());
             }
             let (connector, book) = (Arc::clone(&connector), book.clone());
-            all.push(Arc::new(Server { node, connector, book }));
+            all.push(Arc::new(Server { node, connector, book, logins: Logins::new() }));
         }
         if all.is_empty() {
             return Err(Error::NoNodes);
@@ -183,32 +181,12 @@ impl<C: Connector> Servers<C> {
         limit: Duration,
         slow: &SlowLogins<C::Session>,
     ) -> Result<(usize, C::Session), Error> {
-        let (server, mut earlier) = (&self.all[index], slow.lock().remove(&index));
+        let (server, mut login) = (&self.all[index], slow.lock().remove(&index));
         let own = Arc::clone(server);
-        let mut new: BoxFuture<_> = Box::pin(async move {
-            let login = timeout(limit + SLOW_LOGIN, own.session(true)).await;
-            login.unwrap_or_else(|_| Err(Error::ConnectTimeout.into()))
-        });
-        let either = async {
-            let resumed = async {
-                let result = earlier.as_mut()?.await;
-                earlier = None;
-                result.ok()
-            };
-            tokio::select! {
-                biased;
-                Some(session) = resumed => Ok(session),
-                result = &mut new => result,
-            }
-        };
-        match timeout(limit, either).await {
-            Ok(Ok(session)) => Ok((index, session)),
-            Ok(Err(failure)) => Err(failure.at_server(&server.node).error),
-            Err(_) => {
-                slow.lock().insert(index, earlier.unwrap_or(new));
-                Err(Error::ConnectTimeout.at_server(&server.node))
-            }
-        }
+        let connect = Box::pin(async move { own.session(true).await });
+        let session = server.logins.attempt(&mut login, connect, limit).await;
+        slow.lock().extend(login.map(|login| (index, login)));
+        session.map(|session| (index, session)).map_err(|e| e.at_server(&server.node).error)
     }
 
     /// Finds a session that accepts writes, before the load. The failure says whether another attempt may succeed.

@@ -13,6 +13,8 @@ struct Queue {
     free_at: Mutex<Instant>,
     /// Earlier logins never get an answer.
     healed_at: Instant,
+    /// It accepts no writes before.
+    promoted_at: Instant,
 }
 
 impl Connector for Queue {
@@ -28,16 +30,17 @@ impl Connector for Queue {
             *free_at
         };
         sleep_until(done_at).await;
-        Ok(())
+        if done_at < self.promoted_at { Err(SqlError::ReadOnly.into()) } else { Ok(()) }
     }
 }
 
 /// Returns how long 100 processes take until each has a session. Fails after a minute.
-async fn time_to_log_in(per_login: Duration, cut: Duration) -> Duration {
+async fn time_to_log_in(per_login: Duration, cut: Duration, standby: Duration) -> Duration {
     let endpoints = [("client".into(), "127.0.0.1:1".into())].into();
     let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
     let now = Instant::now();
-    let queue = Queue { per_login, free_at: Mutex::new(now), healed_at: now + cut };
+    let (healed_at, promoted_at) = (now + cut, now + standby);
+    let queue = Queue { per_login, free_at: Mutex::new(now), healed_at, promoted_at };
     let servers = &Arc::new(Servers::new(&(&inventory).into(), queue).unwrap());
     let all = join_all((0..100).map(|process| async move {
         let mut slot = SessionSlot::new(servers, process, TIMEOUT);
@@ -50,13 +53,21 @@ async fn time_to_log_in(per_login: Duration, cut: Duration) -> Duration {
 
 #[tokio::test(start_paused = true)]
 async fn all_processes_log_in_to_a_server_that_is_slower_than_their_timeout() {
-    let time = time_to_log_in(Duration::from_millis(50), Duration::ZERO).await;
+    let time = time_to_log_in(Duration::from_millis(50), Duration::ZERO, Duration::ZERO).await;
     assert_eq!(time, Duration::from_secs(5));
 }
 
 #[tokio::test(start_paused = true)]
 async fn lost_logins_do_not_delay_those_after_the_heal() {
     let cut = Duration::from_secs(10);
-    let time = time_to_log_in(Duration::from_millis(1), cut).await;
-    assert!(time <= cut + TIMEOUT, "{time:?}");
+    let time = time_to_log_in(Duration::from_millis(1), cut, Duration::ZERO).await;
+    assert!(time <= cut + TIMEOUT / 2, "{time:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn logins_do_not_pile_up_at_a_slow_standby() {
+    let standby = Duration::from_secs(20);
+    let time = time_to_log_in(Duration::from_millis(50), Duration::ZERO, standby).await;
+    // 5 s for the processes, and the rest for the logins of their turns.
+    assert!(time <= standby + Duration::from_secs(7), "{time:?}");
 }

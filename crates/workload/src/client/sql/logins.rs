@@ -1,0 +1,102 @@
+//! Logins that pass their timeout, because their server is busy or does not get them.
+//!
+//! A busy server works on logins in their order, also on abandoned ones. If each process only started again, none
+//! would ever succeed. So a slow login continues. But a lost one would notice a heal late, so the processes take turns
+//! with new logins, and all start again as soon as one of these is answered in time.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::client::failure::Failure;
+use crate::error::Error;
+
+/// How long a login may continue after its timeout.
+const EXTRA_TIME: Duration = Duration::from_secs(30);
+/// The time between the turns at one server.
+const TURN: Duration = Duration::from_millis(250);
+
+/// A login that has begun.
+pub(super) struct Login<S> {
+    began: Instant,
+    result: BoxFuture<'static, Result<S, Failure>>,
+}
+
+/// Paces the logins of all processes at one server.
+#[derive(Debug)]
+pub(super) struct Logins {
+    /// The start of the latest login that was accepted or refused in time.
+    answered: watch::Sender<Instant>,
+    next_turn: Mutex<Instant>,
+}
+
+impl Logins {
+    pub(super) fn new() -> Logins {
+        let now = Instant::now();
+        Logins { answered: watch::Sender::new(now), next_turn: Mutex::new(now) }
+    }
+
+    /// Waits at most `limit` for the process's `slow` login, or for a new one by `connect`. After a timeout, `slow` has
+    /// the oldest login that continues.
+    pub(super) async fn attempt<S: Send + 'static>(
+        &self,
+        slow: &mut Option<Login<S>>,
+        connect: BoxFuture<'static, Result<S, Failure>>,
+        limit: Duration,
+    ) -> Result<S, Failure> {
+        let (mut earlier, mut new) = (slow.take(), None);
+        let slow_since = earlier.as_ref().map(|login| login.began);
+        let either = async {
+            let resumed = async {
+                let result = earlier.as_mut()?.result.as_mut().await;
+                earlier = None;
+                result.ok()
+            };
+            let mut resumed = std::pin::pin!(resumed.fuse());
+            if let Some(began) = slow_since {
+                tokio::select! {
+                    biased;
+                    session = &mut resumed => if let Some(session) = session { return Ok(session) },
+                    () = self.wait_for_turn(began) => {}
+                }
+            }
+            let result = timeout(limit + EXTRA_TIME, connect)
+                .map(|result| result.unwrap_or_else(|_| Err(Error::ConnectTimeout.into())));
+            let Login { began, result } =
+                new.insert(Login { began: Instant::now(), result: result.boxed() });
+            tokio::select! {
+                biased;
+                Some(session) = resumed => Ok(session),
+                result = result => {
+                    self.answered.send_modify(|latest| *latest = (*latest).max(*began));
+                    result
+                }
+            }
+        };
+        let result = timeout(limit, either).await;
+        result.unwrap_or_else(|_| {
+            *slow = earlier.or(new);
+            Err(Error::ConnectTimeout.into())
+        })
+    }
+
+    /// Returns when a process may add a new login to one that began at this time.
+    async fn wait_for_turn(&self, began: Instant) {
+        let mut answered = self.answered.subscribe();
+        loop {
+            let turn = *self.next_turn.lock();
+            if timeout_at(turn, answered.wait_for(|latest| *latest > began)).await.is_ok() {
+                return;
+            }
+            let mut next_turn = self.next_turn.lock();
+            if *next_turn == turn {
+                *next_turn = Instant::now() + TURN;
+                return;
+            }
+        }
+    }
+}
