@@ -1,4 +1,7 @@
-//! Logins that pass their timeout, because their server is busy or does not get them.
+//! Keeps the logins of many processes from overloading a server, or firedrill. Each costs PostgreSQL a process, and
+//! both sides thousands of hashes.
+//!
+//! During a failover, each operation asks each standby. So a standby's refusal counts for all processes for a moment.
 //!
 //! A busy server works on logins in their order, also on abandoned ones. If each process only started again, none
 //! would ever succeed. So a slow login continues. But a lost one would notice a heal late, so the processes take turns
@@ -13,12 +16,14 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::client::failure::Failure;
-use crate::error::Error;
+use crate::error::{Error, SqlError};
 
 /// How long a login may continue after its timeout.
 const EXTRA_TIME: Duration = Duration::from_secs(30);
 /// The time between the turns at one server.
 const TURN: Duration = Duration::from_millis(250);
+/// A standby's refusal counts for this many times its own duration, and at most for a [`TURN`].
+const REFUSAL_FACTOR: u32 = 3;
 
 /// A login that has begun.
 pub(super) struct Login<S> {
@@ -32,12 +37,15 @@ pub(super) struct Logins {
     /// The start of the latest login that was accepted or refused in time.
     answered: watch::Sender<Instant>,
     next_turn: Mutex<Instant>,
+    /// Until when the server counts as read-only, if that was its latest answer.
+    read_only_until: Mutex<Option<Instant>>,
 }
 
 impl Logins {
     pub(super) fn new() -> Logins {
         let now = Instant::now();
-        Logins { answered: watch::Sender::new(now), next_turn: Mutex::new(now) }
+        let (answered, next_turn) = (watch::Sender::new(now), Mutex::new(now));
+        Logins { answered, next_turn, read_only_until: Mutex::default() }
     }
 
     /// Waits at most `limit` for the process's `slow` login, or for a new one by `connect`. After a timeout, `slow` has
@@ -64,6 +72,9 @@ impl Logins {
                     () = self.wait_for_turn(began) => {}
                 }
             }
+            if self.counts_as_read_only() {
+                return Err(SqlError::ReadOnly.into());
+            }
             let result = timeout(limit + EXTRA_TIME, connect)
                 .map(|result| result.unwrap_or_else(|_| Err(Error::ConnectTimeout.into())));
             let Login { began, result } =
@@ -72,7 +83,7 @@ impl Logins {
                 biased;
                 Some(session) = resumed => Ok(session),
                 result = result => {
-                    self.answered.send_modify(|latest| *latest = (*latest).max(*began));
+                    self.note_answer(*began, result.as_ref().err());
                     result
                 }
             }
@@ -82,6 +93,22 @@ impl Logins {
             *slow = earlier.or(new);
             Err(Error::ConnectTimeout.into())
         })
+    }
+
+    /// Whether a recent refusal still counts. Otherwise, it counts again while the caller asks.
+    fn counts_as_read_only(&self) -> bool {
+        let (mut until, now) = (self.read_only_until.lock(), Instant::now());
+        let counts = until.is_some_and(|until| now < until);
+        until.iter_mut().filter(|_| !counts).for_each(|until| *until = now + TURN);
+        counts
+    }
+
+    fn note_answer(&self, began: Instant, failure: Option<&Failure>) {
+        self.answered.send_modify(|latest| *latest = (*latest).max(began));
+        let is_read_only =
+            failure.is_some_and(|f| matches!(f.error, Error::Sql(SqlError::ReadOnly)));
+        let until = Instant::now() + TURN.min(began.elapsed() * REFUSAL_FACTOR);
+        *self.read_only_until.lock() = is_read_only.then_some(until);
     }
 
     /// Returns when a process may add a new login to one that began at this time.

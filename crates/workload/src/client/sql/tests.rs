@@ -45,7 +45,9 @@ async fn time_to_log_in(per_login: Duration, cut: Duration, standby: Duration) -
     let all = join_all((0..100).map(|process| async move {
         let mut slot = SessionSlot::new(servers, process, TIMEOUT);
         sleep(TIMEOUT * process / 100).await;
-        while slot.take(Instant::now() + TIMEOUT, |()| false).await.is_err() {}
+        while slot.take(Instant::now() + TIMEOUT, |()| false).await.is_err() {
+            sleep(Duration::from_millis(10)).await;
+        }
     }));
     timeout(Duration::from_secs(60), all).await.unwrap();
     now.elapsed()
@@ -68,6 +70,7 @@ async fn lost_logins_do_not_delay_those_after_the_heal() {
 async fn logins_do_not_pile_up_at_a_slow_standby() {
     let standby = Duration::from_secs(20);
     let time = time_to_log_in(Duration::from_millis(50), Duration::ZERO, standby).await;
-    // 5 s for the processes, and the rest for the logins of their turns.
-    assert!(time <= standby + Duration::from_secs(7), "{time:?}");
+    // The logins take 5 s, and find the queue empty.
+    let earliest = standby + Duration::from_millis(4_950);
+    assert!((earliest..earliest + TIMEOUT / 2).contains(&time), "{time:?}");
 }
