@@ -13,7 +13,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use crate::client::failure::Failure;
 use crate::error::{Error, SqlError};
@@ -49,7 +49,7 @@ impl Logins {
     }
 
     /// Waits at most `limit` for the process's `slow` login, or for a new one by `connect`. After a timeout, `slow` has
-    /// the oldest login that continues.
+    /// the login that continues.
     pub(super) async fn attempt<S: Send + 'static>(
         &self,
         slow: &mut Option<Login<S>>,
@@ -65,11 +65,12 @@ impl Logins {
                 result.ok()
             };
             let mut resumed = std::pin::pin!(resumed.fuse());
-            if let Some(began) = slow_since {
+            // Only at the start, so that the login of a turn has the whole timeout.
+            if let Some(began) = slow_since.filter(|_| !self.take_turn()) {
                 tokio::select! {
                     biased;
                     session = &mut resumed => if let Some(session) = session { return Ok(session) },
-                    () = self.wait_for_turn(began) => {}
+                    () = self.wait_until_overtaken(began) => {}
                 }
             }
             if self.counts_as_read_only() {
@@ -90,7 +91,8 @@ impl Logins {
         };
         let result = timeout(limit, either).await;
         result.unwrap_or_else(|_| {
-            *slow = earlier.or(new);
+            let is_lost = slow_since < Some(*self.answered.borrow());
+            *slow = if is_lost { new.or(earlier) } else { earlier.or(new) };
             Err(Error::ConnectTimeout.into())
         })
     }
@@ -111,19 +113,18 @@ impl Logins {
         *self.read_only_until.lock() = is_read_only.then_some(until);
     }
 
-    /// Returns when a process may add a new login to one that began at this time.
-    async fn wait_for_turn(&self, began: Instant) {
-        let mut answered = self.answered.subscribe();
-        loop {
-            let turn = *self.next_turn.lock();
-            if timeout_at(turn, answered.wait_for(|latest| *latest > began)).await.is_ok() {
-                return;
-            }
-            let mut next_turn = self.next_turn.lock();
-            if *next_turn == turn {
-                *next_turn = Instant::now() + TURN;
-                return;
-            }
+    /// Whether a process may add a new login to its slow one.
+    fn take_turn(&self) -> bool {
+        let (mut next_turn, now) = (self.next_turn.lock(), Instant::now());
+        let is_due = *next_turn <= now;
+        if is_due {
+            *next_turn = now + TURN;
         }
+        is_due
+    }
+
+    /// Returns when the server has answered a later login than one that began at this time.
+    async fn wait_until_overtaken(&self, began: Instant) {
+        drop(self.answered.subscribe().wait_for(|latest| *latest > began).await);
     }
 }

@@ -62,8 +62,9 @@ async fn all_processes_log_in_to_a_server_that_is_slower_than_their_timeout() {
 #[tokio::test(start_paused = true)]
 async fn lost_logins_do_not_delay_those_after_the_heal() {
     let cut = Duration::from_secs(10);
-    let time = time_to_log_in(Duration::from_millis(1), cut, Duration::ZERO).await;
-    assert!(time <= cut + TIMEOUT / 2, "{time:?}");
+    let time = time_to_log_in(Duration::from_millis(20), cut, Duration::ZERO).await;
+    // The logins take 2 s.
+    assert!(time <= cut + Duration::from_millis(2_500), "{time:?}");
 }
 
 #[tokio::test(start_paused = true)]
