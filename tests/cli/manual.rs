@@ -32,15 +32,8 @@ pub fn pages() -> Vec<(String, String)> {
 }
 
 /// The pages whose example is not a reference drill.
-pub const PAGES_WITH_OTHER_COMMANDS: [&str; 7] = [
-    "coverage.md",
-    "explore.md",
-    "heal.md",
-    "inject.md",
-    "pipeline.md",
-    "results.md",
-    "schedules.md",
-];
+pub const PAGES_WITH_OTHER_COMMANDS: [&str; 6] =
+    ["coverage.md", "heal.md", "inject.md", "pipeline.md", "results.md", "schedules.md"];
 
 /// The commands under the heading "Try it", and their output.
 pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
