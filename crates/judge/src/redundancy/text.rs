@@ -29,7 +29,8 @@ pub fn summary(
         None => "",
         Some("exec") => "; let your client answer the question `standings` (docs/exec-client.md)",
         Some("http" | "websocket" | "mqtt" | "nats") => {
-            "; this client cannot poll members, so name their `group` (docs/groups.md#check-a-group)"
+            "; this client cannot poll members, so name their `group` \
+             (docs/groups.md#check-a-group)"
         }
         Some(_) => "; use a client that can poll members (docs/checks.md#redundancy)",
     };
