@@ -106,6 +106,9 @@ fn violations(source: &Source) -> Vec<Violation> {
             found.push(source.violation(1, format!("`{name}` says nothing about the contents")));
         }
     }
+    if source.path.contains("/target/") {
+        found.push(source.violation(1, "tools take a folder named `target` for build output"));
+    }
     let in_tests: Vec<bool> = source.code().iter().map(|line| line.in_test).collect();
     for (i, line) in source.text.lines().enumerate() {
         let comment = line.trim_start().starts_with("//");
@@ -169,7 +172,6 @@ fn walk(folder: &Path, found: &mut Vec<PathBuf>) {
     let Ok(entries) = std::fs::read_dir(folder) else { return };
     for entry in entries.map(Result::unwrap) {
         let (path, name) = (entry.path(), entry.file_name());
-        // Other folders named `target` are crates or modules.
         let is_output = name == "target" && folder == firedrill_testkit::repository();
         let skipped = is_output || [".git", "reports", "Cargo.lock"].iter().any(|s| name == *s);
         match path.is_dir() {
@@ -247,6 +249,7 @@ fn test_only_files_are_recognized() {
 fn length_width_first_line_and_name_are_checked() {
     let bare = Source { path: "src/a.rs", text: "use x;\n", only_tests: false };
     assert!(violations(&bare)[0].rule.contains("does not begin with `//!`"));
+    assert_reported("src/target/a.rs", "//! A.\n", 1, "build output");
     assert_reported("src/plan/a.rs", &"fn f() {}\n".repeat(LINES_MAX), 801, "801 lines");
     assert_reported(
         "src/plan/a.rs",

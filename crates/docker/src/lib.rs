@@ -8,97 +8,57 @@
 //!
 //! A node is a member with a name. Its container, process, address and namespaces can change during a drill.
 //!
-//! | purpose | modules |
+//! Each module uses only those in later rows.
+//!
+//! | module | content |
 //! |---|---|
-//! | the connection to the engine | `engine`, `engine_info`, `ssh` |
-//! | planning | `provider`, `components`, `discover`, `groups`, `ports`, `survey`, `supported_faults` |
-//! | the drill's copy of a Compose project | `compose`, `compose_output`, `isolate`, `used_resources` |
-//! | addresses that differ in that copy | `address_changes`, `mentions`, `host`, `subnet` |
-//! | nodes during a drill | `target`, `running`, `member`, `events`, `taken_addresses`, `ready`, `logs`, `execute` |
-//! | containers that are added and removed | `scaling`, `added` |
-//! | the nodes' data, for disasters and faults of disks | `storage`, `data_helper`, `disks`, `mounts` |
-//! | agents and helpers | `agent_container`, `network_agent`, `resource_agents`, `client_agent`, `helper_container` |
-//! | faults and their proof | `resource_faults`, `crash`, `prove`, `route`, `bypass` |
-//! | cleaning up after a runner | [`restore`], `removal`, `external_changes`, `leftover` |
-//! | the agent's image | [`image`], `agent_image`, [`registry`] |
-//! | errors and their messages | [`error`] |
+//! | `planning` | creates the target from a scenario, and checks that it can run the plan |
+//! | `drill` | the target of a running drill |
+//! | `faults` | applies the faults that need more than a signal or the network agent |
+//! | `nodes` | the nodes during a drill |
+//! | `clients` | how clients reach the nodes |
+//! | `cleanup` | finds other drills, and reverts what a dead runner has left |
+//! | `discovery` | finds the containers that are the nodes, and the services of a project |
+//! | `registry` | pushes it |
+//! | `compose` | the drill's own copy of a Compose project |
+//! | `agents` | starts agents and helpers in containers of their own |
+//! | `image` | builds the agent's image |
+//! | `api` | the connection to the engine, and facts about its host |
+//! | `error` | errors and their wording |
 
-mod agent_container;
-mod agent_image;
-mod bypass;
-mod client_agent;
-mod components;
+mod agents;
+mod api;
+mod cleanup;
+mod clients;
 mod compose;
-mod compose_output;
-mod compose_steps;
-mod container_copy;
-mod container_files;
-mod crash;
-mod data_helper;
-mod discover;
-mod disks;
-mod engine;
-mod engine_info;
+mod discovery;
+mod drill;
 pub mod error;
-mod events;
-mod execute;
-mod groups;
-mod helper_container;
-mod host;
+mod faults;
 pub mod image;
-mod isolate;
-mod mounts;
-mod network_agent;
-mod supported_faults;
+mod nodes;
+mod planning;
 
-mod added;
-mod address_changes;
-mod external_changes;
-mod leftover;
-mod logs;
-mod member;
-mod mentions;
-mod ports;
-mod prove;
-mod provider;
-mod ready;
 pub mod registry;
-mod removal;
-mod replacement;
-mod resource_agents;
-mod resource_faults;
-pub mod restore;
-mod route;
-mod running;
-mod scaling;
-mod spared;
-mod ssh;
-mod state_store;
-mod storage;
-mod subnet;
-mod survey;
-mod taken_addresses;
-mod target;
-mod used_resources;
-mod versions;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use agent_image::load;
-pub use components::components;
+pub use agents::agent_image::load;
+pub use cleanup::leftover::{PROJECT_PREFIX, project_of, sweep};
+pub use cleanup::restore;
+pub use cleanup::restore::revert;
+pub use clients::ports::PortNumber;
 pub use compose::Compose;
-pub use discover::{Selector, Zones};
+pub use discovery::components::components;
+pub use discovery::discover::{Selector, Zones};
+pub use drill::target::Docker;
 pub use error::Error;
-pub use leftover::{PROJECT_PREFIX, project_of, sweep};
-pub use ports::PortNumber;
-pub use provider::DockerProvider;
-pub use restore::revert;
-pub use scaling::Scaling;
-pub use target::Docker;
+pub use nodes::scaling::Scaling;
+pub use planning::provider::DockerProvider;
 
-use discover::{ContainerState, DiscoveredNode};
+use discovery::discover::{ContainerState, DiscoveredNode};
 use firedrill_core::condition::Drive;
 use firedrill_record::inventory::NodeId;
 
@@ -187,11 +147,12 @@ pub async fn nodes(
     if let (Some(compose), Selector::Project { services, .. }) = (compose, selector) {
         let all = compose.services()?;
         let joining = all.iter().filter(|_| compose.all_services);
-        let notes = joining.filter_map(|s| Some(discover::not_a_node(&s.name, s.joins.as_ref()?)));
-        return Ok((discover::planned(&all, services, zones)?, notes.collect()));
+        let notes = joining
+            .filter_map(|s| Some(discovery::discover::not_a_node(&s.name, s.joins.as_ref()?)));
+        return Ok((discovery::discover::planned(&all, services, zones)?, notes.collect()));
     }
-    let api = engine::connect(engine).await?;
-    let (found, notes, _) = discover::find_all(&api, selector, zones).await?;
+    let api = api::engine::connect(engine).await?;
+    let (found, notes, _) = discovery::discover::find_all(&api, selector, zones).await?;
     let planned = |DiscoveredNode { node, zone, state }| PlannedNode {
         id: node,
         zone,

@@ -3,16 +3,25 @@
 //!
 //! # Modules
 //!
-//! - `checks` lists the checks, and `requirement` is their interface. `judge` runs them. `validity`, `injection`,
-//!   [`traffic`] and `guards` judge the drill itself.
-//! - A check returns a `measurement`. `claim` has the rule for its range, and `doubts` applies the doubts that checks
-//!   share. `evidence` has the witnesses of the checks of data, and `stalls` the times in which firedrill was late.
-//! - `window` has the time of a fault, and `heals` that at which its heal takes effect. `return_time` measures how long
-//!   something takes to come back.
-//! - Figures: `recovery`, `availability`, `latency` and `redundancy`. Monitoring: `probe` and `alert`.
-//! - [`not_tested`] lists what a pass could not have seen.
-//! - Several runs: [`key_figures`] are what they have in common, and [`regression`] compares them by [`statistics`].
-//! - The sentences of each check are in its `text.rs`, with snapshots in `wording`.
+//! Each module uses only those in later rows.
+//!
+//! | module | content |
+//! |---|---|
+//! | `judgement` | lists the checks, runs them, and sums a drill up |
+//! | `faults` | the cases and checks that belong to one family of faults |
+//! | `scope` | limits a check to a group, or to a kind of operation |
+//! | `drill` | judges the drill itself |
+//! | `monitoring` | the checks of the system's own monitoring |
+//! | `delivery` | the checks of messages |
+//! | `data` | the checks of data that need a drill, and the evidence for those of `firedrill-consistency` |
+//! | `traffic` | whether the system felt the load and the faults |
+//! | `service_levels` | the checks of the service |
+//! | `regression` | compares a run with earlier ones |
+//! | `claims` | what a check returns, and the rule that compares a measured range with its limit |
+//! | `times` | what happened when |
+//! | `spec` | the parameters of the released checks |
+//!
+//! The sentences of each check are in its `text.rs`, with snapshots in `wording`.
 //!
 //! # Figures
 //!
@@ -21,83 +30,46 @@
 //! the package `firedrill` drill a scripted system a hundred times for each way of failing (silent, failing fast,
 //! flapping, slow). They use the real drill in virtual time, which works because a drill takes all its time from tokio.
 
-pub mod actions;
-mod alert;
-mod api_reads;
-mod availability;
-mod build;
-pub mod calls;
-mod checks;
-mod claim;
-mod client_delay;
-mod clients;
+mod claims;
+mod data;
 pub mod delivery;
-pub mod deploys;
-mod disks;
-mod doubts;
-pub mod early_end;
-mod evidence;
-mod exec;
-#[cfg(test)]
-mod figure_tests;
-mod figures;
+mod drill;
+mod faults;
 #[cfg(test)]
 #[allow(dead_code)] // the tests of both crates use parts of it
 #[path = "../../consistency/src/fixtures.rs"]
 mod fixtures;
-mod guards;
-mod heals;
-mod injection;
-mod intervals;
-mod judge;
-#[cfg(test)]
-mod judge_tests;
-pub mod key_figures;
-mod latency;
-mod load;
-mod measurement;
-mod member_status;
-#[cfg(test)]
-mod mutation_tests;
-mod node_deaths;
-pub mod not_tested;
-mod probe;
-pub mod protection;
-mod proxy_errors;
-mod recovery;
-mod redundancy;
-#[cfg(test)]
-mod redundancy_tests;
+mod judgement;
+mod monitoring;
 pub mod regression;
-mod requirement;
-mod return_time;
-mod saturation;
-pub mod scaling;
 mod scope;
-mod service;
+mod service_levels;
 pub mod spec;
-mod stalls;
-pub mod statistics;
-mod timeline;
+mod times;
 pub mod traffic;
-mod validity;
-mod window;
-#[cfg(test)]
-mod wording;
 
-pub use checks::{RunCheck, SCOPED};
-pub use disks::DISKS_CASE_SUFFIX;
+pub use data::protection;
+pub use drill::actions;
+pub use faults::calls;
+pub use faults::deploys;
+pub use faults::disks::DISKS_CASE_SUFFIX;
+pub use faults::scaling;
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };
-pub use heals::heal_takes_effect;
-pub use judge::judge_all;
-pub use latency::Timeouts;
-pub use saturation::INJECTION_WAIT_MAX;
+pub use judgement::checks::{RunCheck, SCOPED};
+pub use judgement::early_end;
+pub use judgement::judge::judge_all;
+pub use judgement::key_figures;
+pub use judgement::not_tested;
+pub use regression::statistics;
 pub use scope::{Scope, ScopedCheck};
+pub use service_levels::latency::Timeouts;
 pub use spec::Spec;
-pub use stalls::MISSED_START;
-pub use window::ends_by_itself;
+pub use times::heals::heal_takes_effect;
+pub use times::saturation::INJECTION_WAIT_MAX;
+pub use times::stalls::MISSED_START;
+pub use times::window::ends_by_itself;
 
+use claims::measurement::Measurement;
 use firedrill_consistency::{describe, legend, names, operations};
-use measurement::Measurement;

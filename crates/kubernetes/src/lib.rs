@@ -11,150 +11,74 @@
 //! are replaced. A "node" is a member of the drilled system. In names, a Kubernetes node is a `machine`, as in the
 //! keys of conditions and journals.
 //!
-//! | concern | modules |
+//! Each module uses only those in later rows.
+//!
+//! | module | content |
 //! |---|---|
-//! | from a scenario to a target | [`provider`], `components`, `target`, `running_target`, `context` |
-//! | the API server | `cluster`, `site`, `connection`, `request_timeout`, `kubeconfig`, `login`, `objects` |
-//! | planning | `selection`, `pod_identity`, `labels`, `discover`, `zones`, `survey` |
-//! | what the cluster allows | `permissions`, `access_review`, `admission`, `shaping_probe` |
-//! | a node's pod | `member`, `member_zone`, `pod`, `container_status`, `pod_watch`, `surge_pods`, `exit_cause` |
-//! | agents | `agent`, `pod_agents`, `blockers`, `retries`, `network` |
-//! | faults of pods | `lifecycle`, `termination`, `resource_faults`, `confinement`, `added_pods`, `added_pod_faults` |
-//! | faults of traffic through Services | `service_traffic`, `node_services`, `masquerade` |
-//! | faults of Kubernetes nodes and controllers | `cluster_faults`, `machines`, `controller`, `runner_pod` |
-//! | changes that others share | `shared_change`, `setting`, `ownership`, `managers` |
-//! | deploys | `versions`, `revisions`, `release_fields`, `pod_version`, `image_probe` |
-//! | what the loss of a zone leaves running | `spared`, `host_names` |
-//! | clients | `ports`, `routing`, `backends`, `entry_point`, `service_endpoints`, `forward` |
-//! | clients at the address of a Service | `relays`, `relay_pod`, `relay_state`, `client_notices` |
-//! | the sizes of groups | `pod_counts`, `group_sizes`, `autoscalers` |
-//! | commands in pods | `execute` |
-//! | evidence | `prove`, `detection_times`, `logs`, `events`, `event_objects` |
-//! | cleanup after a killed drill | `restore`, `sweep`, `running_drills` |
-//! | drills in the cluster | `manifest`, `pod_resources`, `job`, `heartbeat` |
-//! | errors and their wording | `error` |
+//! | `planning` | creates the target from a scenario, and checks that it can run the plan |
+//! | `drill` | the target of a running drill |
+//! | `relays` | pods that forward clients to the address of a Service |
+//! | `job` | drills that run in the cluster |
+//! | `faults` | applies the faults |
+//! | `clients` | how clients reach the nodes |
+//! | `cleanup` | finds other drills, and reverts what a dead runner has left |
+//! | `agents` | starts agents in pods, and finds out what the cluster lets them do |
+//! | `nodes` | the nodes during a drill |
+//! | `changes` | changes objects that several pods share, Kubernetes nodes and controllers, and marks them for their restore |
+//! | `discovery` | finds the pods that are the nodes, their zones, and the names by which they call each other |
+//! | `api` | the connection to the API server |
+//! | `error` | errors and their wording |
+//! | `permissions` | the permissions that a drill needs, and roles for them |
+//! | `objects` | the objects of the API, and what they say about pods |
 
-mod access_review;
-mod added_pod_faults;
-mod added_pods;
-mod admission;
-mod agent;
-mod autoscalers;
-mod backends;
-mod blockers;
-mod client_notices;
-mod cluster;
-mod cluster_faults;
-mod components;
-mod confinement;
-mod connection;
-mod container_status;
-mod context;
-mod controller;
-mod detection_times;
-mod discover;
-mod entry_point;
+mod agents;
+mod api;
+mod changes;
+mod cleanup;
+mod clients;
+mod discovery;
+mod drill;
 mod error;
-mod event_objects;
-mod events;
-mod execute;
-mod exit_cause;
-#[cfg(test)]
-mod fake;
-mod forward;
-mod group_sizes;
-mod heartbeat;
-mod host_names;
-mod image_probe;
+mod faults;
 mod job;
-mod kubeconfig;
-mod labels;
-mod lifecycle;
-mod login;
-mod logs;
-mod machines;
-mod managers;
-mod manifest;
-mod masquerade;
-mod member;
-mod member_zone;
-mod mesh;
-mod network;
-mod node_services;
+mod nodes;
 mod objects;
-mod ownership;
 mod permissions;
-mod pod;
-mod pod_agents;
-mod pod_counts;
-mod pod_identity;
-mod pod_resources;
-mod pod_version;
-mod pod_watch;
-mod ports;
-mod prove;
-pub mod provider;
-mod relay_pod;
-mod relay_state;
+mod planning;
 mod relays;
-mod release_fields;
-mod request_timeout;
-mod resource_faults;
-mod restore;
-mod retries;
-mod revisions;
-mod routing;
-mod runner_pod;
-mod running_drills;
-mod running_target;
-mod selection;
-mod service_endpoints;
-mod service_traffic;
-mod setting;
-mod shaping_probe;
-mod shared_change;
-mod site;
-mod spared;
-mod state_store;
-mod surge_pods;
-mod survey;
-mod sweep;
-mod target;
-mod termination;
-mod versions;
-mod zones;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use admission::AgentImage;
-pub use cluster::{Which, pinned};
-pub use components::components;
-pub use controller::Kind;
-pub use entry_point::EntryPoint;
+pub use agents::admission::AgentImage;
+pub use agents::pod_resources::PodResources;
+pub use api::cluster::{Which, pinned};
+pub use api::kubeconfig::{CONTEXT_VARIABLE, describe_cluster, login_program};
+pub use changes::controller::Kind;
+pub use changes::machines::{CommandPair, Commands};
+pub use cleanup::restore::revert_all;
+pub use cleanup::restore::{Restore, What};
+pub use cleanup::running_drills::running_drills;
+pub use cleanup::sweep::{Swept, sweep};
+pub use clients::entry_point::EntryPoint;
+pub use clients::forward::ClientAccess;
+pub use clients::ports::{PortNumbers, Ports};
+pub use discovery::components::components;
+pub use drill::target::Kubernetes;
 pub use error::{JobError, RestoreError};
-pub use forward::ClientAccess;
-pub use heartbeat::{MONITOR_LEASE, is_api_server_up};
 pub use job::claims::{Claim, ClaimReader, claims};
 pub use job::generators::GeneratorPods;
-pub use job::{JOB_RETENTION, Job};
-pub use kubeconfig::{CONTEXT_VARIABLE, describe_cluster, login_program};
-pub use machines::{CommandPair, Commands};
-pub use manifest::{
+pub use job::heartbeat::{MONITOR_LEASE, is_api_server_up};
+pub use job::manifest::{
     CONFIG_PATH, DrillManifest, JOB_NAME, JOB_TIME_ZONE, SCENARIO_PATH, START_DEADLINE, SecretKey,
     cron_job, rbac,
 };
+pub use job::{JOB_RETENTION, Job};
+pub use objects::selection::{PodSelection, PodSelector, PodSource};
 pub use permissions::Permission;
-pub use pod_resources::PodResources;
-pub use ports::{PortNumbers, Ports};
-pub use provider::KubernetesProvider;
-pub use restore::revert_all;
-pub use restore::{Restore, What};
-pub use running_drills::running_drills;
-pub use selection::{PodSelection, PodSelector, PodSource};
-pub use survey::{FaultNeeds, Needs, Survey, survey};
-pub use sweep::{Swept, sweep};
-pub use target::Kubernetes;
+pub use planning::provider;
+pub use planning::provider::KubernetesProvider;
+pub use planning::survey::{FaultNeeds, Needs, Survey, survey};
 
 use firedrill_core::condition::{Closed, Condition, Life};
 use firedrill_record::inventory::NodeId;

@@ -4,123 +4,89 @@
 //! Invariant: a parsed [`Scenario`] is complete and valid, except for rules that need the inventory, such as whether
 //! a node exists; the plan checks those. Unknown fields are errors, and several errors are reported together.
 //!
-//! | modules | purpose |
+//! Each module uses only those in later rows.
+//!
+//! | module | content |
 //! |---|---|
-//! | `tree`, `config`, `overrides` | parse YAML into a tree, and add the configuration file and `--set` |
-//! | `decode`, `recover`, `bounds`, `validate` | decode the tree into a [`Scenario`], and check its rules |
-//! | `target`, `group`, `workload`, `rate`, `http`, `brokers`, `step`, `check` | the main sections of a scenario |
-//! | `initialize`, `protection`, `dependency`, `probes`, `notify`, `limits`, `explore` | the other sections |
-//! | `place`, `error`, `diagnostic`, `suggest` | positions of values, wording of errors, excerpts of the source |
-//! | `redact`, `secrets` | find secrets in the text and in the fields |
-//! | `schema`, `starter`, [`draft`] | the JSON Schema, and the scenarios of `firedrill new` |
-//! | `rewrite` | writes a scenario with its overrides as one file |
-//! | [`fault`] | the catalogue of faults: turns a fault into conditions of nodes |
-//! | [`plan`] | random choices, schedule and blast radius |
-//! | [`forecast`] | warns of checks that cannot fail or cannot pass with a plan |
+//! | `forecast` | warns of checks that cannot fail or cannot pass with a plan |
+//! | `validate` | the rules that involve several fields |
+//! | `plan` | random choices, schedule and blast radius |
+//! | `documents` | the documents other than a whole scenario |
+//! | `starter` | the scenarios of `firedrill new` |
+//! | `sections` | the sections of a scenario other than its target and its workload |
+//! | `source` | works on a scenario's text |
+//! | `fault` | the catalogue of faults: turns a fault into conditions of nodes |
+//! | `workload` | the section `workload`, and the options of clients |
+//! | `system` | the sections that describe the system |
+//! | `yaml` | parses YAML into a tree with positions, and decodes the tree |
+//! | `values` | the values that several sections share, each with its syntax and its limits |
+//! | `error` | errors, their places and their wording |
 //!
 //! The doc comments of the sections and faults are the descriptions in the JSON Schema and in `firedrill list`. After a
 //! change, run `make schema`.
 
-mod argv;
-mod bounds;
-mod brokers;
-pub mod calendar;
-mod calls;
-mod check;
-mod config;
-mod decode;
-mod dependency;
-mod diagnostic;
-pub mod draft;
+mod documents;
 mod error;
-mod explore;
 pub mod fault;
 pub mod forecast;
-mod group;
-mod host;
-mod http;
-mod initialize;
-mod json;
-mod letter_case;
-mod limits;
-mod lines;
-mod lookalikes;
-mod node_commands;
-mod notify;
-mod offline;
-mod outline;
-mod overrides;
-mod place;
-mod placeholders;
 pub mod plan;
-mod probes;
-mod protection;
-mod rate;
-mod recover;
-mod redact;
-mod request;
-mod rewrite;
-mod schema;
-mod secrets;
+mod sections;
+mod source;
 mod starter;
-mod status;
-mod steering;
-mod step;
-mod suggest;
-mod target;
-mod tls;
-mod tls_probe;
-mod traces;
-mod tree;
+mod system;
 mod validate;
+mod values;
 mod workload;
+mod yaml;
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-pub use brokers::{Durable, JetStream, MqttClient, MqttGap, NatsClient, Storage};
-pub use config::Config;
-pub use dependency::{Dependencies, Dependency};
-pub use diagnostic::{ConfigFile, Diagnostic, Sources};
+pub use documents::config::Config;
+pub use documents::outline::Outline;
+pub use documents::schema::{config_schema, schema};
+pub use error::suggest::{name_hint, nearest};
 pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, ValueError};
-pub use explore::Explore;
-pub use group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
-pub use http::{
-    Condition as FrameCondition, Frames, JsonPath, Receive, Reply as FrameReply, WebsocketClient,
-};
-pub use http::{Connections, ForEach, HttpClient, HttpRequest, NodeAccess, split_url};
-pub use http::{NextPage, Selector as AnswerSelector, operation_names};
-pub use initialize::{Initialize, NodeReference, ReferencedNode};
-pub use json::Json;
-pub use limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
-pub use node_commands::NodeCommands;
-pub use notify::{ConfluenceSpec, JiraSpec, NotifySpec};
-pub use offline::{Offline, OfflineUsers};
-pub use outline::Outline;
-pub use placeholders::{Part, Piece, Template, Variable};
-pub use probes::{
+pub use sections::calendar;
+pub use sections::explore::Explore;
+pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
+pub use sections::initialize::{Initialize, NodeReference, ReferencedNode};
+pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
+pub use sections::notify::{ConfluenceSpec, JiraSpec, NotifySpec};
+pub use sections::probes::{
     Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
 };
-pub use protection::{Backup, placeholders_in, replace_placeholders};
-pub use rate::{RateFile, RatePlan, Retries};
-pub use redact::ClearTextSecret;
-pub use rewrite::{Rewrite, flow_yaml};
-pub use schema::{config_schema, schema};
-pub use secrets::SecretField;
+pub use sections::protection::{Backup, placeholders_in, replace_placeholders};
+pub use sections::secrets::SecretField;
+pub use sections::steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
+pub use sections::step::{Step, When};
+pub use sections::tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
+pub use sections::traces::Traces;
+pub use source::diagnostic::{ConfigFile, Diagnostic, Sources};
+pub use source::redact::ClearTextSecret;
+pub use source::rewrite::{Rewrite, flow_yaml};
+pub use starter::draft;
 pub use starter::{ClientStarter, Language, Starter, System, starter, template};
-pub use status::StatusCodes;
-pub use steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
-pub use step::{Step, When};
-pub use suggest::{name_hint, nearest};
-pub use target::{
+pub use system::dependency::{Dependencies, Dependency};
+pub use system::node_commands::NodeCommands;
+pub use system::targets::{
     ComposeFiles, ContainerGroup, ContainerPort, Docker, EnvValue, Kubernetes, LabelSelector,
     Local, LocalGroup, PodClients, PodGroup, PodSet, PullPolicy, Ready, Target, TargetKind,
 };
-pub use tls::TlsOptions;
-pub use tls_probe::{TlsProbe, TlsProtocol, TlsVersion};
-pub use traces::Traces;
+pub use values::json::Json;
+pub use values::placeholders::{Part, Piece, Template, Variable};
+pub use values::status::StatusCodes;
+pub use values::tls::TlsOptions;
+pub use workload::brokers::{Durable, JetStream, MqttClient, MqttGap, NatsClient, Storage};
+pub use workload::http::{
+    Condition as FrameCondition, Frames, JsonPath, Receive, Reply as FrameReply, WebsocketClient,
+};
+pub use workload::http::{Connections, ForEach, HttpClient, HttpRequest, NodeAccess, split_url};
+pub use workload::http::{NextPage, Selector as AnswerSelector, operation_names};
+pub use workload::offline::{Offline, OfflineUsers};
+pub use workload::rate::{RateFile, RatePlan, Retries};
 pub use workload::{
     ClientSpec, Conversations, EtcdClient, ExecClient, MysqlClient, PostgresClient, Reconnect,
     RedisClient, SentinelLogin, Workload,
@@ -143,7 +109,7 @@ use firedrill_record::quantity::Span;
 pub struct Scenario {
     /// Name of the scenario in reports: letters, digits, `-`, `_` and `.`, at most 100 characters, not beginning with a
     /// dot.
-    #[serde(deserialize_with = "bounds::name")]
+    #[serde(deserialize_with = "values::bounds::name")]
     #[schemars(regex(pattern = r"^[A-Za-z0-9_.-]{1,100}$"))]
     pub name: String,
     /// What the scenario verifies, in one sentence.
@@ -203,7 +169,7 @@ pub struct Scenario {
     pub on_demand: Vec<At<OnDemand>>,
     /// How much longer than its `for` a fault may last while the plan is held, and how long a requested fault without
     /// `for` lasts. Default: 10m.
-    #[serde(default = "max_hold_default", deserialize_with = "bounds::positive_duration")]
+    #[serde(default = "max_hold_default", deserialize_with = "values::bounds::positive_duration")]
     pub max_hold: Span,
     /// Hide the faults from the link for watching, until the drill has ended.
     #[serde(default)]
@@ -244,7 +210,7 @@ pub struct Scenario {
     #[serde(default = "recover_default")]
     pub recover: Span,
     /// Faults are healed automatically if firedrill sends no heartbeat for this time. 1s to 1h. Default: 10s.
-    #[serde(default = "lease_default", deserialize_with = "bounds::lease")]
+    #[serde(default = "lease_default", deserialize_with = "values::bounds::lease")]
     pub lease: Span,
     /// Seed of the random choices. The same scenario, nodes and seed give the same plan. Default: a new random seed for
     /// each run, which is printed.
@@ -260,7 +226,7 @@ pub struct Scenario {
     /// The windows and blackouts. Only the configuration file sets them, so a scenario cannot widen them.
     #[serde(skip)]
     #[schemars(skip)]
-    pub calendar: calendar::Calendar,
+    pub calendar: sections::calendar::Calendar,
 }
 
 fn max_hold_default() -> Span {
@@ -322,17 +288,17 @@ impl Scenario {
         let names = [Some(file), config.map(|config| config.name.as_str())].into_iter().flatten();
         let name_parts = names.flat_map(|name| name.split(|c: char| !c.is_ascii_alphabetic()));
         secret::exempt(name_parts.map(String::from));
-        let mut ids = tree::Ids::default();
+        let mut ids = yaml::tree::Ids::default();
         // First, so that its secrets are also redacted in the scenario.
         let config = config.and_then(|config| config.parse(&mut ids));
-        let read = tree::read(source, 0, &mut ids);
+        let read = yaml::tree::read(source, 0, &mut ids);
         let redactions = match &read {
-            Ok(root) => redact::find(root, source, "", false),
-            Err(_) => redact::guess(source),
+            Ok(root) => source::redact::find(root, source, "", false),
+            Err(_) => source::redact::guess(source),
         };
         let mut sources = Sources::new(file, source, redactions);
         let mut root = read.map_err(|error| {
-            let help = lookalikes::describe_near(source, error.place.line);
+            let help = yaml::lookalikes::describe_near(source, error.place.line);
             vec![sources.diagnose(error.place, error.kind.to_string(), help)]
         })?;
         let configured = config.map(|config| config.join(&mut root, &mut sources)).transpose();
@@ -342,26 +308,26 @@ impl Scenario {
             let key = path.split(['.', '[']).next().unwrap_or_default().trim();
             !omitted.iter().any(|field| field.eq_ignore_ascii_case(key))
         };
-        if let tree::Value::Map(entries) = &mut root.value {
+        if let yaml::tree::Value::Map(entries) = &mut root.value {
             entries.retain(|entry| is_kept(&entry.key));
         }
         for (path, value) in overrides.iter().filter(|(path, _)| is_kept(path)) {
             if let Err(diagnostic) =
-                overrides::apply(&mut root, path, value, &mut sources, &mut ids)
+                source::overrides::apply(&mut root, path, value, &mut sources, &mut ids)
             {
                 input_errors.push(diagnostic);
             }
         }
         let mut invalid = vec![];
-        let options = check::take_options(&mut root, &mut invalid);
+        let options = sections::check::take_options(&mut root, &mut invalid);
         input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
-        let decoded: Result<Scenario, Vec<Diagnostic>> = recover::decode(root, &sources);
+        let decoded: Result<Scenario, Vec<Diagnostic>> = source::recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
                 (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
                 scenario.set_check_options(options);
                 scenario.workload.iter_mut().for_each(Workload::apply_conversations);
-                config::rebase(&mut scenario);
+                documents::config::rebase(&mut scenario);
                 Ok(scenario)
             }
             Ok(_) => Err(input_errors),

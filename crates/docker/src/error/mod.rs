@@ -1,4 +1,6 @@
 //! The errors of this crate, and their messages. This file has those of the engine, of agents and of helpers.
+//!
+//! May use no other module of this crate.
 
 mod compose;
 mod image;

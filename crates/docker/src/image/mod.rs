@@ -7,6 +7,8 @@
 //!
 //! A static binary needs nothing else. For a dynamic one, as `cargo install` builds it, the image also contains its
 //! loader and shared libraries.
+//!
+//! May use `error`.
 
 mod archive;
 mod elf;

@@ -3,6 +3,8 @@
 //!
 //! Not supported: pulling, and proxies other than HTTP proxies. Plain HTTP is allowed only to this machine, because
 //! clusters run the pushed image.
+//!
+//! May use `error` and `image`.
 
 mod challenge;
 mod credentials;

@@ -10,7 +10,7 @@ use foldhash::HashMap;
 
 use super::Facts;
 use super::arrivals::{Kind, Problem};
-use crate::window::first_injection;
+use crate::times::window::first_injection;
 use firedrill_record::history::deliveries::Cursor;
 
 /// Two messages around an injection may share a cursor that is a time. Clocks of servers have steps, and differ a

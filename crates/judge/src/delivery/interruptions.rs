@@ -10,9 +10,9 @@ use std::time::Duration;
 use super::connections::Connections;
 use super::{Facts, ReconnectCheck};
 use crate::Code;
-use crate::return_time::{NoStart, Period, ReturnTime, Seen};
+use crate::claims::return_time::{NoStart, Period, ReturnTime, Seen};
 use crate::spec::Since;
-use crate::window::Window;
+use crate::times::window::Window;
 use firedrill_record::history::deliveries::Subscriber;
 use firedrill_record::history::{FaultSpan, Time};
 

@@ -1,7 +1,7 @@
 //! The checks of the model `messages`: `delivery` compares what each subscriber has received with what the publishers
 //! have sent, and `reconnect` measures how subscribers come back after a fault.
 //!
-//! The findings have the codes of [`messages`](super::messages) where they mean the same. That check itself needs the
+//! The findings have the codes of [`messages`](crate::messages) where they mean the same. That check itself needs the
 //! offset of each message in a log, which subscribers do not know.
 //!
 //! | module | content |
@@ -21,6 +21,8 @@
 //! | `verdict`, `reconnect` | the findings of the two checks |
 //!
 //! Time and memory are linear in the number of deliveries that are due.
+//!
+//! May use `spec`, `times`, `claims` and `service_levels`.
 
 mod arrivals;
 mod connections;
@@ -45,12 +47,12 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::heals::Heals;
-use super::intervals::Intervals;
-use super::requirement::{Drill, Requirement, Subject};
-use super::spec::Since;
-use super::window::first_injection;
-use super::{Code, Finding, MISSED_START, Measurement};
+use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::spec::Since;
+use crate::times::heals::Heals;
+use crate::times::intervals::Intervals;
+use crate::times::window::first_injection;
+use crate::{Code, Finding, MISSED_START, Measurement};
 use firedrill_record::history::deliveries::{Role, Subscriber, Subscriptions};
 use firedrill_record::history::deploys::DeployFact;
 use firedrill_record::history::run::Run;

@@ -3,7 +3,7 @@
 use super::Facts;
 use super::connections::Connections;
 use super::totals::is_member;
-use crate::window::Window;
+use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Role, Subscriber};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Key, Time};

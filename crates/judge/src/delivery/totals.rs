@@ -9,9 +9,9 @@ use super::arrivals::{Inspection, Kind, Problem};
 use super::connections::Connections;
 use super::total_order::{Edge, Graph};
 use super::{DeliveryCheck, Facts, Order, cursors, stored};
+use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
-use crate::timeline::Timeline;
-use crate::window::first_injection;
+use crate::times::window::first_injection;
 use firedrill_record::history::deliveries::{Role, Subscriber};
 use firedrill_record::history::{Key, Message, Time};
 

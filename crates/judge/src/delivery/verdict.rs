@@ -5,8 +5,8 @@ use foldhash::HashSet;
 use super::arrivals::{Kind, Problem};
 use super::totals::{PHASES, Tally, Totals, count};
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, newcomers, resuming, stored, text};
-use crate::claim::Claim;
-use crate::timeline::phase_name;
+use crate::claims::claim::Claim;
+use crate::service_levels::timeline::phase_name;
 use crate::{Code, Measurement, describe};
 
 /// Judges a run.

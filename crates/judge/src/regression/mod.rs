@@ -4,6 +4,10 @@
 //! pass anything by that rule. So a figure that is worse than all typical runs of the baseline by more than the
 //! tolerance does not pass either, and none passes if most runs are far apart: the check is inconclusive. So it is if
 //! an outage may have doubled.
+//!
+//! May use `claims`.
+
+pub mod statistics;
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -12,11 +16,11 @@ mod text;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::claim::{Claim, Evaluation};
-use super::figures::{Figure, KeyFigures, Metric};
-use super::requirement::{Drill, Requirement, Subject};
-use super::statistics::{median, prediction_limit};
-use super::{Code, Finding, Measurement};
+use self::statistics::{median, prediction_limit};
+use crate::claims::claim::{Claim, Evaluation};
+use crate::claims::figures::{Figure, KeyFigures, Metric};
+use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::{Code, Finding, Measurement};
 use firedrill_record::quantity::Ratio;
 
 /// The version of the format of baselines.

@@ -2,8 +2,8 @@
 
 use super::{Comparison, Noise, Outcome};
 use crate::Code;
+use crate::claims::figures::KeyFigures;
 use crate::describe::count;
-use crate::figures::KeyFigures;
 use firedrill_record::shell::shell_quote;
 
 pub(super) const NOT_COMPARABLE: &str =

@@ -3,9 +3,9 @@
 use super::load::{busy_routes, steady};
 use super::{text, whole_groups};
 use crate::Code;
-use crate::claim::Doubt;
-use crate::load::Load;
-use crate::window::Window;
+use crate::claims::claim::Doubt;
+use crate::times::load::Load;
+use crate::times::window::Window;
 use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{Party, Route};
 

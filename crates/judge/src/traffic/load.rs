@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::load::{Load, Point};
-use crate::service::Rule;
-use crate::window::{Window, first_injection};
+use crate::times::load::{Load, Point};
+use crate::times::service::Rule;
+use crate::times::window::{Window, first_injection};
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::{Party, Period, Route, Volume};

@@ -2,6 +2,8 @@
 //! effect, not that the system's traffic takes that path.
 //!
 //! A run without measured traffic is judged without it.
+//!
+//! May use `times` and `claims`.
 
 mod groups;
 mod load;
@@ -14,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::claim::Doubt;
-use super::window::Window;
-use super::{Code, Finding};
+use crate::claims::claim::Doubt;
+use crate::times::window::Window;
+use crate::{Code, Finding};
 use firedrill_record::history::run::{GroupRecord, Run};
 use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volume};
 use firedrill_record::history::{FaultSpan, Time};

@@ -2,8 +2,9 @@
 
 use super::*;
 use crate::fixtures::ms;
-use crate::judge_tests::passing_record;
-use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, not_tested, spec};
+use crate::judgement::judge_tests::passing_record;
+use crate::judgement::not_tested;
+use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
 use firedrill_record::history::traffic::{FaultedLink, Reading, TrafficSample};

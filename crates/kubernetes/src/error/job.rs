@@ -6,7 +6,7 @@ use std::time::Duration;
 use kube::runtime::watcher;
 
 use super::{ApiError, describe_watch_error};
-use crate::container_status::StatusReason;
+use crate::objects::container_status::StatusReason;
 
 const NO_REASON: &str = "the cluster does not say why";
 

@@ -1,6 +1,8 @@
 //! The errors of this crate, and their wording.
 //!
 //! Each message includes its cause, so no error has a `source`: a caller that prints the chain would repeat it.
+//!
+//! May use `objects` and `permissions`.
 
 mod change;
 mod job;
@@ -8,6 +10,7 @@ mod node;
 mod relay;
 mod scenario;
 mod setup;
+pub(crate) mod timeout;
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -15,7 +18,7 @@ use std::time::Duration;
 
 use kube::runtime::watcher;
 
-use super::request_timeout::{REQUEST_TIMEOUT, is_timeout};
+use self::timeout::{REQUEST_TIMEOUT, is_timeout};
 use firedrill_target::api;
 
 pub use change::RestoreError;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tower::BoxError;
 
 use super::{ApiError, IMAGE_HELP, join};
-use crate::container_status::StatusReason;
+use crate::objects::container_status::StatusReason;
 use firedrill_core::condition::Taint;
 use firedrill_core::wait::advice;
 

@@ -9,9 +9,9 @@ use kube::config::KubeconfigError;
 use tower::BoxError;
 
 use super::{ApiError, IMAGE_HELP, JobStartError};
-use crate::container_status::StatusReason;
+use crate::objects::container_status::StatusReason;
+use crate::objects::selection::PodSelector;
 use crate::permissions::Permission;
-use crate::selection::PodSelector;
 use firedrill_core::runtime::StartError;
 use firedrill_record::inventory::NodeId;
 use firedrill_target::restore_kubernetes::Kind;

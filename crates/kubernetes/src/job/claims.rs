@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{Job, not_created};
-use crate::cluster::{self, Cluster, Which};
+use crate::agents::pod_resources::PodResources;
+use crate::api::cluster::{self, Cluster, Which};
 use crate::error::{ApiError, JobError, JobStartError, ManifestError};
-use crate::pod_resources::PodResources;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
 

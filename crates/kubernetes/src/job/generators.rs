@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{Job, not_created};
 use crate::error::{JobStartError, ManifestError};
-use crate::pod::{JOB_LABEL, read_state};
+use crate::objects::pod::{JOB_LABEL, read_state};
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::Refused;
 

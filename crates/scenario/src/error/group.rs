@@ -1,6 +1,6 @@
 //! Violations of the rules for groups, and for checks of one kind of operation.
 
-use crate::suggest::name_hint;
+use crate::error::suggest::name_hint;
 
 /// A violated rule. `known` lists the valid names, for the hint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

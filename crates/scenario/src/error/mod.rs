@@ -2,17 +2,21 @@
 //!
 //! The exception are the messages of serde's data model, such as an unknown field or an unexpected type: `decode` and
 //! the visitors word them.
+//!
+//! May use no other module of this crate.
 
 mod dependency;
 mod deploy;
 mod group;
 mod message;
 mod operation;
+pub(crate) mod place;
 mod plan;
 mod pod;
 mod protection;
 mod rate;
 mod rule;
+pub(crate) mod suggest;
 mod syntax;
 mod value;
 

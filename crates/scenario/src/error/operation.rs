@@ -1,6 +1,6 @@
 //! Errors in `operations`, `prepare` and `cleanup` of the `http` client.
 
-use crate::suggest::name_hint;
+use crate::error::suggest::name_hint;
 use firedrill_core::model::Model;
 
 /// A request that does not fit its purpose or the model.

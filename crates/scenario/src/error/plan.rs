@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::group::GroupError;
-use crate::place::Place;
-use crate::suggest::name_hint;
+use crate::error::place::Place;
+use crate::error::suggest::name_hint;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 

@@ -8,7 +8,7 @@ use super::pod::PodError;
 use super::protection::ProtectionError;
 use super::rate::RateError;
 use super::value::ValueError;
-use crate::suggest::name_hint;
+use crate::error::suggest::name_hint;
 use firedrill_core::model::Model;
 
 /// A violated rule. `known` lists the valid names, for the hint.

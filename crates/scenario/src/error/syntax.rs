@@ -51,7 +51,7 @@ impl OverrideError {
             Self::MissingValue { path } => Some(format!("write {path}=VALUE")),
             Self::IndexOutOfRange { index, length } => {
                 let known: Vec<String> = (0..*length).map(|n| n.to_string()).collect();
-                crate::suggest::name_hint(index, &known)
+                crate::error::suggest::name_hint(index, &known)
             }
             Self::EmptyKey | Self::NotAMapping { .. } => None,
         }

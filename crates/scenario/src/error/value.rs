@@ -140,7 +140,7 @@ pub enum TemplateError {
     /// An unknown placeholder.
     #[error(
         "unknown placeholder `{{{name}}}`: {}",
-        crate::suggest::name_hint(name, known).unwrap_or_default()
+        crate::error::suggest::name_hint(name, known).unwrap_or_default()
     )]
     Unknown {
         /// The name in the braces.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
-use crate::argv::Argv;
 use crate::error::FaultError;
+use crate::values::argv::Argv;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_core::secret::scrub;
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Nodes;
 use super::resources::PerNodeFault;
-use crate::bounds;
 use crate::error::ValueError;
+use crate::values::bounds;
 use firedrill_core::condition::{Condition, Drive, Life, Stall};
 use firedrill_record::history::disks::DamageKind;
 use firedrill_record::quantity::Span;

@@ -8,7 +8,7 @@ use super::nodes::Nodes;
 use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::{FaultError, ValueError};
-use crate::host::validate_host;
+use crate::values::host::validate_host;
 use firedrill_core::condition::{Delivery, Link, Peer};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Bandwidth, Span};

@@ -13,6 +13,8 @@
 //! To add a fault, put a struct with its parameters into the file of its family. Implement `PerNodeFault` if it affects
 //! each node separately, otherwise `effect` and `describe`. Then add a variant to [`Spec`], and its name to
 //! `Spec::parts`.
+//!
+//! May use `error`, `values` and `system`.
 
 mod clients;
 mod clock_dns;
@@ -40,9 +42,9 @@ use std::slice::from_ref;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use crate::argv::Argv;
 pub use crate::error::FaultError;
-pub use crate::place::{At, Place};
+pub use crate::error::place::{At, Place};
+pub use crate::values::argv::Argv;
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::Command;
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};

@@ -11,7 +11,7 @@ use serde::de::{self, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 
-use crate::place::{At, Place};
+use crate::error::place::{At, Place};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_record::quantity::Ratio;
 

@@ -12,9 +12,9 @@ use super::link_faults::{Direction, LinkFault, LinkFaults};
 use super::nodes::{Nodes, Zone};
 use super::selection::Selector;
 use super::{Effect, names};
+use crate::error::place::At;
 use crate::error::{FaultError, ValueError};
-use crate::host::validate_host;
-use crate::place::At;
+use crate::values::host::validate_host;
 use firedrill_core::condition::{Link, Peer, Port};
 use firedrill_record::inventory::NodeId;
 

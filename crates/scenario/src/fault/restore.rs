@@ -11,8 +11,8 @@ use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{Argv, At, Effect, Nodes, Spec};
-use crate::bounds;
 use crate::error::ProtectionError;
+use crate::values::bounds;
 use firedrill_record::quantity::Span;
 
 /// Kill nodes, destroy their data, restore it, and start them again. `for` delays the restore, and is optional.

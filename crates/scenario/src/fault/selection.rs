@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use super::nodes::{Nodes, Zone};
 use super::rng::SeededRng;
 use crate::error::FaultError;
-use crate::place::At;
+use crate::error::place::At;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
 use firedrill_record::quantity::Ratio;
 

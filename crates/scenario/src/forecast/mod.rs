@@ -1,5 +1,7 @@
 //! Finds the checks that cannot fail or cannot pass with the timing, the rate and the time-out of a plan, before a
 //! drill spends minutes on them.
+//!
+//! May use `workload`, `fault`, `sections` and `plan`.
 
 mod heals;
 #[cfg(test)]

@@ -1,7 +1,8 @@
 //! Tests of when each warning applies, and that the value it gives removes it.
 
 use super::*;
-use crate::{Target, TargetKind, plan, starter};
+use crate::starter;
+use crate::{Target, TargetKind, plan};
 
 const KILL: &str = "{at: 5s, for: 5s, inject: {kill: {nodes: one}}}";
 

@@ -12,6 +12,8 @@
 //!
 //! Everything in a [`Plan`] except line numbers enters its [digest](Plan::digest), including the descriptions of
 //! faults. Their wording must therefore stay the same between releases.
+//!
+//! May use `error`, `system`, `fault`, `source` and `sections`.
 
 mod admit;
 mod blast;

@@ -14,8 +14,8 @@ use firedrill_record::quantity::{Bandwidth, Bytes, Cpus, Rate, Ratio, SpanRange,
 
 /// Whether a scenario can contain this value where it expects a `T`.
 fn reads<T: DeserializeOwned>(yaml: &str) -> bool {
-    let root = tree::read(yaml, 0, &mut tree::Ids::default());
-    root.is_ok_and(|root| recover::decode::<T>(root, &Sources::default()).is_ok())
+    let root = yaml::tree::read(yaml, 0, &mut yaml::tree::Ids::default());
+    root.is_ok_and(|root| source::recover::decode::<T>(root, &Sources::default()).is_ok())
 }
 
 /// The schema of a quantity, as an editor applies it.

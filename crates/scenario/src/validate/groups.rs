@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::Rules;
 use crate::error::{GroupError, RuleError, ValueError};
 use crate::fault::{At, Place};
-use crate::placeholders::Variable;
+use crate::values::placeholders::Variable;
 use crate::{ClientSpec, Local, Target, Template};
 use firedrill_core::condition::Port;
 use firedrill_judge::{Scope, Spec};
@@ -45,7 +45,7 @@ impl Rules<'_> {
             if sizes.iter().any(|(_, place)| place.is_some()) {
                 self.exactly_one(group.place, &sizes);
             }
-            is_too_large |= members.len() > crate::target::LOCAL_NODES_MAX;
+            is_too_large |= members.len() > crate::system::targets::LOCAL_NODES_MAX;
             for node in members.into_iter().filter(|node| !nodes.insert(node.clone())) {
                 self.refuse_group(group.place, GroupError::DuplicateNode(node.to_string()));
             }

@@ -1,9 +1,9 @@
 //! Rules for probes, and for what refers to them.
 
 use super::Rules;
-use crate::bounds::{is_address, validate_url};
 use crate::error::RuleError;
 use crate::fault::{At, Place};
+use crate::values::bounds::{is_address, validate_url};
 use crate::{Auth, ProbeSpec, TlsOptions};
 use firedrill_judge::Spec;
 

@@ -3,7 +3,7 @@
 use super::Rules;
 use crate::error::{ProtectionError as Invalid, RuleError};
 use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec};
-use crate::placeholders::Variable;
+use crate::values::placeholders::Variable;
 use crate::{ClientSpec, EnvValue, Initialize, Target, TlsProtocol, placeholders_in};
 use firedrill_core::model::Model;
 use firedrill_judge::Spec as Check;

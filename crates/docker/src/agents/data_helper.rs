@@ -1,0 +1,84 @@
+//! The helper container that searches or empties volumes and folders.
+
+use std::path::Path;
+
+use bollard::Docker as Api;
+use bollard::models::HostConfig;
+use serde_json::json;
+
+use crate::agents::agent_container::AgentSpec;
+use crate::agents::agent_image;
+use crate::agents::helper_container::Helper;
+use crate::error::Error;
+use firedrill_agent::folders::{Examined, refuse_mount};
+use firedrill_agent::plaintext::Marks;
+use firedrill_agent::tree;
+use firedrill_target::provider::backups_in;
+
+/// Searches or empties volumes and folders in a helper container. `mounts` are their names and sources.
+pub(crate) async fn examine(
+    (api, run, image): (&Api, &str, &str),
+    mounts: &[(String, String)],
+    marks: &Marks,
+    destroys: bool,
+) -> Result<Examined, Error> {
+    let path = |index| format!("/data/{index}");
+    let mode = if destroys { "rw" } else { "ro" };
+    let binds =
+        mounts.iter().zip(0..).map(|((_, source), i)| format!("{source}:{}:{mode}", path(i)));
+    let folders = Vec::from_iter(mounts.iter().zip(0..).map(|((name, _), i)| (name, path(i))));
+    let host = HostConfig {
+        binds: Some(binds.collect()),
+        cap_add: Some(vec!["DAC_OVERRIDE".into(), "FOWNER".into()]),
+        network_mode: Some("none".into()),
+        ..AgentSpec::bare()
+    };
+    run_helper((api, run, image), host, json!([folders, marks, destroys])).await
+}
+
+/// Searches folders of a running container that have no source to mount, through its first process. `folders` are their
+/// names and paths.
+pub(crate) async fn search_in_container(
+    helper: (&Api, &str, &str),
+    container: &str,
+    folders: &[(String, String)],
+    marks: &Marks,
+) -> Result<Examined, Error> {
+    let folders =
+        Vec::from_iter(folders.iter().map(|(name, path)| (name, format!("/proc/1/root{path}"))));
+    let host = HostConfig {
+        pid_mode: Some(format!("container:{container}")),
+        cap_add: Some(vec!["DAC_OVERRIDE".into(), "SYS_PTRACE".into()]),
+        network_mode: Some("none".into()),
+        ..AgentSpec::bare()
+    };
+    run_helper(helper, host, json!([folders, marks, false])).await
+}
+
+async fn run_helper(
+    (api, run, image): (&Api, &str, &str),
+    host: HostConfig,
+    order: serde_json::Value,
+) -> Result<Examined, Error> {
+    let command = vec!["agent-data".into(), order.to_string()];
+    let helper = Helper { run, image, name: "data", command, host };
+    let output = helper.run(api).await?;
+    serde_json::from_str(&output).map_err(|_| Error::HelperExited { code: 0, output })
+}
+
+/// Empties a run's backup folder, with a helper if this user may not remove the files of containers. The removal of the
+/// run's data reports mounts.
+pub(crate) async fn remove_backups(api: &Api, run: &str, folder: &Path) -> Result<(), Error> {
+    let is_of_run = folder.ends_with(backups_in(Path::new(&format!("firedrill-{run}"))));
+    // In the helper, the folder is a mount in any case, and a link is resolved.
+    let is_plain = |path: &Path| !path.is_symlink() && refuse_mount(path).is_ok();
+    if !is_of_run || !folder.ancestors().take(2).all(is_plain) {
+        return Ok(());
+    }
+    if tree::remove_contents(folder).is_err_and(|left| left.mounts.is_empty()) {
+        let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
+        let mounts = [("backups".into(), folder.display().to_string())];
+        examine((api, run, &image), &mounts, &Marks::default(), true).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,11 @@
+//! The connection to the engine, and facts about its host.
+//!
+//! May use `error`.
+
+pub(crate) mod engine;
+pub(crate) mod engine_info;
+pub(crate) mod host;
+pub(crate) mod mentions;
+pub(crate) mod ssh;
+pub(crate) mod subnet;
+pub(crate) mod used_resources;

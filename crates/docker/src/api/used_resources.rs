@@ -1,0 +1,210 @@
+//! Lists the resources that an engine's containers use: host ports, folders that they write to, subnets and image
+//! names.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use bollard::Docker as Api;
+use bollard::errors::Error;
+use bollard::query_parameters::{InspectContainerOptions, ListImagesOptions, ListNetworksOptions};
+
+use crate::api::engine::containers;
+use crate::api::host::Host;
+use crate::api::subnet::overlap;
+use firedrill_target::restore_docker::PROJECT;
+
+/// The maximum number of files to inspect when checking whether a container writes to a folder. A folder with more
+/// files counts as written to.
+const FILES_MAX: usize = 20_000;
+
+/// Resources in use at an engine.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UsedResources {
+    /// Ports of the host, each with the container that publishes it.
+    pub ports: BTreeMap<u16, String>,
+    /// Running containers that can write to folders of the host.
+    pub writers: Vec<Writer>,
+    /// Subnets, each with the name of its network.
+    pub subnets: Vec<(String, String)>,
+    /// The names of all images.
+    pub images: BTreeSet<String>,
+    /// The machine that has the ports.
+    pub host: Host,
+}
+
+/// A running container that can write to a folder on the engine's machine.
+#[derive(Debug, Clone)]
+pub(crate) struct Writer {
+    pub path: PathBuf,
+    pub container: String,
+    /// Its Compose project, if it has one.
+    pub project: Option<String>,
+    /// When the container started.
+    pub started_at: Option<SystemTime>,
+}
+
+impl UsedResources {
+    /// Reads the resources in use from the engine.
+    pub async fn read(api: &Api, engine: Option<&str>) -> Result<UsedResources, Error> {
+        let mut found =
+            UsedResources { host: Host::discover(api, engine).await?, ..UsedResources::default() };
+        for container in containers(api, None).await? {
+            let names = container.names.unwrap_or_default();
+            let name = names.first().map_or("", |name| name.trim_start_matches('/')).to_string();
+            let ports = container.ports.into_iter().flatten().filter_map(|port| port.public_port);
+            found.ports.extend(ports.map(|port| (port, name.clone())));
+            let project = container.labels.unwrap_or_default().remove(PROJECT);
+            let mounts = container.mounts.into_iter().flatten();
+            let mounts: Vec<_> = mounts.filter(|mount| mount.rw != Some(false)).collect();
+            if mounts.is_empty() {
+                continue;
+            }
+            let id = container.id.unwrap_or_default();
+            let inspected = api.inspect_container(&id, None::<InspectContainerOptions>).await;
+            let started = inspected.ok().and_then(|found| found.state?.started_at);
+            let started_at = started.and_then(|text| humantime::parse_rfc3339(&text).ok());
+            for mount in mounts {
+                let path = match (&mount.name, mount.source) {
+                    (Some(volume), source) => match api.inspect_volume(volume).await {
+                        Ok(mut volume) => volume.options.remove("device").or(source),
+                        Err(_) => source,
+                    },
+                    (None, source) => source,
+                };
+                found.writers.extend(path.map(|path| Writer {
+                    path: path.into(),
+                    container: name.clone(),
+                    project: project.clone(),
+                    started_at,
+                }));
+            }
+        }
+        for network in api.list_networks(None::<ListNetworksOptions>).await? {
+            let name = network.name.unwrap_or_default();
+            let subnets = network.ipam.and_then(|ipam| ipam.config).unwrap_or_default();
+            let subnets = subnets.into_iter().filter_map(|config| config.subnet);
+            found.subnets.extend(subnets.map(|subnet| (subnet, name.clone())));
+        }
+        let images = api.list_images(None::<ListImagesOptions>).await?;
+        found.images = images.into_iter().flat_map(|image| image.repo_tags).collect();
+        Ok(found)
+    }
+
+    /// Returns the first port of a range that is in use, and the container that publishes it.
+    pub fn port_in(&self, range: RangeInclusive<u16>) -> Option<(u16, &str)> {
+        let taken = self.ports.range(range).next();
+        taken.map(|(port, container)| (*port, container.as_str()))
+    }
+
+    /// Returns a container that writes to this folder, or to one above or below it. Many containers mount a folder of
+    /// settings or sources as writable but never write to it. On this machine (`local`), a folder therefore counts
+    /// only if it has changed since the container started.
+    pub fn writer(&self, path: &Path, local: bool) -> Option<&Writer> {
+        let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
+        self.writers.iter().find(|writer| {
+            let shared = match () {
+                () if writer.path.starts_with(&path) => &writer.path,
+                () if path.starts_with(&writer.path) => &path,
+                () => return false,
+            };
+            !local || writer.started_at.is_none_or(|started_at| is_modified(shared, started_at))
+        })
+    }
+
+    /// Returns the network whose subnet overlaps with this one.
+    pub fn subnet(&self, subnet: &str) -> Option<&str> {
+        let taken = self.subnets.iter().find(|(taken, _)| overlap(taken, subnet) == Some(true));
+        taken.map(|(_, network)| network.as_str())
+    }
+
+    /// Whether the engine has an image of this name.
+    pub fn has_image(&self, name: &str) -> bool {
+        self.images.contains(&tagged(name))
+    }
+}
+
+/// The name of an image with its tag.
+pub(crate) fn tagged(name: &str) -> String {
+    let last = name.rsplit('/').next().unwrap_or(name);
+    if last.contains([':', '@']) { name.into() } else { format!("{name}:latest") }
+}
+
+/// The kind of a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Folder {
+    /// Not a folder: a file, a socket or a device.
+    None,
+    /// An empty folder.
+    Empty,
+    /// A folder that is not empty or cannot be read.
+    Data,
+    /// A path on another machine.
+    Remote,
+}
+
+impl Folder {
+    /// Determines the kind of a path on this machine.
+    pub fn inspect(path: &Path) -> Folder {
+        match fs::metadata(path) {
+            Ok(found) if !found.is_dir() => Folder::None,
+            _ => match fs::read_dir(path) {
+                Ok(mut entries) => entries.next().map_or(Folder::Empty, |_| Folder::Data),
+                Err(_) => Folder::Data,
+            },
+        }
+    }
+}
+
+/// Whether anything at or below a path was modified after `started_at`. An entry that cannot be read counts as
+/// modified.
+fn is_modified(path: &Path, started_at: SystemTime) -> bool {
+    let (mut pending, mut visited) = (vec![path.to_path_buf()], 0);
+    while let Some(path) = pending.pop() {
+        visited += 1;
+        let Ok(found) = fs::symlink_metadata(&path) else { return true };
+        if visited > FILES_MAX || found.modified().is_ok_and(|modified| modified >= started_at) {
+            return true;
+        }
+        if found.is_dir() {
+            let Ok(entries) = fs::read_dir(&path) else { return true };
+            pending.extend(entries.flatten().map(|entry| entry.path()));
+        }
+    }
+    false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn image_without_a_tag_is_latest() {
+        let images = ["a/b:latest", "host:5000/c:1"].map(String::from).into();
+        let used_resources = UsedResources { images, ..UsedResources::default() };
+        assert!(used_resources.has_image("a/b") && used_resources.has_image("host:5000/c:1"));
+        assert!(!used_resources.has_image("host:5000/c") && !used_resources.has_image("a/b:2"));
+    }
+
+    #[test]
+    fn folder_changed_since_container_start_counts_as_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, path) = (folder.path().join("data"), folder.path().canonicalize().unwrap());
+        fs::create_dir(&data).unwrap();
+        fs::write(data.join("file"), "x").unwrap();
+        let day = std::time::Duration::from_secs(86_400);
+        let writes = |started_at, mounted: &Path| {
+            let (container, project) = ("db".into(), None);
+            let writer =
+                Writer { path: path.clone(), container, project, started_at: Some(started_at) };
+            let used_resources =
+                UsedResources { writers: vec![writer], ..UsedResources::default() };
+            used_resources.writer(mounted, true).is_some()
+        };
+        assert!(writes(SystemTime::now() - day, &data));
+        assert!(!writes(SystemTime::now() + day, &data));
+        assert!(!writes(SystemTime::now() - day, Path::new("/usr/share")));
+    }
+}

@@ -1,0 +1,66 @@
+//! Removes containers by their labels.
+
+use std::collections::{BTreeSet, HashMap};
+use std::time::{Duration, Instant};
+
+use bollard::Docker as Api;
+use bollard::query_parameters::{ListContainersOptionsBuilder, StopContainerOptionsBuilder};
+
+use crate::agents::agent_image;
+use crate::api::engine::{self, force_remove_options, is_already_done, is_not_found};
+use crate::error::Error;
+use firedrill_agent::control::RUN_LABEL;
+
+/// How many seconds a helper has to end by itself. An agent needs little time.
+pub(crate) const HELPER_STOP_SECS: i32 = 1;
+/// The delay between two polls of the engine.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Removes a run's helper containers, then their image. Repeats this until `timeout` is over, because the engine may
+/// still be creating a container. Each container first receives a stop request, so that an agent can remove its
+/// devices. A container that is already being removed counts as removed.
+pub(crate) async fn remove_helpers(
+    api: &Api,
+    run: &str,
+    timeout: Duration,
+) -> Result<Option<String>, Error> {
+    let label = format!("{RUN_LABEL}={run}");
+    let removed = remove_labelled(api, &label, Some(HELPER_STOP_SECS), timeout).await?;
+    agent_image::release(api, run).await?;
+    Ok((removed > 0).then(|| format!("removed {removed} helper containers of {run}")))
+}
+
+/// Removes all containers with a label. `stop_timeout`: how many seconds each may take to end by itself.
+pub(crate) async fn remove_labelled(
+    api: &Api,
+    label: &str,
+    stop_timeout: Option<i32>,
+    timeout: Duration,
+) -> Result<usize, Error> {
+    let filters = HashMap::from([("label", vec![label])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let (started_at, mut removed) = (Instant::now(), BTreeSet::new());
+    loop {
+        let found = engine::containers(api, Some(options.clone())).await?;
+        let found: Vec<String> = found.into_iter().filter_map(|summary| summary.id).collect();
+        if let Some(seconds) = stop_timeout {
+            let stop = StopContainerOptionsBuilder::default().t(seconds).build();
+            let stopped = found.iter().map(|id| api.stop_container(id, Some(stop.clone())));
+            let stopped = futures::future::join_all(stopped).await;
+            // A container that ended may already have removed itself, so count it here.
+            let ended = found.iter().zip(stopped).filter(|(_, stopped)| stopped.is_ok());
+            removed.extend(ended.map(|(id, _)| id.clone()));
+        }
+        for id in found {
+            match api.remove_container(&id, Some(force_remove_options())).await {
+                Ok(()) => drop(removed.insert(id)),
+                Err(e) if is_not_found(&e) || is_already_done(&e) => {}
+                Err(e) => return Err(e.into()),
+            }
+        }
+        if started_at.elapsed() >= timeout {
+            return Ok(removed.len());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}

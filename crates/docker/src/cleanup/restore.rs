@@ -1,0 +1,290 @@
+//! Reverts changes to containers after the runner has died, with the journal as the only input. The watchdog and
+//! `firedrill heal` use it. Each step succeeds if the change was never made or is already reverted.
+//!
+//! A change that does not revert by itself, such as a killed or paused container or a Compose project, is a
+//! [`Restore`]. The target returns it before it acts, and the reconciler writes it to the journal. It contains the
+//! engine's address and ID, and the state in which the run left the container. If a user has changed the container
+//! since, that change stays.
+//!
+//! A project is removed by its label, because `docker compose down --volumes` would delete existing volumes too.
+
+use std::collections::{BTreeSet, HashMap};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use bollard::Docker as Api;
+use bollard::models::HostConfig;
+use bollard::query_parameters::{
+    ListContainersOptionsBuilder, ListImagesOptions, ListNetworksOptionsBuilder,
+    ListVolumesOptionsBuilder, RemoveImageOptions, RemoveVolumeOptions, StartContainerOptions,
+};
+
+use crate::agents::agent_container::AgentSpec;
+use crate::agents::agent_image;
+use crate::agents::data_helper;
+use crate::agents::helper_container::Helper;
+use crate::agents::resource_agents::Access;
+use crate::api::engine::{self, is_already_done, is_not_found};
+use crate::cleanup::external_changes;
+use crate::cleanup::external_changes::Left;
+use crate::cleanup::leftover::{PROJECT_PREFIX, project_of};
+use crate::cleanup::mounts;
+use crate::cleanup::removal::{HELPER_STOP_SECS, remove_helpers, remove_labelled};
+use crate::error::{Error, ExternalChange};
+use firedrill_agent::control::RUN_LABEL;
+use firedrill_agent::node_process::Limits;
+use firedrill_target::api;
+use firedrill_target::restore_docker::{PROJECT, SWEEP};
+pub use firedrill_target::restore_docker::{Restore, What};
+
+/// How long the engine may take to carry out the last request of a runner that has died. Until then, a change that
+/// must be reverted may not be visible yet.
+pub(crate) const PENDING_TIMEOUT: Duration = Duration::from_secs(2);
+/// A slow engine also carries out requests slowly. Restoring therefore waits for `RESPONSE_TIME_FACTOR` times the
+/// engine's slowest response time, but at most `PENDING_TIMEOUT_MAX`: a single slow answer means little, and other
+/// steps are waiting.
+const RESPONSE_TIME_FACTOR: u32 = 50;
+const PENDING_TIMEOUT_MAX: Duration = Duration::from_secs(8);
+/// How many seconds the containers of the drill's own project have to end. Data that they wrote to a host folder
+/// remains, so they should end cleanly.
+const PROJECT_STOP_SECS: i32 = 2;
+/// The delay between two polls of the engine.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Carries out this step. Returns `Ok(None)` if there was nothing to do. Blocks, for callers outside async code.
+pub fn revert(restore: &Restore) -> Result<Option<String>, Error> {
+    api::block_on(|| revert_async(restore)).map_err(Error::runtime)?
+}
+
+async fn revert_async(restore: &Restore) -> Result<Option<String>, Error> {
+    let api = match &restore.pin {
+        Some(pin) => engine::connect_pinned(pin).await?,
+        None => engine::connect(restore.engine.as_deref()).await?,
+    };
+    match &restore.what {
+        What::Start { container, name, grace_ms, left } => {
+            let timeout = PENDING_TIMEOUT + Duration::from_millis(*grace_ms);
+            let is_down = |(runs, _): (bool, bool)| !runs;
+            if !wait_for_state(&api, container, timeout, is_down).await? {
+                let is_lost = engine::inspect(&api, container).await?.is_none()
+                    && engine::inspect(&api, name).await?.is_none();
+                return Ok(is_lost.then(|| {
+                    format!("could not start {name}: it was removed, and has no replacement")
+                }));
+            }
+            if let Some(reason) = external_change(&api, container, name, left.as_ref()).await? {
+                return Ok(Some(format!("left {name} unchanged: {reason}")));
+            }
+            let started = api.start_container(container, None::<StartContainerOptions>).await;
+            report_change(started, format!("started {name}"))
+        }
+        What::Unpause { container, name, since_ms } => {
+            let is_paused = |(_, paused): (bool, bool)| paused;
+            if !wait_for_state(&api, container, PENDING_TIMEOUT, is_paused).await? {
+                return Ok(None);
+            }
+            if external_changes::was_resumed(&api, container, *since_ms).await {
+                return Ok(Some(format!("left {name} unchanged: {}", ExternalChange::Paused)));
+            }
+            report_change(api.unpause_container(container).await, format!("unpaused {name}"))
+        }
+        What::Limits { container, name, own: original, set } => {
+            restore_limits(&api, container, name, original, set.as_ref()).await
+        }
+        What::Devices { container, name, run, .. } => {
+            // A container without a process has no network namespace, and therefore no devices.
+            match running_and_paused(&api, container).await? {
+                Some((true, _)) => remove_devices(&api, container, run)
+                    .await
+                    .map(|output| output.map(|output| format!("{name}: {output}"))),
+                Some((false, _)) | None => Ok(None),
+            }
+        }
+        What::Helpers { run, runner } => {
+            let timeout = pending_timeout(*runner);
+            remove_helpers(&api, run, timeout).await
+        }
+        What::Backups { folder, run } => {
+            data_helper::remove_backups(&api, run, folder).await.map(|()| None)
+        }
+        What::Project { project, runner } => {
+            remove_project(&api, project, pending_timeout(*runner)).await
+        }
+    }
+}
+
+/// Returns why a container that the run ended must not be started again: it has been started since, or another
+/// container has replaced it.
+pub(crate) async fn external_change(
+    api: &Api,
+    container: &str,
+    name: &str,
+    left: Option<&Left>,
+) -> Result<Option<ExternalChange>, Error> {
+    if let Some(left) = left
+        && let Some(reason) = external_changes::restarted(left, api, container).await?
+    {
+        return Ok(Some(reason));
+    }
+    external_changes::successor(api, container, name, left).await
+}
+
+/// Restores a container's limits, with a helper that changes nothing else.
+async fn restore_limits(
+    api: &Api,
+    container: &str,
+    name: &str,
+    original: &Limits,
+    set: Option<&Limits>,
+) -> Result<Option<String>, Error> {
+    if !matches!(running_and_paused(api, container).await?, Some((true, _))) {
+        return Ok(None); // a restarted container has its original limits
+    }
+    let run = format!("restore-{:08x}", rand::random::<u32>());
+    let image = agent_image::ensure(api, Path::new(agent_image::SELF), &run).await?;
+    let json = |limits: &Limits| serde_json::to_string(limits).map_err(Error::EncodeLimits);
+    let mut command =
+        vec!["agent-limits".into(), json(original)?, PENDING_TIMEOUT.as_millis().to_string()];
+    command.extend(set.map(json).transpose()?);
+    let host = Access::Cgroups.host_config(container);
+    let helper = Helper { run: &run, image: &image, name, command, host };
+    let result = helper.run(api).await;
+    agent_image::release(api, &run).await?;
+    match result {
+        Ok(kept) if !kept.is_empty() => Ok(Some(format!(
+            "restored the limits of {name}, except those that were changed after the run had set \
+             them: {kept}"
+        ))),
+        Ok(_) => Ok(Some(format!("restored the limits of {name}"))),
+        // The container has ended in the meantime, and its limits with it.
+        Err(_) if !matches!(running_and_paused(api, container).await, Ok(Some((true, _)))) => {
+            Ok(None)
+        }
+        Err(e) => Err(Error::LimitsHelper { container: name.into(), source: e.into() }),
+    }
+}
+
+/// Removes the devices of an agent from a container's network namespace. Returns the removed devices as text, if any.
+async fn remove_devices(api: &Api, container: &str, run: &str) -> Result<Option<String>, Error> {
+    // Never the image that the entry names. This one is removed with the run's helpers, in the last step.
+    let image = agent_image::ensure(api, Path::new(agent_image::SELF), run).await?;
+    let host = HostConfig {
+        network_mode: Some(format!("container:{container}")),
+        cap_add: Some(vec!["NET_ADMIN".into()]),
+        ..AgentSpec::bare()
+    };
+    let helper = Helper { run, image: &image, name: "sweep", command: vec![SWEEP.into()], host };
+    let output = helper.run(api).await.map_err(|e| Error::SweepHelper(e.into()))?;
+    Ok(Some(output).filter(|output| !output.is_empty()))
+}
+
+/// How long to wait for pending requests of this runner. The runner itself has the answers to all its requests.
+fn pending_timeout(runner: u32) -> Duration {
+    if runner == std::process::id() { Duration::ZERO } else { PENDING_TIMEOUT }
+}
+
+/// Whether a container enters a state that must be reverted, within `timeout`. `false` if the container is gone.
+async fn wait_for_state(
+    api: &Api,
+    container: &str,
+    timeout: Duration,
+    is_reached: impl Fn((bool, bool)) -> bool,
+) -> Result<bool, Error> {
+    let (started_at, mut timeout) = (Instant::now(), timeout);
+    loop {
+        let requested_at = Instant::now();
+        let current = running_and_paused(api, container).await?;
+        timeout =
+            timeout.max((requested_at.elapsed() * RESPONSE_TIME_FACTOR).min(PENDING_TIMEOUT_MAX));
+        match current {
+            None => return Ok(false),
+            Some(current) if is_reached(current) => return Ok(true),
+            Some(_) if started_at.elapsed() >= timeout => return Ok(false),
+            Some(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// Whether a container runs, and whether it is paused. `None`: the container does not exist.
+pub(crate) async fn running_and_paused(
+    api: &Api,
+    container: &str,
+) -> Result<Option<(bool, bool)>, Error> {
+    let found = engine::inspect(api, container).await?;
+    Ok(found.map(|found| {
+        let running_and_paused = found.state.unwrap_or_default();
+        (
+            running_and_paused.running.unwrap_or_default(),
+            running_and_paused.paused.unwrap_or_default(),
+        )
+    }))
+}
+
+fn report_change(
+    result: Result<(), bollard::errors::Error>,
+    what: String,
+) -> Result<Option<String>, Error> {
+    match result {
+        Ok(()) => Ok(Some(what)),
+        Err(e) if is_already_done(&e) || is_not_found(&e) => Ok(None),
+        Err(e) => Err(e.into()),
+    }
+}
+
+/// Removes the containers that Compose created for a project, then its networks, volumes and images. Objects that
+/// only have the same names remain.
+async fn remove_project(
+    api: &Api,
+    project: &str,
+    timeout: Duration,
+) -> Result<Option<String>, Error> {
+    if !project.starts_with(PROJECT_PREFIX) {
+        return Ok(Some(format!("left project {project} unchanged: no drill has created it")));
+    }
+    let label = format!("{PROJECT}={project}");
+    let with_mounts = mounts::volumes_with_mounts(api, project).await?;
+    let mut removed = remove_labelled(api, &label, Some(PROJECT_STOP_SECS), timeout).await?;
+    // The helper of a restore step uses the project's network and volumes.
+    let filters = HashMap::from([("label", vec![RUN_LABEL])]);
+    let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
+    let helpers = engine::containers(api, Some(options)).await?.into_iter();
+    let runs = helpers.filter_map(|helper| helper.labels?.remove(RUN_LABEL));
+    for run in runs.filter(|run| project_of(run) == project).collect::<BTreeSet<_>>() {
+        let label = format!("{RUN_LABEL}={run}");
+        removed += remove_labelled(api, &label, Some(HELPER_STOP_SECS), Duration::ZERO).await?;
+    }
+    mounts::remove_volumes(api, with_mounts).await?;
+    let filters = HashMap::from([("label", vec![label.as_str()])]);
+    let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
+    let networks = api.list_networks(Some(options)).await?;
+    for network in networks.iter().filter_map(|network| network.id.as_deref()) {
+        removed += count_removed(api.remove_network(network).await)?;
+    }
+    let options = ListVolumesOptionsBuilder::default().filters(&filters).build();
+    let volumes = api.list_volumes(Some(options)).await?;
+    for volume in volumes.volumes.unwrap_or_default() {
+        removed +=
+            count_removed(api.remove_volume(&volume.name, None::<RemoveVolumeOptions>).await)?;
+    }
+    // Compose names a built image after the project and the service, unless the file sets a name.
+    let all = api.list_images(None::<ListImagesOptions>).await?;
+    let built = |tag: &&String| {
+        let rest = tag.strip_prefix(project);
+        rest.is_some_and(|rest| rest.starts_with(['-', '_']))
+    };
+    for tag in all.iter().flat_map(|image| &image.repo_tags).filter(built) {
+        let image = api.remove_image(tag, None::<RemoveImageOptions>, None).await;
+        removed += count_removed(image.map(drop))?;
+    }
+    let what = "containers, networks, volumes and images";
+    Ok((removed > 0).then(|| format!("removed {removed} {what} of project {project}")))
+}
+
+/// The number of objects that a removal removed: 0 if the object was already gone.
+fn count_removed(removal: Result<(), bollard::errors::Error>) -> Result<usize, Error> {
+    match removal {
+        Ok(()) => Ok(1),
+        Err(e) if is_not_found(&e) => Ok(0),
+        Err(e) => Err(e.into()),
+    }
+}

@@ -1,0 +1,245 @@
+//! Tests with models as `docker compose config` prints them.
+
+use std::time::{Duration, SystemTime};
+
+use super::*;
+use crate::api::used_resources::Writer;
+
+fn isolated(model: Value, used_resources: &UsedResources) -> Result<Isolated, ProjectError> {
+    isolate(model, used_resources, &PinnedPorts::new(), true)
+}
+
+fn writer(path: &Path) -> UsedResources {
+    let started_at = Some(SystemTime::now() - Duration::from_secs(86_400));
+    let (container, project) = ("im-db-1".into(), Some("im".into()));
+    let writers = vec![Writer { path: path.into(), container, project, started_at }];
+    UsedResources { writers, ..UsedResources::default() }
+}
+
+#[test]
+fn volumes_and_networks_become_project_owned() {
+    let model = json!({
+        "name": "im",
+        "services": {"db": {"image": "x", "volumes": ["data:/data:rw", "old:/old"], "networks": {"corp": null}}},
+        "volumes": {"data": {"name": "precious"}, "old": {"external": true, "name": "legacy"}},
+        "networks": {"corp": {"external": true, "name": "corp"}, "edge": {"external": true, "name": "host"}},
+    });
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
+    assert_eq!(model.get("name"), None);
+    assert_eq!(model["volumes"], json!({"data": {}, "old": {}}));
+    let edge = json!({"external": true, "name": "host"});
+    assert_eq!(model["networks"], json!({"corp": {}, "edge": edge}));
+    assert_eq!(notes.len(), 2, "{notes:?}");
+}
+
+#[test]
+fn container_name_becomes_a_network_alias() {
+    let model = json!({"services": {
+        "db": {"container_name": "im-db"},
+        "web": {"container_name": "im-web", "networks": ["front"]},
+        "log": {"network_mode": "container:im-db", "volumes_from": ["container:im-db:ro"]},
+    }});
+    let services = isolated(model, &UsedResources::default()).unwrap().model["services"].clone();
+    assert_eq!(services["db"], json!({"networks": {"default": {"aliases": ["im-db"]}}}));
+    assert_eq!(services["web"], json!({"networks": {"front": {"aliases": ["im-web"]}}}));
+    let log = json!({"network_mode": "service:db", "volumes_from": ["db:ro"]});
+    assert_eq!(services["log"], log);
+}
+
+#[test]
+fn joining_a_foreign_container_is_refused() {
+    for service in [
+        json!({"network_mode": "container:vpn"}),
+        json!({"pid": "container:vpn"}),
+        json!({"volumes_from": ["container:vpn"]}),
+    ] {
+        let result = isolated(json!({"services": {"a": service}}), &UsedResources::default());
+        let message = result.unwrap_err().to_string();
+        assert!(message.contains("`vpn`") && message.contains("project:"), "{message}");
+    }
+    let reads = json!({"services": {"a": {"volumes_from": ["container:vpn:ro"]}}});
+    assert!(isolated(reads, &UsedResources::default()).is_ok());
+}
+
+#[test]
+fn occupied_host_port_is_left_to_the_engine() {
+    let ports = json!([
+        "127.0.0.1:8080:80/tcp", "9000:9000", "53",
+        {"published": "8080-8081", "target": 81}, {"published": 8443, "target": 443},
+    ]);
+    let model = json!({"services": {"web": {"ports": ports}}});
+    let used_resources =
+        UsedResources { ports: [(8080, "im-web-1".into())].into(), ..UsedResources::default() };
+    let Isolated { model, notes, .. } = isolated(model, &used_resources).unwrap();
+    let ports = json!([
+        "127.0.0.1::80/tcp", "9000:9000", "53", {"target": 81}, {"published": 8443, "target": 443},
+    ]);
+    assert_eq!(model["services"]["web"]["ports"], ports);
+    assert!(notes[0].contains("8080") && notes[0].contains("im-web-1"), "{notes:?}");
+}
+
+#[test]
+fn missing_folder_becomes_a_volume() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).display().to_string();
+    std::fs::create_dir_all(folder.path().join("full/data")).unwrap();
+    std::fs::create_dir(folder.path().join("empty")).unwrap();
+    std::fs::write(folder.path().join("conf"), "x").unwrap();
+    let volumes = json!([
+        format!("{}:/a:rw", path("missing")), format!("{}:/b", path("full")),
+        format!("{}:/c", path("empty")), format!("{}:/d", path("conf")), format!("{}:/e:ro", path("full")),
+        {"type": "bind", "source": path("missing"), "target": "/f", "bind": {"create_host_path": true}},
+        {"type": "bind", "source": path("missing"), "target": "/g", "bind": {}},
+        {"type": "bind", "source": path("missing"), "target": "/h"},
+        {"type": "bind", "source": path("missing"), "target": "/i", "read_only": true,
+         "bind": {"create_host_path": false}},
+    ]);
+    let model = json!({"services": {"db": {"volumes": volumes}}});
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
+    let mounts = &model["services"]["db"]["volumes"];
+    for (index, target) in [(0, "a"), (5, "f"), (6, "g"), (7, "h")] {
+        assert_eq!(mounts[index], json!(format!("folder-1:/{target}:nocopy")));
+    }
+    assert!(mounts[8].is_object(), "Compose reports the missing folder");
+    assert_eq!(model["volumes"], json!({"folder-1": {}}));
+    assert_eq!(notes, [format!("service db writes to {}, which contains data", path("full"))]);
+}
+
+#[test]
+fn folder_that_a_running_container_writes_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("PG_VERSION"), "15").unwrap();
+    let path = folder.path().canonicalize().unwrap();
+    let mount = |mode: &str| {
+        let volumes = json!([format!("{}:/data{mode}", path.display())]);
+        json!({"services": {"db": {"volumes": volumes}}})
+    };
+    let message = isolated(mount(""), &writer(&path)).unwrap_err().to_string();
+    assert!(message.contains("im-db-1") && message.contains("`project: im`"), "{message}");
+    assert!(isolated(mount(":ro"), &writer(&path)).is_ok(), "it only reads");
+    assert!(
+        isolated(mount(""), &writer(&path.join("other"))).is_err(),
+        "a folder that is gone is written to"
+    );
+}
+
+#[test]
+fn file_that_a_running_container_writes_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().canonicalize().unwrap().join("app.db");
+    std::fs::write(&file, "rows").unwrap();
+    let model = |path: &Path| json!({"services": {"db": {"volumes": [format!("{}:/data", path.display())]}}});
+    assert!(isolated(model(&file), &writer(&file)).unwrap_err().to_string().contains("im-db-1"));
+    let writes_to_host =
+        |path| isolated(model(path), &UsedResources::default()).unwrap().writes_to_host;
+    assert!(writes_to_host(folder.path()) && !writes_to_host(&file));
+}
+
+#[test]
+fn volume_keeps_no_driver_that_could_write_to_existing_storage() {
+    let nfs = json!({"driver_opts": {"type": "nfs", "o": "addr=192.0.2.1", "device": ":/a"}});
+    let memory = json!({"driver": "local", "driver_opts": {"type": "tmpfs", "device": "tmpfs"}});
+    let mounts = ["nfs:/a", "bind:/b", "plugin:/c:ro", "memory:/d", "read:/e:ro"];
+    let model = json!({
+        "services": {"db": {"volumes": mounts, "volume_driver": "rexray"}},
+        "volumes": {
+            "nfs": nfs, "read": nfs, "memory": memory, "plugin": {"driver": "rexray"},
+            "bind": {"driver": "local", "driver_opts": {"type": "none", "o": "bind", "device": "/srv"}},
+        },
+    });
+    let Isolated { model, notes, .. } = isolated(model, &UsedResources::default()).unwrap();
+    let expected = json!({"nfs": {}, "bind": {}, "plugin": {}, "memory": memory, "read": nfs});
+    assert_eq!(model["volumes"], expected);
+    assert_eq!(model["services"]["db"], json!({"volumes": mounts}));
+    assert_eq!(notes.len(), 3, "{notes:?}");
+}
+
+fn with_taken_port() -> UsedResources {
+    let host = host::Host { addresses: [[10, 9, 0, 1].into()].into(), ..Default::default() };
+    UsedResources { ports: [(6379, "im-db-1".into())].into(), host, ..UsedResources::default() }
+}
+
+#[test]
+fn pinned_port_is_published_even_if_it_is_taken() {
+    let ports = json!(["10.9.0.1:6379:6379/tcp", "6379:1", {"published": 6379, "target": 2}]);
+    let model = json!({"services": {"db": {"ports": ports}}});
+    for port in [6379, 16000] {
+        let copy = isolate(model.clone(), &with_taken_port(), &[(6379, port)].into(), true);
+        let long = json!({"published": port.to_string(), "target": 2});
+        let ports = json!([format!("10.9.0.1:{port}:6379/tcp"), format!("{port}:1"), long]);
+        assert_eq!(copy.unwrap().model["services"]["db"]["ports"], ports);
+    }
+}
+
+#[test]
+fn configuration_that_names_a_moved_port_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("app.yml");
+    std::fs::write(&file, "redis:\n  host: 10.9.0.1\n  port: 6379\n").unwrap();
+    let copy = |app: &Value, used_resources: &UsedResources| {
+        let services = json!({"app": app, "db": {"ports": ["6379:6379"]}});
+        let configs = json!({"inline": {"content": "server 10.9.0.1:6379"}, "own": {"file": file}});
+        isolated(json!({"services": services, "configs": configs}), used_resources)
+    };
+    for app in [
+        json!({"environment": {"URL": "redis://host.docker.internal:6379"}}),
+        json!({"command": ["--replicaof", "10.9.0.1", "6379"]}),
+        json!({"entrypoint": "app gw:6379", "extra_hosts": ["gw:host-gateway"]}),
+        json!({"command": "app localhost:6379", "network_mode": "host"}),
+        json!({"configs": [{"source": "inline"}]}),
+        json!({"configs": ["own"]}),
+        json!({"volumes": [format!("{}:/etc/app:ro", folder.path().display())]}),
+    ] {
+        let message = copy(&app, &with_taken_port()).unwrap_err().to_string();
+        assert!(message.contains("service `app`") && message.contains("im-db-1"), "{message}");
+        assert!(copy(&app, &UsedResources::default()).is_ok(), "the port is free");
+    }
+    let settings = json!({"command": "--listen 0.0.0.0:6379 db:6379 localhost:6379 10.9.0.1:80"});
+    assert_eq!(copy(&settings, &with_taken_port()).unwrap().changes.announced, None);
+    let announces = json!({"environment": {"ADVERTISED_LISTENERS": "PLAIN://localhost:6379"}});
+    assert!(copy(&announces, &with_taken_port()).unwrap().changes.announced.is_some());
+}
+
+#[test]
+fn fixed_address_in_an_external_network_is_dropped_unless_a_service_names_it() {
+    let model = |command: &str| {
+        let db = json!({"networks": {"corp": {"ipv4_address": "10.9.0.5", "aliases": ["a"]}}});
+        let services = json!({"db": db, "app": {"command": command}});
+        json!({"services": services, "networks": {"corp": {"external": true}}})
+    };
+    let copy = isolated(model("app db"), &UsedResources::default()).unwrap().model;
+    assert_eq!(copy["services"]["db"]["networks"]["corp"], json!({"aliases": ["a"]}));
+    let message =
+        isolated(model("app 10.9.0.5:80"), &UsedResources::default()).unwrap_err().to_string();
+    assert!(message.contains("10.9.0.5") && message.contains("network corp"), "{message}");
+}
+
+#[test]
+fn occupied_subnet_is_dropped_unless_addresses_are_fixed() {
+    let used_resources = UsedResources {
+        subnets: vec![("10.9.0.0/16".into(), "im_default".into())],
+        ..UsedResources::default()
+    };
+    let model = |settings: Value| {
+        let ipam = json!({"config": [{"subnet": "10.9.1.0/24"}]});
+        json!({"services": {"db": {"networks": {"n": settings}}}, "networks": {"n": {"ipam": ipam}}})
+    };
+    let free = isolated(model(Value::Null), &used_resources).unwrap().model;
+    assert_eq!(free["networks"]["n"], json!({}));
+    let message = isolated(model(json!({"ipv4_address": "10.9.1.2"})), &used_resources)
+        .unwrap_err()
+        .to_string();
+    assert!(message.contains("im_default") && message.contains("10.9.1.0/24"), "{message}");
+}
+
+#[test]
+fn built_image_is_named_after_the_project() {
+    let service = json!({"build": {"context": "."}, "image": "im/app"});
+    let model = json!({"services": {"app": service, "worker": {"image": "im/app:latest"}}});
+    let built = isolated(model.clone(), &UsedResources::default()).unwrap().model;
+    assert_eq!(built["services"]["app"], json!({"build": {"context": "."}}));
+    assert_eq!(built["services"]["worker"], built["services"]["app"]);
+    let used_resources =
+        UsedResources { images: ["im/app:latest".into()].into(), ..UsedResources::default() };
+    assert_eq!(isolated(model, &used_resources).unwrap().model["services"]["app"], service);
+}

@@ -1,0 +1,427 @@
+//! A Compose project that the drill creates. firedrill reads its services while planning, and starts it with `docker
+//! compose` or with Debian's `docker-compose` 1.29, whichever is installed.
+//!
+//! May use `error` and `api`.
+
+pub(crate) mod address_changes;
+pub(crate) mod container_copy;
+pub(crate) mod isolate;
+pub(crate) mod output;
+pub(crate) mod steps;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output, Stdio};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::api::engine;
+use crate::api::used_resources::UsedResources;
+use crate::compose::address_changes::{AddressChanges, PinnedPorts};
+use crate::compose::isolate::{Isolated, isolate};
+use crate::compose::output::as_text;
+use crate::error::{BoxError, Error, ProjectError};
+use firedrill_agent::process;
+use firedrill_core::wait::Reason;
+
+/// A Compose project that the drill creates.
+#[derive(Debug, Clone)]
+pub struct Compose {
+    /// The program and its first arguments.
+    program: Vec<String>,
+    /// Whether the program is Compose 1.
+    is_legacy: bool,
+    /// The first file. Paths in all files are relative to its folder.
+    file: PathBuf,
+    /// The files that Compose merges into it.
+    overrides: Vec<PathBuf>,
+    /// The active profiles. Empty: those of `COMPOSE_PROFILES`.
+    pub profiles: Vec<String>,
+    /// The host ports that the scenario relies on.
+    pub pinned: PinnedPorts,
+    engine: Option<String>,
+    /// Whether the user named no services. Then every service is a node, except those that end by themselves.
+    pub all_services: bool,
+    /// The Compose file with all paths and variables resolved, once it has been read.
+    model: Arc<OnceLock<Value>>,
+    /// Allows one Compose command at a time, so that a project is not removed while it is still starting.
+    command_lock: Arc<Mutex<()>>,
+}
+
+/// A service of the Compose file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Service {
+    /// Its name.
+    pub name: String,
+    /// How many containers it has.
+    pub containers: u32,
+    /// The labels of its containers.
+    pub labels: BTreeMap<String, String>,
+    /// Whether another service waits for it to complete, as for a migration.
+    pub is_one_shot: bool,
+    /// The service whose network namespace it joins.
+    pub joins: Option<String>,
+    /// Whether it has a fixed address.
+    pub is_fixed: bool,
+}
+
+#[derive(Deserialize)]
+struct Config {
+    #[serde(default)]
+    services: BTreeMap<String, RawService>,
+}
+
+impl Config {
+    /// The service whose network namespace this one joins.
+    fn joined_by(&self, service: &RawService) -> Option<String> {
+        let (kind, name) = service.network_mode.as_deref()?.split_once(':')?;
+        let is_joined = |(key, other): &(&String, &RawService)| match kind {
+            "service" => *key == name,
+            _ => other.container_name.as_deref() == Some(name),
+        };
+        self.services.iter().find(is_joined).map(|(key, _)| key.clone())
+    }
+}
+
+#[derive(Deserialize)]
+struct RawService {
+    #[serde(default)]
+    labels: Labels,
+    scale: Option<u32>,
+    #[serde(default)]
+    deploy: Deploy,
+    #[serde(default)]
+    depends_on: Value,
+    #[serde(default)]
+    networks: Value,
+    network_mode: Option<String>,
+    container_name: Option<String>,
+}
+
+impl RawService {
+    /// Whether this service starts only after `service` has completed successfully.
+    fn waits_for_completion(&self, service: &str) -> bool {
+        self.depends_on[service]["condition"] == "service_completed_successfully"
+    }
+}
+
+#[derive(Default, Deserialize)]
+struct Deploy {
+    replicas: Option<u32>,
+}
+
+/// `docker compose config` prints labels as a mapping, even if the file has a list. Values may be numbers or
+/// booleans.
+#[derive(Default, Deserialize)]
+#[serde(transparent)]
+struct Labels(BTreeMap<String, serde_json::Value>);
+
+impl Compose {
+    /// Returns the project of these Compose files. `all_services`: the user named no services. Fails if a file or
+    /// Compose is missing.
+    pub fn new(
+        files: &[PathBuf],
+        engine: Option<String>,
+        all_services: bool,
+    ) -> Result<Compose, Error> {
+        let mut files = files.iter().map(|file| {
+            std::fs::canonicalize(file)
+                .map_err(|source| Error::ComposeFile { path: file.clone(), source })
+        });
+        let file = files.next().ok_or(Error::NoComposeFile)??;
+        let overrides = files.collect::<Result<_, _>>()?;
+        let candidates = [vec!["docker", "compose"], vec!["docker-compose"]];
+        let found = candidates.into_iter().find_map(|argv| Some((version(&argv)?, argv)));
+        let (version, program) = found.ok_or(Error::ComposeNotInstalled)?;
+        let program = program.into_iter().map(String::from).collect();
+        let is_legacy = version.starts_with("docker-compose version 1.");
+        let (profiles, pinned, model, command_lock) = Default::default();
+        Ok(Compose {
+            program,
+            is_legacy,
+            file,
+            overrides,
+            profiles,
+            pinned,
+            engine,
+            all_services,
+            model,
+            command_lock,
+        })
+    }
+
+    /// The services of the file, sorted by name.
+    pub fn services(&self) -> Result<Vec<Service>, Error> {
+        let config = Config::deserialize(self.model()?).map_err(|e| self.invalid_output(e))?;
+        let service = |(name, raw): (&String, &RawService)| Service {
+            name: name.clone(),
+            containers: raw.scale.or(raw.deploy.replicas).unwrap_or(1),
+            labels: raw.labels.0.iter().map(|(k, v)| (k.clone(), as_text(v))).collect(),
+            is_one_shot: config.services.values().any(|other| other.waits_for_completion(name)),
+            joins: config.joined_by(raw),
+            is_fixed: raw
+                .networks
+                .as_object()
+                .is_some_and(|all| all.values().any(|network| !network["ipv4_address"].is_null())),
+        };
+        Ok(config.services.iter().map(service).collect())
+    }
+
+    /// The services that are nodes if the scenario names none: all except those that end by themselves, and those that
+    /// join the network namespace of another.
+    pub fn node_services(&self) -> Result<Vec<String>, Error> {
+        let services = self.services()?.into_iter().filter(|s| !s.is_one_shot && s.joins.is_none());
+        Ok(services.map(|service| service.name).collect())
+    }
+
+    /// The merged Compose files with all paths and variables resolved, and only the services of active profiles.
+    pub(super) fn model(&self) -> Result<&Value, Error> {
+        if let Some(model) = self.model.get() {
+            return Ok(model);
+        }
+        let files = [&self.file].into_iter().chain(&self.overrides);
+        let mut argv = self.program.clone();
+        argv.extend(files.flat_map(|file| ["--file".into(), file.display().to_string()]));
+        argv.extend(self.profiles.iter().map(|profile| format!("--profile={profile}")));
+        argv.push("config".into());
+        let output = self.run_command(&mut command(&argv), &argv)?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let mut model = output::parse(&text).map_err(|e| self.project_error(e))?;
+        let active = self.is_legacy.then(|| self.active_profiles());
+        select(&mut model, active.as_deref(), &self.profiles).map_err(|e| self.project_error(e))?;
+        Ok(self.model.get_or_init(|| model)) // another thread may have set the same model
+    }
+
+    /// The profiles that Compose 1 would start. It prints the services of all profiles.
+    fn active_profiles(&self) -> Vec<String> {
+        if !self.profiles.is_empty() {
+            return self.profiles.clone();
+        }
+        let from_env_file = || {
+            let text = std::fs::read_to_string(self.file.with_file_name(".env")).ok()?;
+            let mut lines = text.lines().rev().map(|line| line.trim_start_matches("export "));
+            let value = lines.find_map(|line| line.strip_prefix("COMPOSE_PROFILES="))?;
+            Some(value.trim().trim_matches(['"', '\'']).to_string())
+        };
+        let list =
+            std::env::var("COMPOSE_PROFILES").ok().or_else(from_env_file).unwrap_or_default();
+        list.split(',').map(String::from).collect()
+    }
+
+    fn project_error(&self, error: ProjectError) -> Error {
+        Error::Project { file: self.file.clone(), source: error.into() }
+    }
+
+    fn invalid_output(&self, error: impl Into<BoxError>) -> Error {
+        self.project_error(ProjectError::InvalidOutput(error.into()))
+    }
+
+    /// Returns the project that the drill starts in place of the user's. It shares no volume, network, container
+    /// name, host port or image name with anything else. Fails if the project can only run on data that another
+    /// container is writing. If no engine answers, no container is running.
+    pub(super) async fn isolated(&self) -> Result<Isolated, Error> {
+        let engine = self.engine.as_deref();
+        let used_resources = match engine::connect(engine).await {
+            Ok(api) => UsedResources::read(&api, engine).await?,
+            Err(_) => UsedResources::default(),
+        };
+        isolate(self.model()?.clone(), &used_resources, &self.pinned, engine::is_local(engine))
+            .map_err(|e| self.project_error(e))
+    }
+
+    /// Returns the ports and addresses that would differ from the file if the drill started now.
+    pub async fn address_changes(&self) -> Result<AddressChanges, Error> {
+        Ok(self.isolated().await?.changes)
+    }
+
+    /// Whether a service can write to a folder of the host, where its data outlives the drill.
+    pub async fn writes_to_host(&self) -> Result<bool, Error> {
+        Ok(self.isolated().await?.writes_to_host)
+    }
+
+    /// Returns notes for the user before the project starts: the folders that it writes to, and differences from the
+    /// file. Fails if the project cannot run without affecting other containers.
+    pub async fn notes(&self) -> Result<Vec<String>, Error> {
+        let mut notes = self.isolated().await?.notes;
+        let files = ["override.yaml", "override.yml"].map(|end| self.file.with_extension(end));
+        let unused = files.iter().filter_map(|file| std::fs::canonicalize(file).ok());
+        notes.extend(unused.filter(|file| !self.overrides.contains(file)).map(|file| {
+            format!("{} is not used; to merge it, list both files in `compose`", file.display())
+        }));
+        Ok(notes)
+    }
+
+    /// Creates and starts all containers, and returns before they are ready. `mode` has the options that limit this.
+    /// Compose runs through `guard`, the firedrill binary, which stops it from creating more containers if the runner
+    /// dies.
+    pub(super) fn up(
+        &self,
+        (project, isolated): (&str, &Isolated),
+        mode: &[&str],
+        guard: &Path,
+        progress: &Reason,
+    ) -> Result<(), Error> {
+        let folder = self.file.parent().unwrap_or(Path::new("/")).to_string_lossy();
+        // Pass the model on standard input: it contains the values of variables, which may be secret.
+        let file = ["--file", "-", "--project-directory", &folder, "--project-name", project];
+        let argv = self.argv(&[&file[..], &["up", "--no-color"], mode].concat());
+        let mut command = process::guarded(guard, &argv)?;
+        in_new_process_group(&mut command)
+            .stdin(input(&isolated.model).map_err(|e| self.invalid_output(e))?);
+        self.run_with(&mut command, &argv, |command| output_with_progress(command, progress))
+            .map(drop)
+    }
+
+    /// Pulls an image.
+    pub(super) fn pull(&self, image: &str, guard: &Path) -> Result<(), Error> {
+        let model = serde_json::json!({"services": {"new": {"image": image.replace('$', "$$")}}});
+        let argv = self.argv(&["--file", "-", "--project-name", "firedrill", "pull", "--quiet"]);
+        let mut command = process::guarded(guard, &argv)?;
+        in_new_process_group(&mut command)
+            .stdin(input(&model).map_err(|e| self.invalid_output(e))?);
+        self.run_command(&mut command, &argv).map(drop)
+    }
+
+    /// Waits until no Compose command of this project is running, so that all containers that it created can be found
+    /// and removed.
+    pub fn wait_until_idle(&self) {
+        drop(self.command_lock.lock());
+    }
+
+    fn argv(&self, arguments: &[&str]) -> Vec<String> {
+        let arguments = arguments.iter().map(|argument| argument.to_string());
+        self.program.iter().cloned().chain(arguments).collect()
+    }
+
+    fn run_command(&self, command: &mut Command, argv: &[String]) -> Result<Output, Error> {
+        self.run_with(command, argv, Command::output)
+    }
+
+    fn run_with(
+        &self,
+        command: &mut Command,
+        argv: &[String],
+        run: impl FnOnce(&mut Command) -> std::io::Result<Output>,
+    ) -> Result<Output, Error> {
+        let _guard = self.command_lock.lock();
+        command.envs(engine::environment(self.engine.as_deref()));
+        let output = run(command);
+        let output =
+            output.map_err(|source| Error::RunCompose { command: argv.join(" "), source })?;
+        if output.status.success() {
+            return Ok(output);
+        }
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let lines = stderr.lines().filter(|line| !line.trim().is_empty());
+        let mut lines: Vec<String> = lines.map(String::from).collect();
+        let last_lines = lines.split_off(lines.len().saturating_sub(8));
+        Err(Error::ComposeFailed { command: argv.join(" "), status: output.status, last_lines })
+    }
+}
+
+/// Runs a command, and passes on each line of its standard error. Discards its standard output.
+fn output_with_progress(command: &mut Command, progress: &Reason) -> std::io::Result<Output> {
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let lines = child.stderr.take().into_iter().flat_map(|pipe| BufReader::new(pipe).split(b'\n'));
+    let mut stderr = vec![];
+    for line in lines.map_while(Result::ok).filter(|line| !line.trim_ascii().is_empty()) {
+        progress.set(String::from_utf8_lossy(line.trim_ascii()));
+        stderr.extend(line.into_iter().chain([b'\n']));
+    }
+    Ok(Output { status: child.wait()?, stdout: vec![], stderr })
+}
+
+/// Writes a model to an anonymous in-memory file. JSON is valid YAML.
+fn input(model: &Value) -> std::io::Result<Stdio> {
+    let flags = rustix::fs::MemfdFlags::CLOEXEC;
+    let mut file = File::from(rustix::fs::memfd_create("firedrill-compose", flags)?);
+    serde_json::to_writer(&mut file, model)?;
+    file.rewind()?;
+    Ok(file.into())
+}
+
+fn command(argv: &[String]) -> Command {
+    let mut arguments = argv.iter();
+    let mut command = Command::new(arguments.next().map_or("", String::as_str));
+    in_new_process_group(command.args(arguments));
+    command
+}
+
+/// Runs the command in a process group of its own, so that Ctrl-C in the terminal reaches only the runner.
+fn in_new_process_group(command: &mut Command) -> &mut Command {
+    use std::os::unix::process::CommandExt;
+    command.stdin(std::process::Stdio::null()).process_group(0)
+}
+
+/// The version text of a Compose program, if it is installed.
+fn version(argv: &[&str]) -> Option<String> {
+    let argv: Vec<String> = argv.iter().chain(&["version"]).map(|a| a.to_string()).collect();
+    let output = command(&argv).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Removes the services whose profiles are all inactive, and the profiles of the others, so that they always start.
+/// `active` is `None` if Compose has already removed these services. Fails if a `required` profile has no service.
+fn select(
+    model: &mut Value,
+    active: Option<&[String]>,
+    required: &[String],
+) -> Result<(), ProjectError> {
+    let Some(Value::Object(services)) = model.get_mut("services") else { return Ok(()) };
+    let mut known = vec!["*".to_string()];
+    services.retain(|_, service| {
+        let profiles = service.as_object_mut().and_then(|service| service.remove("profiles"));
+        let profiles: Vec<String> =
+            profiles.iter().filter_map(Value::as_array).flatten().map(as_text).collect();
+        known.extend(profiles.iter().cloned());
+        let is_active = |profile: &String| profile == "*" || profiles.contains(profile);
+        profiles.is_empty() || active.is_none_or(|active| active.iter().any(is_active))
+    });
+    match required.iter().find(|profile| !known.contains(profile)) {
+        Some(unknown) => Err(ProjectError::UnknownProfile { profile: unknown.clone() }),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_services_of_active_profiles_remain() {
+        let selected = |active: Option<&[String]>, required: &[String]| {
+            let mut model =
+                serde_json::json!({"services": {"a": {}, "b": {"profiles": ["debug"]}}});
+            select(&mut model, active, required).map(|()| model["services"].to_string())
+        };
+        let (debug, both) = (["debug".to_string()], r#"{"a":{},"b":{}}"#);
+        assert_eq!(selected(Some(&[]), &[]).unwrap(), r#"{"a":{}}"#);
+        assert_eq!(selected(Some(&debug), &debug).unwrap(), both);
+        assert_eq!(selected(None, &[]).unwrap(), both);
+        assert!(selected(None, &["debgu".into()]).unwrap_err().to_string().contains("`debgu`"));
+    }
+
+    #[test]
+    fn compose_config_yields_labels_and_replicas() {
+        let text = "services:\n  a:\n    image: x\n    labels: {dc: dc1, n: 3}\n    \
+                    deploy: {replicas: 2}\n  b: {image: y, scale: 4}\n  c: {image: z}\nversion: '2.4'\n";
+        let config: Config = serde_yaml::from_str(text).unwrap();
+        let a = &config.services["a"];
+        assert_eq!(a.labels.0["dc"], "dc1");
+        assert_eq!(a.deploy.replicas, Some(2));
+        assert_eq!(config.services["b"].scale, Some(4));
+        assert!(config.services["c"].labels.0.is_empty());
+        let depends = "services:\n  a: {depends_on: {b: {condition: service_completed_successfully}}}\n  \
+                       b: {}\n  c: {depends_on: [b]}\n";
+        let config: Config = serde_yaml::from_str(depends).unwrap();
+        assert!(
+            config.services["a"].waits_for_completion("b")
+                && !config.services["c"].waits_for_completion("b")
+        );
+    }
+}

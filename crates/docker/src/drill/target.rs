@@ -1,0 +1,496 @@
+//! Implements [`Target`]: starts the project and the agents, lists the changes to revert, and cleans up.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt, join_all};
+use tokio::sync::mpsc;
+
+use crate::agents::agent_image;
+use crate::api::engine;
+use crate::api::engine::Pin;
+use crate::api::host::Host;
+use crate::cleanup::external_changes::Left;
+use crate::cleanup::removal::remove_helpers;
+use crate::cleanup::restore;
+use crate::cleanup::restore::What;
+use crate::clients::ports;
+use crate::clients::route::Route;
+use crate::discovery::discover;
+use crate::discovery::discover::DiscoveredNode;
+use crate::faults::disks::{self, Drives};
+use crate::nodes::bypass::Bypasses;
+use crate::nodes::events;
+use crate::nodes::logs;
+use crate::nodes::member::{Context, Member, NodeState};
+use crate::nodes::ready;
+use crate::nodes::running::RunningTarget;
+use crate::nodes::storage::Volumes;
+use crate::{Error, Options, Selector, revert};
+use firedrill_agent::command::Output;
+use firedrill_agent::control::{Agent, ProcessFaults, is_shaped};
+use firedrill_agent::network::protocol::Shaping;
+use firedrill_core::condition::{Condition, Life};
+use firedrill_core::wait;
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::spared::Spared;
+use firedrill_record::history::traffic::Reading;
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_target::ZoneLoss;
+use firedrill_target::agents::Agents;
+use firedrill_target::handle::Handle;
+use firedrill_target::versions::RunningVersion;
+use firedrill_target::{Containers, Network, Versions};
+use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
+
+/// The Docker target.
+#[derive(Debug)]
+pub struct Docker {
+    options: Options,
+    handle: Arc<Handle<RunningTarget>>,
+    volumes: Volumes,
+    drives: Drives,
+    /// Identifies the engine for restore steps, which another process may carry out.
+    pin: OnceLock<Pin>,
+}
+
+impl Docker {
+    /// Returns a target with these options. It does not contact the engine yet.
+    pub fn new(options: Options) -> Docker {
+        let handle = Arc::new(Handle::new());
+        let volumes = Volumes { options: options.clone(), handle: handle.clone() };
+        let drives = Drives { handle: handle.clone(), agent: Default::default() };
+        Docker { options, handle, volumes, drives, pin: OnceLock::new() }
+    }
+
+    async fn bring_up(&self) -> Result<Inventory, TargetError> {
+        let options = &self.options;
+        let api = engine::connect(options.engine.as_deref()).await?;
+        let (asked_at, time) = (jiff::Timestamp::now(), engine::time(&api).await);
+        let clock_offset_ms = time.map(|time| time.as_millisecond() - asked_at.as_millisecond());
+        let started_at = time.and_then(|time| time.as_second().try_into().ok()).unwrap_or(0);
+        let image = agent_image::ensure(&api, &options.binary, &options.run).await?;
+        if let (Some((compose, _)), Selector::Project { project, .. }) =
+            (&options.compose, &options.selector)
+        {
+            let mut isolated = compose.isolated().await?;
+            options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
+            disks::label(options, &mut isolated.model);
+            let up = |mode: &'static [&'static str]| {
+                let (compose, project) = (compose.clone(), project.clone());
+                let (isolated, guard) = (isolated.clone(), options.binary.clone());
+                wait::announce("Compose to start the project".into(), async move {
+                    let progress = wait::Reason::current();
+                    blocking(move || compose.up((&project, &isolated), mode, &guard, &progress))
+                        .await
+                })
+            };
+            if options.drives.is_empty() {
+                up(&["--detach"]).await?;
+            } else {
+                up(&["--no-start"]).await?;
+                self.drives.attach((&api, &image), options, (compose, project)).await?;
+                up(&["--detach", "--no-recreate"]).await?;
+            }
+        }
+        let found = discover::find(&api, &options.selector, &options.zones).await?;
+        managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
+        let (agents, losses) = Agents::new().map_err(Error::ProbeSocket)?;
+        for found in &found {
+            agents.addresses.record(&found.node, &found.state.addresses);
+            agents.addresses.record_hardware(&found.node, &found.state.hardware);
+        }
+        let host = Host::discover(&api, options.engine.as_deref()).await;
+        let bypasses = Bypasses::default();
+        bypasses.add_host(host.map_err(Error::from)?.addresses);
+        let ports = ports::resolve(&options.ports, &found);
+        let member = |found: DiscoveredNode| {
+            let node_ports = ports.get(&found.node).cloned().unwrap_or_default();
+            (found.node.clone(), Member::new(found, node_ports))
+        };
+        let target = Arc::new(RunningTarget {
+            context: Context {
+                api,
+                options: options.clone(),
+                image,
+                route: Route::new(options.engine.as_deref()),
+                notices: self.handle.notices.clone(),
+                agents,
+                clock_offset_ms,
+            },
+            members: found.into_iter().map(member).collect(),
+            ports,
+            bypasses,
+            added: Default::default(),
+            book: self.handle.book(),
+            agents_started: AtomicBool::new(false),
+            started_at,
+        });
+        self.handle.begin(target.clone());
+        let started = target.start_agents().await;
+        match started {
+            Ok(()) => {
+                target.agents_started.store(true, Ordering::Release);
+                events::watch(target.clone(), losses);
+                ready::find_fallback_port(&target);
+                Ok(target.inventory().await)
+            }
+            Err(error) => {
+                drop(target);
+                self.tear_down().await;
+                Err(error)
+            }
+        }
+    }
+
+    async fn tear_down(&self) -> Vec<String> {
+        let Some(target) = self.handle.end() else { return self.compose_down().await };
+        target.context.agents.close();
+        let keeps_containers = match &self.options.compose {
+            Some((_, keep)) => *keep,
+            None => true,
+        };
+        let mut remaining = vec![];
+        for member in target.members.values() {
+            let mut state = member.state.lock().await;
+            state.agents.network.remove_agent();
+            state.agents.requested = ProcessFaults::default();
+            if keeps_containers
+                && let Err(error) = member.apply_resource_faults(&target.context, &mut state).await
+            {
+                tracing::warn!("{error}"); // the journal still lists the remaining changes
+            }
+            state.resource_agents.forget();
+            if keeps_containers
+                && let Err(e) = member.set_life(&target.context, &mut state, Life::Running).await
+            {
+                if state.is_changed_externally(&target.context.api).await {
+                    tracing::warn!("{e}");
+                    continue;
+                }
+                let change = self.life_change(state.life, &state, None);
+                let by_hand =
+                    change.map(|change| format!("{} ({e})", self.restore(change).by_hand()));
+                remaining.extend(by_hand);
+            }
+        }
+        // The end of the disk agent would add errors to the logs.
+        let has_disks = !self.options.drives.is_empty();
+        if has_disks {
+            logs::save(&target).await;
+        }
+        // A drill that is interrupted during its start may have requests pending at the engine.
+        let pending_timeout = if target.agents_started.load(Ordering::Acquire) {
+            Duration::ZERO
+        } else {
+            restore::PENDING_TIMEOUT
+        };
+        if let Err(error) =
+            remove_helpers(&target.context.api, &self.options.run, pending_timeout).await
+        {
+            remaining.push(format!("{} ({error})", self.helpers_restore().by_hand()));
+        }
+        // Only the removal of the drill's own containers has to wait for the logs.
+        if !has_disks {
+            logs::save(&target).await;
+        }
+        remaining.extend(self.compose_down().await);
+        remaining
+    }
+
+    async fn compose_down(&self) -> Vec<String> {
+        let (Some((compose, false)), Selector::Project { project, .. }) =
+            (&self.options.compose, &self.options.selector)
+        else {
+            return vec![];
+        };
+        let compose = compose.clone();
+        let idle = blocking(move || {
+            compose.wait_until_idle();
+            Ok(())
+        });
+        if let Err(e) = idle.await {
+            tracing::warn!("{e}");
+        }
+        let removal = self.restore(self.project_change(project));
+        let by_hand = removal.by_hand();
+        match blocking(move || revert(&removal)).await {
+            Ok(_) => vec![],
+            Err(e) => vec![format!("{by_hand} ({e})")],
+        }
+    }
+
+    /// How to remove the Compose project that the drill created.
+    fn project_change(&self, project: &str) -> What {
+        What::Project { project: project.to_string(), runner: std::process::id() }
+    }
+
+    fn restore(&self, change: What) -> restore::Restore {
+        let engine = self.options.engine.clone();
+        let pin = self.pin.get_or_init(|| engine::pin_blocking(engine.as_deref())).clone();
+        restore::Restore { engine, pin: Some(pin), what: change }
+    }
+
+    fn helpers_restore(&self) -> restore::Restore {
+        self.restore(What::Helpers { run: self.options.run.clone(), runner: std::process::id() })
+    }
+
+    /// How to remove the devices of an agent that shapes traffic with netem. They remain if the agent is killed.
+    fn device_change(
+        &self,
+        target: &RunningTarget,
+        condition: &Condition,
+        state: &NodeState,
+    ) -> Option<What> {
+        let netem = |agent: &Arc<Agent>| agent.hello.shaping == Shaping::Netem;
+        // Assume netem for an agent that has not started yet.
+        let may_remain =
+            is_shaped(condition) && state.agents.network.agent.as_ref().is_none_or(netem);
+        may_remain.then(|| What::Devices {
+            container: state.observed.container.clone(),
+            name: state.observed.name.clone(),
+            run: self.options.run.clone(),
+            image: target.context.image.clone(),
+        })
+    }
+
+    /// How to revert a change to the node's life.
+    fn life_change(&self, life: Life, state: &NodeState, left: Option<Left>) -> Option<What> {
+        let (observed, since_ms) = (&state.observed, state.paused_at_ms);
+        let (container, name) = (observed.container.clone(), observed.name.clone());
+        let grace = match life {
+            Life::Running => return None,
+            Life::Paused => return Some(What::Unpause { container, name, since_ms }),
+            Life::Crashed | Life::Killed => Duration::ZERO,
+            Life::Evicted | Life::Stopped => self.options.grace_period(observed),
+        };
+        let grace_ms = u64::try_from(grace.as_millis()).unwrap_or(u64::MAX);
+        Some(What::Start { container, name, grace_ms, left })
+    }
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    tokio::task::spawn_blocking(work).await?
+}
+
+impl Target for Docker {
+    fn inventory(&self) -> Inventory {
+        managed::inventory(&self.options.nodes)
+    }
+
+    fn restores_start(&self) -> Vec<Restore> {
+        let mut restores = vec![Restore::from(self.helpers_restore())];
+        let backups = |folder| What::Backups { folder, run: self.options.run.clone() };
+        restores.extend(
+            self.options.shared_backups().map(|folder| self.restore(backups(folder)).into()),
+        );
+        if let (Some((_, false)), Selector::Project { project, .. }) =
+            (&self.options.compose, &self.options.selector)
+        {
+            restores.push(Restore::from(self.restore(self.project_change(project))));
+        }
+        restores
+    }
+
+    fn restores<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Restore>> {
+        async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let Ok(member) = target.member(node) else { return vec![] };
+            let mut state = member.state.lock().await;
+            let left = state.snapshot_before(&target.context.api, condition.life).await;
+            if state.life != Life::Paused {
+                // A container that is down starts first, so its pause begins at an unknown time.
+                state.paused_at_ms =
+                    target.context.now_ms().filter(|_| state.life == Life::Running);
+            }
+            let life = left.and_then(|left| self.life_change(condition.life, &state, left));
+            let devices = self.device_change(&target, condition, &state);
+            let limits = target.limits_to_restore(member, &mut state, condition).await;
+            let change = life.into_iter().chain(devices).chain(limits);
+            change.map(|change| Restore::from(self.restore(change))).collect()
+        }
+        .boxed()
+    }
+
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.failure(target.member(node).ok()?).await
+        })
+    }
+
+    fn storage(&self) -> Option<&dyn firedrill_target::Storage> {
+        Some(&self.volumes)
+    }
+
+    fn disks(&self) -> Option<&dyn firedrill_target::disks::Disks> {
+        (!self.options.drives.is_empty()).then_some(&self.drives)
+    }
+
+    fn keep_addresses(&self, book: AddressBook) {
+        self.handle.keep_addresses(book);
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        self.bring_up().boxed()
+    }
+
+    fn prepare(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        async move {
+            let target = self.handle.up()?;
+            target.refuse_completed(&upcoming).await?;
+            target.find_images(&upcoming).await?;
+            let ready = upcoming.into_iter().filter_map(|(node, condition)| {
+                let member = target.members.get(&node)?;
+                let target = &target;
+                Some(async move {
+                    let mut state = member.state.lock().await;
+                    member.prepare(&target.context, &mut state, &condition).await
+                })
+            });
+            // If this is interrupted, requests may still be pending at the engine.
+            target.agents_started.store(false, Ordering::Release);
+            let results = join_all(ready).await;
+            target.agents_started.store(true, Ordering::Release);
+            results.into_iter().collect()
+        }
+        .boxed()
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        self.handle.notices()
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move { self.handle.up()?.apply(node, condition).await }.boxed()
+    }
+
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
+        let proof = async {
+            let target = self.handle.up()?;
+            Ok::<_, TargetError>(target.prove(target.member(node)?).await)
+        };
+        proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        self.tear_down().boxed()
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+}
+
+impl Network for Docker {
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let target = self.handle.up().ok()?;
+            let reading = target.context.agents.traffic(&*target).await;
+            for (route, _) in reading.flows.iter().filter(|(_, volume)| volume.received > 0) {
+                let server = route.server.node().and_then(|node| target.members.get(node));
+                server.into_iter().for_each(|node| _ = node.served_ports.lock().insert(route.port));
+            }
+            Some(reading)
+        }
+        .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            target.context.agents.calls(&*target, is_last).await
+        })
+    }
+
+    fn owner_of_port(&self, port: u16) -> BoxFuture<'_, Option<String>> {
+        async move {
+            let all =
+                crate::api::engine::containers(&self.handle.up().ok()?.context.api, None).await;
+            let mut owner = all.ok()?.into_iter().filter(|container| {
+                container.ports.iter().flatten().any(|bound| bound.public_port == Some(port))
+            });
+            Some(format!("container {}", owner.next()?.names?.first()?.trim_start_matches('/')))
+        }
+        .boxed()
+    }
+}
+
+impl Versions for Docker {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.version(target.member(node).ok()?).await
+        })
+    }
+}
+
+impl Containers for Docker {
+    fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let options = &target.context.options;
+            let Some(label) = &options.zones.label else { return vec![] };
+            let nodes = Vec::from_iter(target.members.values().map(|member| member.container()));
+            let compose = options.compose.as_ref().map(|(compose, _)| compose);
+            match crate::drill::spared::of_engine(&target.context.api, &nodes, compose).await {
+                Ok(all) => crate::drill::spared::find(&all, label, loss),
+                Err(error) => vec![Spared::new(
+                    loss.zone,
+                    "another container".into(),
+                    false,
+                    error.to_string(),
+                )],
+            }
+        })
+    }
+
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        async move { self.handle.up()?.group_sizes(groups).await }.boxed()
+    }
+
+    fn execute<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Output, TargetError>> {
+        let execution = async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let (api, container) = (&target.context.api, member.container());
+            let options =
+                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
+            crate::nodes::execute::execute(api, &container, options, limit)
+                .await
+                .map_err(|e| member.error(e))
+        };
+        execution.boxed()
+    }
+}

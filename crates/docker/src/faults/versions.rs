@@ -1,0 +1,330 @@
+//! Replaces the container of a node in the drill's own project, for another version or another address.
+//!
+//! The order is that of Compose: create the new container, stop and remove the old one, and start the new one. Both
+//! have the labels of the project, so its removal finds them whenever the runner dies.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bollard::query_parameters::{
+    CreateContainerOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
+    RenameContainerOptionsBuilder,
+};
+use futures::TryStreamExt;
+use serde_json::{Value, from_value, json};
+
+use crate::agents::network_agent;
+use crate::api::engine;
+use crate::compose::container_copy::Original;
+use crate::compose::steps::{InlineFile, post_start};
+use crate::discovery::discover;
+use crate::error::{Error, NodeError};
+use crate::nodes::events;
+use crate::nodes::execute::execute;
+use crate::nodes::logs;
+use crate::nodes::member::{Context, Member, NodeState};
+use crate::nodes::replacement::Replacement;
+use crate::nodes::running::RunningTarget;
+use firedrill_agent::control::Agent;
+use firedrill_core::condition::measurement::{Measurement, confirmed, refuted};
+use firedrill_core::condition::{Condition, Life, Version};
+use firedrill_record::inventory::NodeId;
+use firedrill_target::TargetError;
+use firedrill_target::versions::{RunningVersion, fingerprint, short_digest, without_secrets};
+
+/// The number of lines from the end of a log that a failure shows.
+const LOG_LINES: &str = "8";
+const LOG_LINES_OF_CHECK: usize = 3;
+
+async fn inspect(context: &Context, container: &str) -> Result<Value, Error> {
+    Ok(json!(engine::inspect(&context.api, container).await?))
+}
+
+impl RunningTarget {
+    /// Pulls the images of coming versions if the engine lacks them, with the logins of Compose.
+    pub(crate) async fn find_images(
+        &self,
+        upcoming: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Error> {
+        let Context { api, options, .. } = &self.context;
+        let releases = upcoming.values().flat_map(|condition| condition.version.releases());
+        for image in BTreeSet::from_iter(releases.filter_map(|release| release.image.clone())) {
+            if let (Err(_), Some((compose, _))) =
+                (api.inspect_image(&image).await, options.compose.clone())
+            {
+                let (name, guard) = (image.clone(), options.binary.clone());
+                let pulled =
+                    tokio::task::spawn_blocking(move || compose.pull(&name, &guard)).await?;
+                let reason = match pulled {
+                    Err(Error::ComposeFailed { mut last_lines, .. }) => {
+                        last_lines.pop().unwrap_or_default()
+                    }
+                    other => other.err().map(|error| error.to_string()).unwrap_or_default(),
+                };
+                if api.inspect_image(&image).await.is_err() {
+                    return Err(Error::NoImage { image, reason });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives a node a container of this version, and starts it.
+    pub(crate) async fn replace(
+        &self,
+        member: &Member,
+        state: &mut NodeState,
+        version: &Version,
+    ) -> Result<(), TargetError> {
+        let context = &self.context;
+        state.replacement.is_incomplete = true;
+        let new = self.create(member, state, version).await.map_err(|e| member.error(e))?;
+        member.own_containers.lock().extend([member.container(), new.clone()]);
+        if state.life == Life::Paused {
+            member.set_life(context, state, Life::Running).await?;
+        }
+        if state.life.has_process() {
+            member.set_life(context, state, Life::Stopped).await?;
+        }
+        // The engine's event may come when the node already has another container.
+        events::report_exit(self, member, format!("exit code {}", state.observed.exit_code), None);
+        logs::keep(self, member).await;
+        let old =
+            state.replacement.recreated.clone().filter(|old| old.container == member.container());
+        let observed = self.swap(&state.observed, &new).await.map_err(|e| member.error(e))?;
+        member.move_to(state, observed);
+        let replacement = &mut state.replacement;
+        (replacement.version, replacement.is_incomplete, replacement.is_on_trial) =
+            (version.clone(), false, true);
+        (replacement.recreated, replacement.failed_hook, state.left) = (old.clone(), None, None);
+        let holders = self.hold_addresses(member, old).await.map_err(|e| member.error(e))?;
+        let started = member.set_life(context, state, Life::Running).await;
+        drop(holders);
+        // If the engine cannot start the new program, that is a failure of the node.
+        state.life = Life::Running;
+        started?;
+        for hook in state
+            .replacement
+            .original
+            .as_ref()
+            .map(|old| post_start(&old.service))
+            .unwrap_or_default()
+        {
+            let result = execute(&context.api, &new, hook, context.options.ready_timeout).await;
+            // If the new program has ended, its own log has the cause.
+            if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {
+                state.replacement.failed_hook = result.as_ref().err().map(ToString::to_string);
+                return result.map(drop).map_err(|e| member.error(e));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the ID of the new container.
+    async fn create(
+        &self,
+        member: &Member,
+        state: &mut NodeState,
+        version: &Version,
+    ) -> Result<String, Error> {
+        let (context, old) = (&self.context, member.container());
+        let original = match state.replacement.original.clone() {
+            Some(original) => original,
+            None => {
+                let container = inspect(context, &old).await?;
+                let image = context
+                    .api
+                    .inspect_image(container["Image"].as_str().unwrap_or_default())
+                    .await?;
+                let model = context
+                    .options
+                    .compose
+                    .as_ref()
+                    .map(|(compose, _)| compose.model())
+                    .transpose()?;
+                let service = model
+                    .zip(member.service.as_ref())
+                    .map(|(model, name)| model["services"][name].clone())
+                    .unwrap_or_default();
+                let files =
+                    InlineFile::of(&context.api, model.unwrap_or_default(), &service, &old).await?;
+                Arc::new(Original { container, image: json!(image.config), service, files })
+            }
+        };
+        state.replacement.original = Some(original.clone());
+        let name = format!("{:08x}_{}", rand::random::<u32>(), state.observed.name);
+        let options = CreateContainerOptionsBuilder::default().name(&name).build();
+        let body =
+            from_value(original.with(&version.combined(), &old)).map_err(Error::ContainerCopy)?;
+        let new = context.api.create_container(Some(options), body).await?.id;
+        for (network, endpoint) in original.networks().into_iter().skip(1) {
+            let request = from_value(json!({"Container": new, "EndpointConfig": endpoint}));
+            context.api.connect_network(&network, request.map_err(Error::ContainerCopy)?).await?;
+        }
+        for file in &original.files {
+            file.copy_to(&context.api, &new).await?;
+        }
+        Ok(new)
+    }
+
+    /// Removes the old container without its volumes, and gives its name to the new one.
+    async fn swap(
+        &self,
+        old: &discover::ContainerState,
+        new: &str,
+    ) -> Result<discover::ContainerState, NodeError> {
+        let api = &self.context.api;
+        let (remove, rename) = (
+            RemoveContainerOptionsBuilder::default().force(true),
+            RenameContainerOptionsBuilder::default(),
+        );
+        api.remove_container(&old.container, Some(remove.build())).await.map_err(Error::from)?;
+        api.rename_container(new, rename.name(&old.name).build()).await.map_err(Error::from)?;
+        discover::inspect(api, new).await?.ok_or(NodeError::NoContainer { container: new.into() })
+    }
+
+    /// Occupies the addresses of an old container with agents. The engine assigns the lowest free address, and other
+    /// nodes may be down, too.
+    async fn hold_addresses(
+        &self,
+        member: &Member,
+        old: Option<discover::ContainerState>,
+    ) -> Result<Vec<Agent>, Error> {
+        let mut holders = vec![];
+        for (network, addresses) in old.map(|old| old.networks).unwrap_or_default() {
+            for _ in 0..=self.members.len() {
+                let holder = network_agent::start(
+                    &self.context.api,
+                    member.agent_spec(&self.context),
+                    &network,
+                )
+                .await?;
+                let is_passed = addresses.first().is_none_or(|old| {
+                    holder.hello.addresses.iter().any(|new| {
+                        new >= old && new.is_ipv4() == old.is_ipv4() && !new.is_loopback()
+                    })
+                });
+                holders.push(holder);
+                if is_passed {
+                    break;
+                }
+            }
+        }
+        Ok(holders)
+    }
+
+    pub(crate) async fn version(&self, member: &Member) -> Option<RunningVersion> {
+        let Replacement { original, version, .. } = member.state.lock().await.replacement.clone();
+        let (container, release) =
+            (inspect(&self.context, &member.container()).await.ok()?, version.combined());
+        let config = &container["Config"];
+        let first = original.as_ref().map_or(config, |original| &original.container["Config"]);
+        let image = release.image.as_deref().or(first["Image"].as_str())?;
+        let name = release
+            .command
+            .iter()
+            .flatten()
+            .fold(image.to_string(), |name, word| format!("{name} {word}"));
+        let env =
+            BTreeSet::from_iter(config["Env"].as_array().into_iter().flatten().map(Value::as_str));
+        let content = json!([container["Image"], config["Entrypoint"], config["Cmd"], env]);
+        Some(RunningVersion {
+            name: release.label(&name),
+            fingerprint: fingerprint(content.to_string().as_bytes()),
+            is_deployed: !version.is_original(),
+        })
+    }
+
+    /// Compares the image of a replaced node with the requested one, and its addresses with those before a `restart`.
+    pub(crate) async fn prove_version(&self, state: &NodeState) -> Vec<Measurement> {
+        let NodeState { replacement, observed, .. } = state;
+        let Some(original) = replacement
+            .original
+            .as_ref()
+            .filter(|_| state.life == Life::Running && observed.running)
+        else {
+            return vec![];
+        };
+        let (name, release) = (&observed.name, replacement.version.combined());
+        let expected = match &release.image {
+            Some(image) => {
+                self.context.api.inspect_image(image).await.ok().and_then(|image| image.id)
+            }
+            None => original.container["Image"].as_str().map(String::from),
+        };
+        let [found, expected] =
+            [&observed.image, &expected.unwrap_or_default()].map(|id| short_digest(id));
+        let mut findings = vec![match found == expected {
+            true => confirmed(format!(
+                "container {name} runs {}",
+                release.label(&format!("image {found}"))
+            )),
+            false => refuted(format!("container {name} runs image {found}, expected {expected}")),
+        }];
+        let list = |state: &discover::ContainerState| {
+            Vec::from_iter(state.addresses.iter().map(ToString::to_string)).join(", ")
+        };
+        let recreated = replacement.recreated.as_ref();
+        findings.extend(recreated.map(
+            |old| match old.addresses.is_disjoint(&observed.addresses) {
+                true => confirmed(format!(
+                    "its new container has moved from {} to {}",
+                    list(old),
+                    list(observed)
+                )),
+                false => refuted(format!("its new container has the old address {}", list(old))),
+            },
+        ));
+        findings
+    }
+
+    pub(crate) async fn failure(&self, member: &Member) -> Option<String> {
+        let (context, mut state) = (&self.context, member.state.lock().await);
+        if let Some(error) = &state.replacement.failed_hook {
+            return Some(format!("its post-start hook failed: {error}"));
+        }
+        member.refresh(context, &mut state).await.ok()?;
+        let is_unhealthy = state.observed.running
+            && state.observed.healthy == Some(false)
+            && state.replacement.original.is_some();
+        let is_removed = !state.observed.running
+            && !state.replacement.is_on_trial
+            && member.expects_exit.load(Ordering::Acquire);
+        if state.life != Life::Running
+            || state.ready && !is_unhealthy
+            || state.replacement.is_incomplete
+            || is_removed
+        {
+            return None;
+        }
+        let exit_code = (!state.observed.running).then_some(state.observed.exit_code);
+        let options = LogsOptionsBuilder::default().stdout(true).stderr(true).tail(LOG_LINES);
+        let log = context.api.logs(&member.container(), Some(options.build()));
+        let log: Vec<_> = log.try_collect().await.unwrap_or_default();
+        let container = inspect(context, &member.container()).await.ok()?;
+        // The engine says why it could not start the process, and what the health check has printed.
+        let checks = container["State"]["Health"]["Log"].as_array().filter(|_| is_unhealthy);
+        let remarks = [
+            Some(&container["State"]["Error"]),
+            checks.and_then(|all| Some(&all.last()?["Output"])),
+        ];
+        let remarks = remarks
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+            .flat_map(str::lines)
+            .take(LOG_LINES_OF_CHECK);
+        let lines = log.iter().map(ToString::to_string).chain(remarks.map(String::from));
+        let variables = container["Config"]["Env"].as_array().into_iter().flatten();
+        let variables = variables.filter_map(|entry| entry.as_str()?.split_once('='));
+        let log = without_secrets(
+            lines.map(|line| format!("\n  {}", line.trim_end())).collect(),
+            variables,
+        );
+        Some(match is_unhealthy {
+            true => NodeError::Unhealthy { log }.to_string(),
+            false => NodeError::Down { exit_code, log }.to_string(),
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! Counts the containers of groups, including those that appear during a drill, and sends clients to them.
+//!
+//! While the containers are the nodes, clients choose among them as always. After the first addition or removal, they
+//! take turns among the ready containers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use crate::discovery::discover::{self, ContainerState, DiscoveredNode, Zones};
+use crate::nodes::member::Member;
+use crate::nodes::ready::{PortState, accepted};
+use crate::nodes::running::RunningTarget;
+use firedrill_agent::mysql;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize};
+use firedrill_record::inventory::{Backend, NodeId};
+use firedrill_scenario::{ContainerGroup, Docker, Scenario};
+use firedrill_target::{Notice, TargetError};
+
+/// How often, and with which pause, a container that has ended is checked for its removal.
+const REMOVAL_CHECKS: (u32, Duration) = (20, Duration::from_millis(100));
+/// How long a closed port may take to refuse a connection.
+const REFUSAL_LIMIT: Duration = Duration::from_millis(100);
+
+/// What a drill needs in which containers may be added and removed.
+#[derive(Debug, Clone, Default)]
+pub struct Scaling {
+    /// The members of the groups.
+    members: BTreeMap<String, Vec<NodeId>>,
+    /// The labels of the groups that are selected by labels.
+    labels: BTreeMap<String, Vec<String>>,
+    /// The workload's group, and its port.
+    workload: (Option<String>, String),
+}
+
+impl Scaling {
+    /// `None`: the scenario expects a fixed set of containers.
+    pub(crate) fn of(scenario: &Scenario, spec: &Docker) -> Option<Scaling> {
+        let labels = spec.groups.iter().filter_map(|(name, group)| match &group.value {
+            ContainerGroup::Labels(labels) => Some((name.clone(), labels.selector.clone())),
+            ContainerGroup::Names(_) => None,
+        });
+        let workload = scenario.workload.as_ref();
+        let group = workload.and_then(|workload| Some(workload.group.clone()?.value));
+        let named =
+            workload.and_then(|workload| workload.http()?.node_access()?.port).map(String::from);
+        let port =
+            named.or_else(|| Some(scenario.group_port(group.as_ref()?))).unwrap_or("client".into());
+        let members = scenario.members.clone().into_iter().collect();
+        scenario.observes_sizes().then(|| Scaling {
+            members,
+            labels: labels.collect(),
+            workload: (group, port),
+        })
+    }
+}
+
+/// A running container.
+struct Counted<'a> {
+    state: ContainerState,
+    /// The node that it is, or else one of the same service or with the same labels.
+    member: &'a Member,
+    is_node: bool,
+    groups: BTreeSet<&'a String>,
+    /// Whether clients use it. They have no health check, so they keep using one whose port has closed.
+    is_routed: bool,
+    is_ready: bool,
+}
+
+fn has_labels(state: &ContainerState, selector: &[String]) -> bool {
+    selector.iter().all(|label| match label.split_once('=') {
+        Some((key, value)) => state.labels.get(key).is_some_and(|found| found == value),
+        None => state.labels.contains_key(label),
+    })
+}
+
+impl RunningTarget {
+    pub(crate) async fn group_sizes(
+        &self,
+        groups: &[String],
+    ) -> Result<Vec<GroupSize>, TargetError> {
+        let Some(scaling) = &self.context.options.scaling else { return Ok(vec![]) };
+        let found =
+            discover::find(&self.context.api, &self.context.options.selector, &Zones::default())
+                .await?;
+        let is_present =
+            |member: &Member| found.iter().any(|found| found.state.container == member.container());
+        let has_lost_nodes = !self.members.values().all(is_present);
+        let mut all = vec![];
+        for DiscoveredNode { node, state, .. } in found {
+            if let Some(at) = self.added.lock().take_crash(&state) {
+                let kind =
+                    NodeEventKind::Died("the added container ended, and was not removed".into());
+                let _ = self.context.notices.send(Notice { at, node, kind, exit: None });
+            }
+            if state.running || state.restarting {
+                all.extend(self.classify(scaling, state).await);
+            }
+        }
+        if has_lost_nodes || all.iter().any(|one| !one.is_node) || self.book.backends().is_some() {
+            self.route(scaling, &all);
+        }
+        let size = |group: &String| {
+            let own = all.iter().filter(|one| group == ALL_NODES || one.groups.contains(group));
+            let mut size = GroupSize::default();
+            size.created = own.clone().count() as u32;
+            (size.scheduled, size.ready) =
+                (size.created, own.filter(|one| one.is_ready).count() as u32);
+            size
+        };
+        Ok(groups.iter().map(size).collect())
+    }
+
+    /// `None`: no node is like this container.
+    async fn classify<'a>(
+        &'a self,
+        scaling: &'a Scaling,
+        state: ContainerState,
+    ) -> Option<Counted<'a>> {
+        let node = self.members.values().find(|member| member.container() == state.container);
+        let labelled: BTreeSet<&String> = scaling
+            .labels
+            .iter()
+            .filter(|(_, all)| has_labels(&state, all))
+            .map(|(name, _)| name)
+            .collect();
+        let is_in = |member: &Member, group: &String| {
+            scaling.members.get(group).is_some_and(|all| all.contains(&member.id))
+        };
+        let is_alike = |member: &&Member| match &state.service {
+            Some(_) => member.service == state.service,
+            None => {
+                scaling.labels.keys().all(|group| is_in(member, group) == labelled.contains(group))
+            }
+        };
+        let member = node.or_else(|| self.members.values().find(is_alike))?;
+        // A group that lists nodes by name gets no further ones, unless it has all nodes of their kind.
+        let is_own = |group: &&String| match node {
+            Some(node) => is_in(node, group),
+            None if scaling.labels.contains_key(*group) => labelled.contains(group),
+            None => {
+                state.service.is_some()
+                    && self.members.values().filter(is_alike).all(|member| is_in(member, group))
+            }
+        };
+        let groups = scaling.members.keys().filter(is_own).collect();
+        let is_up =
+            state.running && !state.restarting && !state.paused && state.healthy != Some(false);
+        let is_routed = is_up && (node.is_some() || self.accepts(member, &state).await);
+        if is_routed && node.is_none() {
+            self.added.lock().insert(&state);
+        }
+        let is_ready = is_routed && (node.is_some() || !self.refuses(member, &state).await);
+        Some(Counted { state, member, is_node: node.is_some(), groups, is_routed, is_ready })
+    }
+
+    /// Whether the ready port of an added container is closed now.
+    async fn refuses(&self, like: &Member, state: &ContainerState) -> bool {
+        let Some(port) = like.ready_port(&self.context) else { return false };
+        let Some(address) = state.endpoint(port) else { return false };
+        match timeout(REFUSAL_LIMIT, TcpStream::connect(address)).await {
+            Ok(Ok(stream)) => {
+                mysql::close_check(stream, port).await;
+                false
+            }
+            Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
+            Err(_) => false,
+        }
+    }
+
+    /// Whether the ready port of an added container has accepted a connection from the agent of a node.
+    async fn accepts(&self, like: &Member, state: &ContainerState) -> bool {
+        let is_known = self.added.lock().contains(state);
+        let Some(port) = like.ready_port(&self.context).filter(|_| !is_known) else { return true };
+        let agents = self.members.values().filter(|member| member.service == like.service);
+        let agent = agents
+            .filter_map(|member| member.state.try_lock().ok()?.agents.network.alive().cloned())
+            .next();
+        let Some(agent) = agent else { return false };
+        matches!(accepted(&agent, state, port).await, PortState::Open(_))
+    }
+
+    fn route(&self, Scaling { workload: (group, port), .. }: &Scaling, all: &[Counted]) {
+        let has_port = |member: &Member| member.ports.contains_key(port);
+        let is_served = |one: &&Counted| {
+            group.as_ref().is_none_or(|group| one.groups.contains(group))
+                && (has_port(one.member)
+                    || !self.members.values().any(has_port) && !one.member.ports.is_empty())
+        };
+        let backend = |Counted { state, member, is_node, .. }: &Counted| {
+            let endpoints = member
+                .ports
+                .iter()
+                .filter_map(|(name, port)| Some((name.clone(), state.endpoint(*port)?)));
+            Backend::new(
+                state.name.clone(),
+                is_node.then(|| member.id.clone()),
+                endpoints.collect(),
+            )
+        };
+        self.book
+            .route(all.iter().filter(|one| one.is_routed).filter(is_served).map(backend).collect());
+    }
+
+    /// Whether a container that has just ended is being removed, as by `docker compose up --scale`.
+    pub(crate) async fn is_scaled_down(&self, member: &Member) -> bool {
+        let is_possible = self.context.options.scaling.is_some() && !member.is_auto_removed;
+        let (checks, pause) = REMOVAL_CHECKS;
+        for _ in (0..checks).filter(|_| is_possible) {
+            match discover::inspect(&self.context.api, &member.container()).await {
+                Ok(None) => return true,
+                Ok(Some(state)) if !state.running && !state.restarting => sleep(pause).await,
+                _ => break,
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,466 @@
+//! Creates the Docker target from a scenario.
+
+mod client_ports;
+mod engine_machine;
+mod moved_ports;
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+
+use crate::api::engine_info;
+use crate::cleanup::state_store::EngineStore;
+use crate::clients::groups;
+use crate::compose::address_changes::AddressChanges;
+use crate::drill::spared;
+use crate::planning::supported_faults;
+use crate::planning::survey::{self, Survey};
+use crate::{self as docker, Compose, Docker, Error, PlannedNode, Selector, Zones, project_of};
+use firedrill_agent::control;
+use firedrill_agent::disks::protocol::Missing;
+use firedrill_core::condition::{Condition, Drive};
+use firedrill_record::history::spared::Spared;
+use firedrill_record::inventory::{Inventory, Node, NodeId};
+use firedrill_scenario::plan::Plan;
+use firedrill_scenario::{self as scenario, Diagnostic, TargetKind};
+use firedrill_target::managed::{ShapingSupport, describe_shaping};
+use firedrill_target::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
+    undefined_port,
+};
+use firedrill_target::state_store::{Scope, StateStore};
+use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
+
+/// Provides the target `docker`.
+#[derive(Debug, Clone, Copy)]
+pub struct DockerProvider;
+
+impl Provider for DockerProvider {
+    fn kind(&self) -> TargetKind {
+        TargetKind::Docker
+    }
+
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
+        };
+        let (scenario, file, binary) = (request.scenario, request.file, request.binary);
+        let inspection = block_on(|| inspect(scenario, spec, file, binary))??;
+        if inspection.keeps_data && (scenario.has_disaster() || scenario.has_disk_faults()) {
+            let why = "firedrill destroys only data that this run created, and a service can \
+             write to a folder of the host";
+            return Err(Refused::for_want(
+                why,
+                "use a volume instead, or mount the folder with `:ro`",
+            ));
+        }
+        Ok(inspection)
+    }
+
+    fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Ok(BTreeSet::new());
+        };
+        let selector = selector(spec, None, request.run)?;
+        Ok(block_on(|| crate::discovery::discover::resources(spec.engine.as_deref(), &selector))??)
+    }
+
+    fn selection(&self, request: &Request) -> Result<Option<Selection>, Refused> {
+        let scenario::Target::Docker(spec) = &request.scenario.target.value else {
+            return Ok(None);
+        };
+        if spec.compose.is_some() {
+            return Ok(None);
+        }
+        let selector = selector(spec, None, request.run)?;
+        let names =
+            block_on(|| crate::discovery::discover::names(spec.engine.as_deref(), &selector))??;
+        Ok(Some(Selection { scopes: vec![Scope::Engine(spec.engine.clone())], names }))
+    }
+
+    fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
+        let revert = |change: &&PlatformChange| match change {
+            PlatformChange::Docker(restore) => Ok(docker::revert(restore)?),
+            other => Err(TargetError::NotBuilt(other.kind())),
+        };
+        changes.iter().map(revert).collect()
+    }
+
+    fn state_store(&self, scope: &Scope) -> Option<Arc<dyn StateStore>> {
+        let Scope::Engine(engine) = scope else { return None };
+        Some(Arc::new(EngineStore::new(engine.clone())))
+    }
+}
+
+/// Works in async code, too: a drill asks the platform when it admits a fault.
+fn block_on<T: Send, F: Future<Output = T>>(work: impl FnOnce() -> F + Send) -> Result<T, Error> {
+    api::block_on(work).map_err(Error::runtime)
+}
+
+/// Finds the nodes of a scenario's containers, including those that Compose has yet to create, and warnings for the
+/// user. Leaves nothing at the engine.
+async fn inspect(
+    scenario: &scenario::Scenario,
+    spec: &scenario::Docker,
+    file: &Path,
+    binary: &Path,
+) -> Result<Inspection, Refused> {
+    let compose = compose(spec, file)?;
+    let (selector, zones) = (selector(spec, compose.as_ref(), "")?, zones(spec));
+    let discovery = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &selector, &zones);
+    let (nodes, mut notes) = discovery.await?;
+    // These notes may explain why a service with a port is not a node.
+    let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
+    let mut keeps_data = true;
+    engine_machine::check_architecture(spec.engine.as_deref(), binary).await?;
+    if let Some(compose) = &compose {
+        engine_machine::check_backups(spec.engine.as_deref(), binary, (scenario, compose)).await?;
+        notes.extend(compose.notes().await?);
+        keeps_data = compose.writes_to_host().await?;
+    }
+    let groups = groups::members(spec, &nodes)?;
+    let names =
+        nodes.iter().filter_map(|node| Some((node.id.clone(), node.container.clone()?))).collect();
+    let services = compose.iter().flat_map(|compose| compose.services()).flatten().collect();
+    let service_of =
+        nodes.iter().filter_map(|node| Some((node.id.clone(), node.service.clone()?))).collect();
+    let node = |PlannedNode { id, zone, .. }| Node { id, zone, endpoints: Default::default() };
+    let inventory = Inventory::new(nodes.into_iter().map(node).collect());
+    crate::clients::ports::check(
+        &groups::ports(spec, vec![], &groups),
+        &inventory.ids().collect::<Vec<_>>(),
+    )
+    .map_err(|e| Refused { why: e.to_string(), help })?;
+    let platform = Arc::new(DockerPlatform {
+        spec: spec.clone(),
+        file: file.to_path_buf(),
+        binary: binary.to_path_buf(),
+        shaping: OnceLock::new(),
+        has_old_kernel: OnceLock::new(),
+        containers: OnceLock::new(),
+        neighbours: OnceLock::new(),
+        address_changes: Mutex::default(),
+        names,
+        services,
+        service_of,
+    });
+    Ok(Inspection { inventory, groups, platform, notes, keeps_data })
+}
+
+/// Makes the addresses of a scenario lead to the drill's copy of its Compose project, if that gets other ports than the
+/// file has. The secrets must be resolved. `known` keeps the changes.
+fn follow_moved_ports(
+    prepared: &mut Prepared,
+    known: &Mutex<Option<AddressChanges>>,
+) -> Result<(), Vec<Diagnostic>> {
+    let scenario::Target::Docker(spec) = prepared.scenario.target.value.clone() else {
+        return Ok(());
+    };
+    if spec.compose.is_none() || !moved_ports::has_addresses(prepared) {
+        return Ok(());
+    }
+    let changes = || {
+        let compose = compose(&spec, Path::new(&prepared.file))?;
+        compose.map_or_else(
+            || Ok(AddressChanges::default()),
+            |compose| block_on(|| compose.address_changes())?,
+        )
+    };
+    let changes = known.lock().take().map_or_else(changes, Ok);
+    let changes = changes.map_err(|e| Refused::from(e).diagnose(&prepared.scenario))?;
+    moved_ports::follow(prepared, known.lock().insert(changes))
+}
+
+/// Queries the engine for the containers that the scenario names.
+fn survey(spec: &scenario::Docker) -> Result<Survey, Error> {
+    let selector = selector(spec, None, "")?;
+    let zones = zones(spec);
+    block_on(|| survey::survey(spec.engine.as_deref(), &selector, &zones))?
+}
+
+/// Creates the target of a run, without starting anything.
+fn target(
+    spec: &scenario::Docker,
+    prepared: &Prepared,
+    paths: &RunPaths,
+) -> Result<Arc<dyn Target>, TargetError> {
+    let compose = compose(spec, Path::new(&prepared.file))?;
+    let selector = selector(spec, compose.as_ref(), &paths.run)?;
+    let nodes = prepared.plan.inventory.nodes().iter().map(|n| (n.id.clone(), n.zone.clone()));
+    Ok(Arc::new(Docker::new(docker::Options {
+        run: paths.run.clone(),
+        folder: paths.folder.clone(),
+        data: paths.data.clone(),
+        has_backups: prepared.scenario.has_backups(),
+        searches_links: prepared
+            .scenario
+            .searches(firedrill_record::history::protection::Place::Links),
+        scaling: docker::Scaling::of(&prepared.scenario, spec),
+        engine: spec.engine.clone(),
+        compose: compose.map(|compose| (compose, spec.keep)),
+        selector,
+        zones: zones(spec),
+        nodes: nodes.collect(),
+        ports: groups::ports(spec, prepared.scenario.numbered_ports(), &prepared.scenario.members),
+        needed_ports: client_ports::needed(spec, prepared),
+        ready_port: spec.ready.port.value.clone(),
+        ready_timeout: spec.ready.timeout.0,
+        stop_timeout: spec.stop_timeout.map(|timeout| timeout.0),
+        lease: prepared.scenario.lease.0,
+        binary: paths.binary.clone(),
+        drives: prepared.scenario.drives(&prepared.plan),
+    })))
+}
+
+fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Error> {
+    let Some(files) = compose_files(spec, file) else { return Ok(None) };
+    let mut compose = Compose::new(&files, spec.engine.clone(), spec.services.is_empty())?;
+    compose.profiles = spec.profiles.value.clone();
+    compose.pinned = spec.pinned_ports.clone();
+    Ok(Some(compose))
+}
+
+/// The paths of the Compose files of the scenario in `file`.
+fn compose_files(spec: &scenario::Docker, file: &Path) -> Option<Vec<PathBuf>> {
+    let folder = file.parent().unwrap_or(Path::new(""));
+    Some(spec.compose.as_ref()?.0.iter().map(|name| locate(folder, name)).collect())
+}
+
+/// Which containers are nodes. `compose`: the project to create for this run.
+fn selector(
+    spec: &scenario::Docker,
+    compose: Option<&Compose>,
+    run: &str,
+) -> Result<Selector, Error> {
+    let services = spec.services.clone();
+    Ok(match (&spec.selector, &spec.containers, &spec.project, compose) {
+        (Some(labels), ..) => Selector::Labels(labels.value.clone()),
+        (_, Some(names), ..) => Selector::Names(names.value.clone()),
+        (_, _, Some(project), _) => Selector::Project { project: project.value.clone(), services },
+        (.., Some(compose)) if services.is_empty() => {
+            Selector::Project { project: project_of(run), services: compose.node_services()? }
+        }
+        _ => Selector::Project { project: project_of(run), services },
+    })
+}
+
+fn zones(spec: &scenario::Docker) -> Zones {
+    Zones { label: spec.zone_label.clone(), by_node: spec.zones.clone() }
+}
+
+/// Describes the scenario's engine, and the containers to create there, for the user.
+fn describe(spec: &scenario::Docker, file: &Path) -> String {
+    let engine = block_on(|| engine_info::describe(spec.engine.as_deref()));
+    let engine = engine.unwrap_or_else(|e| format!("({e})"));
+    let compose = compose_files(spec, file).map(|files| {
+        let files: Vec<String> = files.iter().map(|file| display_path(file)).collect();
+        format!("; new containers from {}", files.join(", "))
+    });
+    format!("Docker engine {engine}{}", compose.unwrap_or_default())
+}
+
+/// The faults that containers support. The engine is queried only if a condition requires it, and only once.
+#[derive(Debug)]
+struct DockerPlatform {
+    spec: scenario::Docker,
+    file: PathBuf,
+    binary: PathBuf,
+    /// How the engine's containers can shape links.
+    shaping: OnceLock<ShapingSupport>,
+    /// Whether the engine's kernel is old.
+    has_old_kernel: OnceLock<bool>,
+    /// The survey of the running containers. `None` if the engine did not answer, or if the drill creates the
+    /// containers.
+    containers: OnceLock<Option<Survey>>,
+    /// The nodes and the containers next to them.
+    neighbours: OnceLock<Vec<spared::Container>>,
+    /// How the addresses of the drill's copy differ from those of its Compose file, once a scenario has needed that.
+    address_changes: Mutex<Option<AddressChanges>>,
+    /// The names of the running containers.
+    names: BTreeMap<NodeId, String>,
+    /// The services of the drill's own project, and the name of each node's one.
+    services: Vec<crate::compose::Service>,
+    service_of: BTreeMap<NodeId, String>,
+}
+
+impl DockerPlatform {
+    fn cannot_shape(&self, condition: &Condition) -> Option<String> {
+        // An old kernel may lack more than shaping.
+        let may_lack = || control::is_networked(condition) && self.is_old();
+        if !control::is_shaped(condition) && !may_lack() {
+            return None;
+        }
+        let support =
+            self.shaping.get_or_init(|| query_shaping(self.spec.engine.as_deref(), &self.binary));
+        control::cannot_shape(condition, support.as_ref().ok()?)
+    }
+
+    fn cannot_mount(&self, drive: &Drive) -> Option<String> {
+        if !drive.needs_mount() || self.spec.compose.is_none() {
+            return None;
+        }
+        let engine = self.spec.engine.as_deref();
+        let query =
+            || block_on(|| crate::faults::disks::missing(engine, &self.binary)).ok().flatten();
+        MISSING.lock().entry(self.spec.engine.clone()).or_insert_with(query).as_ref()?.of(drive)
+    }
+
+    fn cannot_replace(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let name = self
+            .service_of
+            .get(node)
+            .filter(|_| condition.recreate || !condition.version.is_original())?;
+        self.services.iter().find_map(|service| match service.name == *name {
+            true if condition.recreate && (service.is_fixed || service.joins.is_some()) => {
+                Some(format!(
+                    "{node} cannot get another address; remove its `ipv4_address` or `network_mode`"
+                ))
+            }
+            _ if service.joins.as_ref() == Some(name) => Some(format!(
+                "service {} shares the network of {node}, and would lose it with that container",
+                service.name
+            )),
+            _ => None,
+        })
+    }
+
+    /// Whether the engine's kernel may not support all network faults.
+    fn is_old(&self) -> bool {
+        let query = || {
+            let kernel = block_on(|| engine_info::kernel(self.spec.engine.as_deref())).ok()?;
+            Some(control::is_old_kernel(&kernel?))
+        };
+        *self.has_old_kernel.get_or_init(|| query().unwrap_or_default())
+    }
+
+    /// Surveys the running containers. Containers that a drill creates need no survey.
+    fn survey(&self) -> Option<&Survey> {
+        let query = || match self.spec.compose {
+            Some(_) => None,
+            None => survey(&self.spec).ok(),
+        };
+        self.containers.get_or_init(query).as_ref()
+    }
+}
+
+impl Platform for DockerPlatform {
+    fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        undefined_port(self.spec.ports.keys(), condition)
+            .or_else(|| supported_faults::cannot(condition))
+            .or_else(|| self.survey()?.cannot(node, condition))
+            .or_else(|| self.cannot_replace(node, condition))
+            .or_else(|| self.cannot_shape(condition))
+            .or_else(|| firedrill_target::disks::conflict(condition))
+            .or_else(|| self.cannot_mount(&condition.drive))
+    }
+
+    fn scopes(&self) -> Vec<Scope> {
+        vec![Scope::Engine(self.spec.engine.clone())]
+    }
+
+    fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
+        let (Some(label), Ok(compose)) = (&self.spec.zone_label, compose(&self.spec, &self.file))
+        else {
+            return vec![];
+        };
+        let of_engine = || async {
+            let api = crate::api::engine::connect(self.spec.engine.as_deref()).await?;
+            spared::of_engine(&api, &self.names.values().cloned().collect::<Vec<_>>(), None).await
+        };
+        let all = self.neighbours.get_or_init(|| {
+            let all = match &compose {
+                Some(compose) => spared::of_compose(compose, &self.service_of),
+                None => block_on(of_engine).flatten(),
+            };
+            all.unwrap_or_default() // the drill reports an engine that does not answer
+        });
+        spared::find(all, label, loss)
+    }
+
+    fn exited(&self) -> Vec<NodeId> {
+        self.survey().map(|survey| survey.exited.clone()).unwrap_or_default()
+    }
+
+    fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        self.survey()?.discarded_storage(node, condition)
+    }
+
+    fn lock_name(&self, _: &Scope, node: &NodeId) -> Option<String> {
+        self.names.get(node).cloned()
+    }
+
+    fn describe(&self) -> String {
+        describe(&self.spec, &self.file)
+    }
+
+    fn create(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+    ) -> Result<Arc<dyn Target>, TargetError> {
+        // Only the prepared scenario has the pinned ports.
+        match &prepared.scenario.target.value {
+            scenario::Target::Docker(spec) => target(spec, prepared, paths),
+            _ => target(&self.spec, prepared, paths),
+        }
+    }
+
+    fn accept(&self, prepared: &mut Prepared, _: bool) -> Result<(), Vec<Diagnostic>> {
+        client_ports::check(&self.spec, prepared)?;
+        follow_moved_ports(prepared, &self.address_changes)
+    }
+
+    fn continue_from(&self, running: &dyn Platform) {
+        let running = (running as &dyn Any).downcast_ref::<DockerPlatform>();
+        if let Some(running) = running.filter(|running| running.spec == self.spec) {
+            self.address_changes.lock().clone_from(&running.address_changes.lock());
+        }
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        compose_files(&self.spec, &self.file).unwrap_or_default()
+    }
+
+    fn accept_unplanned(
+        &self,
+        _: &Prepared,
+        conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        if self.spec.compose.is_some() && conditions.values().any(|c| !c.commands.is_empty()) {
+            let why =
+                "a `command` fault may name ports or containers of the running Compose project";
+            return Err(Refused::for_want(why, "add it to `faults`, where planning checks that"));
+        }
+        Ok(())
+    }
+
+    fn notes(&self, plan: &Plan) -> Vec<String> {
+        let upcoming = plan.upcoming();
+        let mut notes = self.survey().map_or_else(Vec::new, |survey| survey.notes(upcoming.iter()));
+        if upcoming.values().any(|condition| condition.drive.needs_mount()) {
+            notes.push("a privileged container mounts the disks on the drill's own volumes".into());
+        }
+        notes
+    }
+
+    fn shaping(&self) -> Option<String> {
+        self.shaping.get().map(describe_shaping)
+    }
+}
+
+/// Cached answers by engine, because each repetition of a scenario is planned separately.
+static SHAPING: Mutex<BTreeMap<Option<String>, ShapingSupport>> = Mutex::new(BTreeMap::new());
+
+/// The same for what the engines lack for faults of disks.
+static MISSING: Mutex<BTreeMap<Option<String>, Option<Missing>>> = Mutex::new(BTreeMap::new());
+
+fn query_shaping(engine: Option<&str>, binary: &Path) -> ShapingSupport {
+    let query = || {
+        block_on(|| supported_faults::shaping(engine, binary)).flatten().map_err(|e| e.to_string())
+    };
+    let mut answers = SHAPING.lock();
+    answers.entry(engine.map(String::from)).or_insert_with(query).clone()
+}

@@ -1,0 +1,168 @@
+//! The rule by which a measurement becomes a verdict.
+//!
+//! | verdict | when |
+//! |---|---|
+//! | fail | even the best value that the record allows misses the limit |
+//! | pass | even the worst value meets the limit, and the faults have witnesses |
+//! | inconclusive | otherwise |
+//!
+//! A doubt widens the range or removes the witnesses. So it can prevent a pass, but never hides a violation.
+//!
+//! Invariant: no check names a pass itself, because only this module can create an [`Evaluation`] that is met.
+
+use crate::{Check, Code, Finding, Names, Verdict};
+use firedrill_record::history::Record;
+
+/// What a record shows of a requirement: a violation, a doubt, or that it is met.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Evaluation(Verdict, Code);
+
+impl Evaluation {
+    /// Runs a check that has its own rule.
+    pub fn by(check: &dyn Check, record: &Record, names: &Names) -> (Evaluation, Finding) {
+        let finding = check.check_named(record, names);
+        (Evaluation(finding.verdict, finding.code), finding)
+    }
+
+    pub fn code(self) -> Code {
+        self.1
+    }
+
+    pub fn is_met(self) -> bool {
+        self.0 == Verdict::Pass
+    }
+
+    pub fn is_violation(self) -> bool {
+        self.0 == Verdict::Fail
+    }
+
+    /// Orders evaluations from the best to the worst.
+    pub fn rank(self) -> Verdict {
+        self.0
+    }
+}
+
+/// A violation or a doubt. The code of a pass proves nothing without a claim.
+impl From<Code> for Evaluation {
+    fn from(code: Code) -> Evaluation {
+        let code = if code.verdict() == Verdict::Pass { Code::Undecided } else { code };
+        Evaluation(code.verdict(), code)
+    }
+}
+
+impl PartialEq<Code> for Evaluation {
+    fn eq(&self, code: &Code) -> bool {
+        self.1 == *code
+    }
+}
+
+const MET: Evaluation = Evaluation(Verdict::Pass, Code::Ok);
+
+/// Why the record allows no pass: a code whose verdict is inconclusive, and its sentence.
+pub type Doubt = (Code, String);
+
+/// A measured range with its upper limit. Lower values are better.
+#[derive(Debug, Clone, Copy)]
+#[must_use]
+pub struct Claim<T> {
+    best: T,
+    /// `None`: the record gives no upper bound.
+    worst: Option<T>,
+    limit: T,
+    /// Why the worst value is as bad as it is.
+    doubt: Code,
+    /// Why nothing would have shown a violation.
+    without_witnesses: Option<Code>,
+}
+
+impl<T: PartialOrd + Copy> Claim<T> {
+    /// Claims that a value, which lies between `best` and `worst`, is at most `limit`.
+    pub fn new(best: T, worst: Option<T>, limit: T) -> Claim<T> {
+        Claim { best, worst, limit, doubt: Code::TooUncertain, without_witnesses: None }
+    }
+
+    /// The same for a value that is known exactly.
+    pub fn exact(value: T, limit: T) -> Claim<T> {
+        Claim::new(value, Some(value), limit)
+    }
+
+    /// The same for a value without an upper bound, for this reason.
+    pub fn at_least(best: T, limit: T, doubt: Code) -> Claim<T> {
+        Claim { doubt, ..Claim::new(best, None, limit) }
+    }
+
+    /// Removes the upper bound, if there is a doubt. An earlier doubt that prevents a pass stays the reason.
+    pub fn unbounded(self, doubt: Option<Code>) -> Claim<T> {
+        let doubt = doubt.filter(|_| self.worst.is_some_and(|worst| worst <= self.limit));
+        doubt.map_or(self, |doubt| Claim { worst: None, doubt, ..self })
+    }
+
+    /// Removes the witnesses, if there is a doubt.
+    pub fn without_witnesses(self, doubt: Option<Code>) -> Claim<T> {
+        Claim { without_witnesses: self.without_witnesses.or(doubt), ..self }
+    }
+
+    /// Applies the rule. `violation`: the code if even the best value misses the limit.
+    pub fn judge(self, violation: Code) -> Evaluation {
+        match self.worst {
+            _ if self.best > self.limit => violation.into(),
+            Some(worst) if worst <= self.limit => {
+                self.without_witnesses.map_or(MET, Evaluation::from)
+            }
+            _ => self.doubt.into(),
+        }
+    }
+}
+
+impl Claim<usize> {
+    /// Claims that there was no violation, where the check has found this many.
+    pub fn violations(count: usize) -> Claim<usize> {
+        Claim::exact(count, 0)
+    }
+}
+
+/// Combines the results of all faults: the first of the worst ones decides. Returns its evaluation, and the result
+/// itself unless all are met.
+pub fn combine<T>(results: &[T], evaluate: impl Fn(&T) -> Evaluation) -> (Evaluation, Option<&T>) {
+    let deciding = results.iter().rev().max_by_key(|result| evaluate(result).rank());
+    let deciding = deciding.filter(|result| !evaluate(result).is_met());
+    (deciding.map_or(MET, evaluate), deciding)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SLOW: Code = Code::RecoveryTooSlow;
+
+    #[test]
+    fn only_a_range_on_one_side_of_the_limit_decides() {
+        let codes = [2, 3, 4, 5].map(|limit| Claim::new(3, Some(5), limit).judge(SLOW));
+        assert_eq!(codes, [SLOW, Code::TooUncertain, Code::TooUncertain, Code::Ok]);
+    }
+
+    #[test]
+    fn first_of_the_worst_results_decides() {
+        let worst = |all: &[Evaluation]| combine(all, |one| *one).0;
+        assert_eq!(
+            worst(&[MET, Code::TooShort.into(), SLOW.into(), Code::NotRecovered.into()]),
+            SLOW
+        );
+        assert_eq!(worst(&[MET]), Code::Ok);
+    }
+
+    #[test]
+    fn check_cannot_name_a_pass() {
+        assert_eq!([Code::Ok, Code::NotApplicable].map(Evaluation::from), [Code::Undecided; 2]);
+    }
+
+    #[test]
+    fn doubt_prevents_a_pass_but_not_a_failure() {
+        let doubt = Some(Code::EndedByHeal);
+        for widen in [Claim::unbounded, Claim::without_witnesses] {
+            let codes = [2, 4].map(|limit| widen(Claim::exact(3, limit), doubt).judge(SLOW));
+            assert_eq!(codes, [SLOW, Code::EndedByHeal]);
+            assert_eq!(widen(Claim::exact(3, 4), None).judge(SLOW), Code::Ok);
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! The checks of data that need a drill, and the evidence for those of `firedrill-consistency`.
+//!
+//! May use `spec`, `times`, `claims` and `service_levels`.
+
+pub(crate) mod api_reads;
+pub(crate) mod evidence;
+pub(crate) mod exec;
+#[cfg(test)]
+pub(crate) mod mutation_tests;
+pub mod protection;

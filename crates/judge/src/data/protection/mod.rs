@@ -1,0 +1,219 @@
+//! The checks of a disaster recovery plan: lost data, erased data, revoked access, and clear text.
+//!
+//! | module | content |
+//! |---|---|
+//! | [`restores`] | the cases of backups and restores, and what other checks must know of them |
+//! | `writes` | which acknowledged writes are missing, and which fault lost them |
+//! | `remains` | the erased elements that are still in data and backups |
+//! | `data_loss`, `erasure`, `revocation`, `plaintext` | one check each |
+
+mod data_loss;
+mod erasure;
+mod facts;
+mod plaintext;
+mod remains;
+pub mod restores;
+mod revocation;
+#[cfg(test)]
+pub(crate) mod tests;
+mod text;
+mod writes;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claims::requirement::{Drill, Requirement};
+use crate::{Code, Finding, Measurement};
+use firedrill_record::history::protection::Place;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Record, Time};
+use firedrill_record::quantity::Span;
+
+/// A check of the protection of data.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum ProtectionCheck {
+    /// No fault loses the acknowledged writes of a longer time than the recovery point objective.
+    DataLoss(DataLoss),
+    /// Removed elements stay removed: on each replica, after a failover, and after a restore. Makes the workload remove
+    /// elements.
+    #[serde(deserialize_with = "erasure")]
+    #[schemars(with = "Erasure")]
+    Erasure(Deadline),
+    /// Revoked credentials stay revoked, granted ones keep working, and requests without one are refused.
+    Revocation(Deadline),
+    /// The drill's own values are nowhere in clear text.
+    NoPlaintext(NoPlaintext),
+}
+
+/// The parameters of `data-loss`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DataLoss {
+    /// The longest time from the oldest missing write to the fault.
+    pub at_most: Span,
+    /// The scenario's `backup.every`.
+    #[serde(skip)]
+    pub backup_interval: Option<Span>,
+}
+
+/// The parameters of `revocation`, and of `erasure` after they have been read.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Deadline {
+    /// How long after its acknowledgement the change must be in effect everywhere.
+    pub within: Span,
+    /// Where `erasure` also searches for erased elements.
+    #[serde(skip)]
+    pub places: Vec<Place>,
+}
+
+/// The parameters of `erasure`.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Erasure {
+    /// How long after its acknowledgement a removal must be in effect everywhere.
+    within: Span,
+    /// Where to search for erased elements, too: `data` and `backups`. Default: only the API is asked.
+    #[serde(default, rename = "in")]
+    places: Vec<ErasurePlace>,
+}
+
+/// A place in which erased elements may remain.
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+enum ErasurePlace {
+    /// The nodes' data folders or volumes, at the end.
+    Data,
+    /// The files of each backup.
+    Backups,
+}
+
+fn erasure<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Deadline, D::Error> {
+    let Erasure { within, places } = Erasure::deserialize(deserializer)?;
+    let convert = |place| match place {
+        ErasurePlace::Data => Place::Data,
+        ErasurePlace::Backups => Place::Backups,
+    };
+    Ok(Deadline { within, places: places.into_iter().map(convert).collect() })
+}
+
+/// The parameters of `no-plaintext`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NoPlaintext {
+    /// Where to search: `links`, `data`, `backups` and `logs`.
+    #[serde(rename = "in")]
+    pub places: Vec<Place>,
+}
+
+impl ProtectionCheck {
+    /// Its name in scenarios.
+    pub fn name(&self) -> &'static str {
+        match self {
+            ProtectionCheck::DataLoss(_) => "data-loss",
+            ProtectionCheck::Erasure(_) => "erasure",
+            ProtectionCheck::Revocation(_) => "revocation",
+            ProtectionCheck::NoPlaintext(_) => "no-plaintext",
+        }
+    }
+
+    /// How long after its acknowledgement a change must be in effect, if the check has such a limit.
+    pub fn within(&self) -> Option<Span> {
+        match self {
+            ProtectionCheck::Erasure(check) | ProtectionCheck::Revocation(check) => {
+                Some(check.within)
+            }
+            _ => None,
+        }
+    }
+
+    /// The models that it can judge.
+    pub fn models(&self) -> &'static [&'static str] {
+        match self {
+            ProtectionCheck::DataLoss(_) => &["set", "log", "list-append"],
+            ProtectionCheck::Erasure(_) => &["set"],
+            ProtectionCheck::Revocation(_) => &["access"],
+            ProtectionCheck::NoPlaintext(_) => {
+                &["register", "counter", "set", "queue", "log", "bank", "list-append", "messages"]
+            }
+        }
+    }
+
+    /// Judges a run.
+    pub fn check(&self, run: &Run) -> Finding {
+        self.measure(Drill::of(run)).into_finding()
+    }
+}
+
+impl Requirement for ProtectionCheck {
+    fn name(&self) -> &'static str {
+        self.name()
+    }
+
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        let model = run.record.header.workload.model.as_str();
+        match self {
+            _ if !self.models().contains(&model) => {
+                Measurement::new(Code::ModelUnsupported, text::other_model(self, model))
+            }
+            ProtectionCheck::DataLoss(check) => data_loss::check(run, check),
+            ProtectionCheck::Erasure(check) => {
+                remains::add(run, check, erasure::check(run, check.within))
+            }
+            ProtectionCheck::Revocation(check) => revocation::check(run, check.within),
+            ProtectionCheck::NoPlaintext(check) => plaintext::check(run, &check.places),
+        }
+    }
+}
+
+/// A fault that was injected.
+#[derive(Debug, Clone, Copy)]
+struct Injected<'a> {
+    span: &'a FaultSpan,
+    /// The start of its injection.
+    from: Time,
+    /// The end of its heal.
+    to: Time,
+}
+
+impl Injected<'_> {
+    fn is_disaster(self) -> bool {
+        self.span.fault == "disaster"
+    }
+
+    fn is_copy(self) -> bool {
+        self.span.fault == "restore-copy"
+    }
+}
+
+/// The injected faults, in the order of their injections.
+fn injected(record: &Record) -> Vec<Injected<'_>> {
+    let all = record.faults.iter().filter_map(|span| {
+        let to = span.healed.as_ref().map_or(Time(u64::MAX), |change| change.effective);
+        Some(Injected { span, from: span.injected.as_ref()?.issued, to })
+    });
+    let mut all: Vec<_> = all.collect();
+    all.sort_by_key(|fault| fault.from);
+    all
+}
+
+/// The last fault that changed the system and began before this time.
+fn last_before<'a>(faults: &[Injected<'a>], at: Time) -> Option<Injected<'a>> {
+    faults.iter().copied().rfind(|fault| fault.from <= at && !fault.is_copy())
+}
+
+/// Whether changes have failed repeatedly after the last heal, and none has succeeded since. The arguments are their
+/// times.
+fn have_ceased(
+    faults: &[Injected],
+    mut succeeded: impl Iterator<Item = Time>,
+    failed: impl Iterator<Item = Time>,
+) -> bool {
+    let healed = faults.iter().map(|fault| fault.to).max().unwrap_or_default();
+    failed.filter(|at| *at > healed).nth(1).is_some() && !succeeded.any(|at| at > healed)
+}

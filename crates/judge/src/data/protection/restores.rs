@@ -1,0 +1,207 @@
+//! The cases of backups and restores, and what the other checks must know of restores and removals.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+pub use super::facts::Step;
+use super::facts::{backups, destruction};
+use super::{Injected, injected, text, writes};
+use crate::claims::claim::Claim;
+use crate::spec::{Recovery, Since};
+use crate::{Case, CaseKind, Code, Finding, Measurement, describe};
+use firedrill_record::history::protection::{Observation, Source};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Call, FaultSpan, Outcome, Reply, Stage, Time};
+use firedrill_record::inventory::NodeId;
+
+/// Describes the last backup before a fault, with its age and its files.
+pub fn describe_backup(run: &Run, fault: &FaultSpan) -> Vec<String> {
+    let fault = injected(&run.record).into_iter().find(|other| other.span.id == fault.id);
+    fault.map(|fault| text::backup_of(run, fault)).unwrap_or_default()
+}
+
+/// The steps of a fault's restore, in order.
+pub fn steps<'a>(run: &'a Run, span: &FaultSpan) -> Vec<Step<'a>> {
+    let all = run.protection.iter().filter_map(|observation| match observation {
+        Observation::RestoreStep { fault, name, from, to, error } if *fault == span.id => {
+            Some(Step { name, time: to.since(*from), error: error.as_deref() })
+        }
+        _ => None,
+    });
+    all.collect()
+}
+
+/// Whether a write of this time outlasted a disaster, although no backup can have it.
+pub(super) fn is_unexplained(run: &Run, fault: Injected, written_at: Time) -> bool {
+    let mut backups = run.protection.iter().filter_map(|observation| match observation {
+        Observation::Backup { to, .. } | Observation::BackupInterrupted { to, .. } => Some(*to),
+        _ => None,
+    });
+    let Some((false, archived_at)) = destruction(run, fault.span.id) else { return false };
+    archived_at.is_none_or(|at| at + Duration::from_millis(100) < written_at)
+        && !backups.any(|to| (written_at..fault.to).contains(&to))
+}
+
+/// One case for all backups, and one for each restore.
+pub(crate) fn cases(run: &Run) -> Vec<Case> {
+    let case =
+        |name, line, finding| Case { name, kind: CaseKind::Drill, line, finding, seconds: 0.0 };
+    let failed = run.protection.iter().find_map(|observation| match observation {
+        Observation::Backup { from, to, error: Some(error), .. } => Some((*from, *to, error)),
+        _ => None,
+    });
+    let backups = match (failed, backups(run).count()) {
+        (Some((from, to, error)), _) => {
+            let fault = describe::overlapping(&run.record, from, to);
+            let finding = Finding::new(Code::BackupFailed, text::backup_failed(from, fault, error));
+            Some(finding.during(fault).with_evidence(error.lines().skip(1).map(String::from)))
+        }
+        (None, 0) => None,
+        (None, count) => Some(Finding::pass(text::backups(count))),
+    };
+    let restores = injected(&run.record).into_iter().filter_map(|fault| {
+        let (span, steps) = (fault.span, steps(run, fault.span));
+        let finding = match steps.iter().find_map(|step| Some((step.name, step.error?))) {
+            Some((name, error)) => {
+                Finding::new(Code::RestoreFailed, text::step_failed(name, error))
+                    .with_evidence(error.lines().skip(1).map(String::from))
+            }
+            None => Finding::pass(text::steps(steps.first().map(|_| &steps)?)),
+        };
+        let finding = finding.during(Some(span)).with_evidence(text::backup_of(run, fault));
+        let total: Duration = steps.iter().map(|step| step.time).sum();
+        let name = format!("fault {} {}: restored", span.number(), span.fault);
+        let finding = finding.with_figure("restore_ms", total.as_secs_f64() * 1e3);
+        Some(Case { seconds: total.as_secs_f64(), ..case(name, span.planned_line(), finding) })
+    });
+    backups
+        .map(|finding| case("backups".into(), None, finding))
+        .into_iter()
+        .chain(restores)
+        .collect()
+}
+
+/// The IDs of the reads that nodes answered while their restore was still running.
+fn reads_during_restores(run: &Run, faults: &[Injected]) -> HashSet<u64> {
+    let operations = || run.record.operations.iter();
+    let mut reads = HashSet::new();
+    for fault in faults.iter().filter(|fault| fault.is_disaster()) {
+        let started_at = run.protection.iter().find_map(|observation| match observation {
+            Observation::RestoreStep { fault: id, name, from, .. }
+                if *id == fault.span.id && name == "start" =>
+            {
+                Some(*from)
+            }
+            _ => None,
+        });
+        let continues = steps(run, fault.span).last().is_some_and(|step| step.name != "start");
+        let Some(started_at) = started_at.filter(|_| continues) else { continue };
+        let is_restored = |node: &NodeId| fault.span.nodes.contains(node);
+        // Otherwise the clients reach the restored nodes through others.
+        let is_direct = operations().any(|o| o.node.as_ref().is_some_and(is_restored));
+        let during = operations().filter(|o| {
+            o.call.is_read()
+                && o.outcome.is_ok()
+                && o.invoked < fault.to
+                && o.returned > Some(started_at)
+        });
+        reads.extend(
+            during.filter(|o| !is_direct || o.node.as_ref().is_none_or(is_restored)).map(|o| o.id),
+        );
+    }
+    reads
+}
+
+/// The run without the removed elements, the reads during restores, and the elements that a disaster lost if
+/// `data-loss` judges them (`is_judged`). Also returns a remark. `None`: nothing is left out.
+pub(crate) fn without_expected_losses(run: &Run, is_judged: bool) -> Option<(Run, String)> {
+    let (mut absent, faults) = (writes::removed(run), injected(&run.record));
+    let (removed, mut lost) = (absent.len(), 0);
+    if let Some(disaster) = faults.iter().rfind(|fault| is_judged && fault.is_disaster()) {
+        let missing = writes::follow(run, &faults, None).missing.into_iter();
+        let missing =
+            missing.filter(|m| m.faults.iter().flatten().any(|fault| fault.is_disaster()));
+        absent.extend(missing.map(|missing| (missing.write.key, missing.write.item)));
+        lost = absent.len() - removed;
+        // A write of unknown outcome may have been read, and then been lost.
+        absent.extend(run.record.operations.iter().filter_map(|o| match (&o.call, &o.outcome) {
+            (&Call::Insert { key, element }, Outcome::Unknown(_)) if o.invoked < disaster.to => {
+                Some((key, element))
+            }
+            _ => None,
+        }));
+    }
+    let reads = reads_during_restores(run, &faults);
+    if absent.is_empty() && reads.is_empty() {
+        return None;
+    }
+    Some((without(run, &absent, &reads), text::left_out(removed, lost, reads.len())))
+}
+
+fn without(run: &Run, absent: &HashSet<(u32, i64)>, reads: &HashSet<u64>) -> Run {
+    let mut run = run.clone();
+    for operation in run.record.operations.iter_mut().filter(|o| o.stage != Stage::Replica) {
+        match (&operation.call, &mut operation.outcome) {
+            (_, outcome) if reads.contains(&operation.id) => {
+                *outcome = Outcome::Fail(text::LEFT_OUT.into())
+            }
+            (Call::Insert { key, element }, outcome) if absent.contains(&(*key, *element)) => {
+                *outcome = Outcome::Fail(text::LEFT_OUT.into());
+            }
+            (Call::Elements { key }, Outcome::Ok(Reply::Values(all))) => {
+                all.retain(|element| !absent.contains(&(*key, *element)));
+            }
+            _ => {}
+        }
+    }
+    run
+}
+
+/// Adds to the result of `recovery` what clients do not see: the time until a copy answers, and the steps of a restore
+/// that fail, or that run after the start of the nodes.
+pub(crate) fn add_times(run: &Run, rule: &Recovery, measured: Measurement) -> Measurement {
+    let is_named = |fault: &Injected| {
+        let names = [fault.span.fault.clone(), fault.span.number().to_string()];
+        rule.fault.as_ref().is_none_or(|name| names.contains(&name.to_lowercase()))
+    };
+    let times = injected(&run.record).into_iter().filter(is_named).filter_map(|fault| {
+        let from = match (rule.from, &fault.span.healed) {
+            (Since::Heal, Some(healed)) if fault.is_disaster() => healed.issued,
+            _ => fault.from,
+        };
+        let first_read = run.protection.iter().find_map(|observation| match observation {
+            Observation::Read { source: Source::Copy(id), to, .. } if *id == fault.span.id => {
+                Some(*to)
+            }
+            _ => None,
+        });
+        let end = match steps(run, fault.span).last() {
+            _ if fault.is_copy() => first_read,
+            Some(Step { error: Some(_), .. }) => None,
+            Some(Step { name: "start", .. }) | None => return None,
+            Some(_) => fault.span.healed.as_ref().map(|healed| healed.effective),
+        };
+        Some((fault, end.map(|end| end.since(from))))
+    });
+    let Some((fault, time)) = times.max_by_key(|(_, time)| time.unwrap_or(Duration::MAX)) else {
+        return measured;
+    };
+    let evaluation = match time {
+        Some(time) => Claim::exact(time, rule.within.0).judge(Code::RecoveryTooSlow),
+        None if fault.is_copy() => Code::NoReads.into(),
+        None => Code::Undecided.into(),
+    };
+    let mut own = Measurement::new(evaluation, text::restore_time(fault, time, rule.within))
+        .during(Some(fault.span));
+    own.figures.extend(time.map(|time| ("recovery_ms".into(), time.as_secs_f64() * 1e3)));
+    let ms =
+        |measured: &Measurement| measured.figures.get("recovery_ms").copied().unwrap_or_default();
+    let is_slower =
+        measured.evaluation.is_met() && own.evaluation.is_met() && ms(&own) > ms(&measured);
+    let [first, second] = if is_slower || own.evaluation.rank() > measured.evaluation.rank() {
+        [own, measured]
+    } else {
+        [measured, own]
+    };
+    first.with_evidence([second.summary])
+}

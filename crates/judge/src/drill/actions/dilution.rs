@@ -1,0 +1,104 @@
+//! Holds, waits and faults on demand lengthen a drill. The added time dilutes shares and percentiles.
+
+use std::time::Duration;
+
+use super::overlap;
+use crate::Measurement;
+use crate::claims::claim::Evaluation;
+use crate::claims::requirement::{Average, Drill};
+use crate::service_levels::timeline::Timeline;
+use crate::spec::When;
+use crate::times::intervals::{Intervals, length};
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{LoadSpan, Record, Time};
+
+/// A step may be this late without any action. It waits for the proof of the step before it.
+const SLACK: Duration = Duration::from_millis(500);
+/// At how many instants the load is examined. That resolves a limit of 99.99 %.
+const STEPS: u32 = 10_000;
+
+/// The added time, if a check passes only with it. `evaluate` repeats the check on another record.
+pub(crate) fn needed_time(
+    Drill { run, record, .. }: Drill,
+    Average { when, share }: Average,
+    measured: &Measurement,
+    evaluate: impl Fn(&Record) -> Evaluation,
+) -> Option<Duration> {
+    let LoadSpan { began, ended } = run.record.load?;
+    let (added, has_plan) =
+        (added(run, began, ended?)?, run.record.faults.iter().any(|f| f.is_planned()));
+    let (length, phases) = (ended?.since(began), Timeline::from_record(&run.record));
+    let is_added = |at: Time| {
+        // Faults on demand lengthen this phase wherever they are.
+        let active = run
+            .record
+            .faults
+            .iter()
+            .filter(|f| overlap::span(f).is_some_and(|span| span.contains(&at)));
+        let is_demanded = when == When::Faulted
+            && has_plan
+            && active.map(|f| f.is_planned()).max() == Some(false);
+        is_demanded || added.contains(at)
+    };
+    let instants = (0..STEPS).map(|step| began + length / STEPS * step);
+    let instants = Vec::from_iter(instants.filter(|at| phases.is_in_phase(*at, when)));
+    let [time, total] = [instants.iter().filter(|at| is_added(**at)).count(), instants.len()]
+        .map(|count| length / STEPS * count as u32);
+    // Outages that are planned one after the other may have become one.
+    let merged: Duration = overlap::unplanned(run).map(|(.., time)| time).sum();
+    let is_needed = match share {
+        _ if (time + merged).is_zero() => false,
+        Some((figure, least)) => {
+            let bad = (1.0 - measured.figures.get(figure)? / 100.0) * total.as_secs_f64();
+            bad + bad.min(merged.as_secs_f64())
+                > (1.0 - least.fraction()) * (total - time).as_secs_f64()
+        }
+        None => {
+            let mut planned = record.clone();
+            planned.operations.retain(|operation| !is_added(operation.invoked));
+            !evaluate(&planned).is_met()
+        }
+    };
+    is_needed.then_some(time + merged)
+}
+
+/// The intervals by which planned injections and heals, and the end, came later than the plan has them. `None`: no
+/// action changed any time.
+fn added(run: &Run, began: Time, end: Time) -> Option<Intervals> {
+    use ActionKind::{Hold, Inject, InjectNow, WaitEnded};
+    let mut kinds = run.actions.iter().map(|action| &action.kind);
+    if !kinds.any(|kind| matches!(kind, Hold | Inject { .. } | InjectNow { .. } | WaitEnded { .. }))
+    {
+        return None;
+    }
+    let (planned, demanded): (Vec<_>, Vec<_>) =
+        run.record.faults.iter().partition(|f| f.is_planned());
+    let changes = planned.iter().flat_map(|fault| {
+        [(&fault.injected, fault.planned_at), (&fault.healed, fault.planned_at + fault.planned_for)]
+    });
+    let mut changes =
+        Vec::from_iter(changes.filter_map(|(change, at)| Some((change.as_ref()?, at))));
+    changes.sort_by_key(|(change, _)| change.issued);
+    let (mut all, mut last, mut last_in_plan) = (vec![], began, Duration::ZERO);
+    for (change, at) in changes {
+        all.push(last + at.saturating_sub(last_in_plan)..change.issued);
+        (last, last_in_plan) = (last.max(change.effective), at);
+    }
+    let heals =
+        demanded.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective.since(last)));
+    let on_demand = heals.max().filter(|_| !planned.is_empty()).unwrap_or_default();
+    all.push(end - held(run, last, end).max(on_demand)..end);
+    Some(all.into_iter().filter(|time| length(time) > SLACK).collect())
+}
+
+/// How long the plan was held between two times.
+pub(super) fn held(run: &Run, from: Time, to: Time) -> Duration {
+    let holds = run.actions.iter().filter(|action| action.kind == ActionKind::Hold);
+    let lengths = holds.map(|hold| {
+        let mut later = run.actions.iter().filter(|action| action.at >= hold.at);
+        let next = later.find(|a| matches!(a.kind, ActionKind::Continue | ActionKind::Finish));
+        next.map_or(to, |action| action.at.min(to)).since(hold.at.max(from))
+    });
+    lengths.sum()
+}

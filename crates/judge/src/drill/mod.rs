@@ -1,0 +1,8 @@
+//! Judges the drill itself: whether it is valid, what people did, and the doubts that all checks share.
+//!
+//! May use `spec`, `times`, `claims`, `service_levels` and `data`.
+
+pub mod actions;
+pub(crate) mod doubts;
+pub(crate) mod node_deaths;
+pub(crate) mod validity;

@@ -1,0 +1,270 @@
+//! The check `calls`, and whether each fault `dependency` has met the system's own calls.
+//!
+//! | module | content |
+//! |---|---|
+//! | `faults` | the case of each fault |
+//! | `baseline` | how many calls the operations cause in the steady state |
+//! | `amplification`, `waits`, `guarantee` | `at_most`, `retry_after` and `guarantee` |
+
+mod amplification;
+mod baseline;
+mod faults;
+mod guarantee;
+mod measures;
+#[cfg(test)]
+pub(crate) mod tests;
+mod text;
+mod waits;
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claims::claim::{Claim, Doubt, combine};
+use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::delivery::DeliveryGuarantee;
+use crate::times::load::Load;
+use crate::times::window::Window;
+use crate::{Code, Measurement};
+pub(crate) use faults::cases;
+use firedrill_record::history::Time;
+use firedrill_record::history::calls::{DependencyCall, IdempotencyKey, Protocol};
+use firedrill_record::history::run::Run;
+use firedrill_record::quantity::Span;
+
+/// The longest pause before a repetition that a drill waits for, unless `within` is longer. Many libraries cap their
+/// backoff there.
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+
+/// The calls for several recipients of a write begin within this time. A loop over recipients does not pause, but a
+/// retry does.
+const TOGETHER: Duration = Duration::from_secs(1);
+
+/// The parameters of `calls`.
+#[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct CallsCheck {
+    /// A name in `dependencies`.
+    pub to: String,
+    /// Only the calls for this path and those below it. With `*` at its end, all paths that begin so. `guarantee` needs
+    /// one call for each write.
+    pub path: Option<String>,
+    /// The most calls for each operation during and after a fault, relative to the steady state, such as 3x.
+    pub at_most: Option<Factor>,
+    /// A call must be repeated no earlier than its `Retry-After` or `grpc-retry-pushback-ms` says. Default: false.
+    #[serde(default)]
+    pub retry_after: bool,
+    /// How often the dependency must accept a call with the value of each acknowledged write: `at-least-once`,
+    /// `at-most-once` or `exactly-once`.
+    pub guarantee: Option<DeliveryGuarantee>,
+    /// Of the calls with one key, only the first accepted one counts: `{header: Idempotency-Key}`, or `{json:
+    /// notification.id}`.
+    pub idempotency_key: Option<IdempotencyKey>,
+    /// The time for that call, from the acknowledgement, or from the heal of a fault in between. Default: 10s.
+    pub within: Option<Span>,
+}
+
+/// A factor of at least 1, such as 3x.
+#[derive(Debug, Clone, Copy, PartialEq, Deserialize, JsonSchema)]
+#[serde(try_from = "String")]
+pub struct Factor(#[schemars(with = "String")] f64);
+
+impl TryFrom<String> for Factor {
+    type Error = String;
+    fn try_from(written: String) -> Result<Factor, String> {
+        let number = written
+            .trim()
+            .strip_suffix(['x', 'X', '×'])
+            .and_then(|number| number.trim().parse().ok());
+        number
+            .filter(|factor| (1.0..1e6).contains(factor))
+            .map(Factor)
+            .ok_or_else(|| text::invalid_factor(&written))
+    }
+}
+
+impl CallsCheck {
+    /// The time in which the call for a write must be accepted.
+    pub fn within(&self) -> Duration {
+        self.within.map_or(Duration::from_secs(10), |within| within.0)
+    }
+
+    /// For how long after the last heal the calls must be observed. `has_lost_answers`: a caller has not yet repeated a
+    /// call whose answer was lost. Its backoff may be longer than `within`.
+    pub fn observation(&self, has_lost_answers: bool) -> Duration {
+        match has_lost_answers && self.forbids_duplicates() {
+            true => self.within().max(BACKOFF_MAX),
+            false => self.within(),
+        }
+    }
+
+    /// Whether a further call for a write would fail it, so that even the last write must be observed for `within`.
+    pub fn forbids_duplicates(&self) -> bool {
+        self.guarantee.is_some_and(|guarantee| guarantee != DeliveryGuarantee::AtLeastOnce)
+    }
+
+    /// Whether it judges this call.
+    pub fn selects(&self, call: &DependencyCall) -> bool {
+        call.to == self.to && self.path.as_ref().is_none_or(|path| call.paths.contains(path))
+    }
+}
+
+/// The calls to one dependency during a load.
+struct Facts<'a> {
+    check: &'a CallsCheck,
+    run: &'a Run,
+    load: Load<'a>,
+    /// The HTTP requests, in the order of their starts.
+    calls: Vec<&'a DependencyCall>,
+    /// The end of the observation.
+    ended: Time,
+    /// Why calls may be missing at any time.
+    blind: Option<Doubt>,
+}
+
+impl<'a> Facts<'a> {
+    fn new(check: &'a CallsCheck, run: &'a Run) -> Option<Facts<'a>> {
+        let (load, ended) = (Load::from_record(&run.record)?, run.calls.ended?);
+        run.calls.watches.get(&check.to)?;
+        let (calls, others): (Vec<_>, Vec<_>) = run
+            .calls
+            .to(&check.to)
+            .into_iter()
+            .partition(|(_, call)| call.protocol == Protocol::Http);
+        let unreadable = others
+            .first()
+            .map(|(node, call)| (Code::CallsUnreadable, text::unreadable(node, call)));
+        let first_size = |group: &String| {
+            run.sizes.iter().find(|first| first.group == *group).map(|first| first.size.created)
+        };
+        let grown =
+            run.sizes.iter().find(|sample| Some(sample.size.created) > first_size(&sample.group));
+        let blind =
+            unreadable.or(grown.map(|sample| (Code::CallsMissed, text::grown(&sample.group))));
+        Some(Facts {
+            check,
+            run,
+            load,
+            calls: calls
+                .into_iter()
+                .map(|(_, call)| call)
+                .filter(|call| check.selects(call))
+                .collect(),
+            ended,
+            blind,
+        })
+    }
+
+    /// The calls that started in this time.
+    fn between(&self, from: Time, to: Time) -> &[&'a DependencyCall] {
+        let [from, to] =
+            [from, to.max(from)].map(|time| self.calls.partition_point(|call| call.at < time));
+        &self.calls[from..to]
+    }
+
+    /// Whether a write can cause several different calls, as for several recipients. Then a value does not identify a
+    /// call. After the steady state, a call that comes much later than an answered one may be a repetition instead.
+    fn can_have_several_calls(&self) -> bool {
+        let mut first = HashMap::<_, &DependencyCall>::new();
+        let mut answered = self.calls.iter().filter(|call| call.answer.is_success());
+        answered.any(|call| {
+            call.values.iter().any(|value| {
+                let first = first.entry(value).or_insert(call);
+                first.hash != call.hash
+                    && (call.at < self.load.first_fault || call.at.since(first.at) < TOGETHER)
+            })
+        })
+    }
+
+    /// Why calls of this time may be missing.
+    fn doubt(&self, from: Time, to: Time) -> Option<Doubt> {
+        let gap = || self.run.calls.gap(from, to).map(|node| (Code::CallsMissed, text::gap(node)));
+        self.blind.clone().or_else(gap)
+    }
+
+    /// Why nothing would have shown too many calls.
+    fn doubt_of_load(&self) -> Option<Doubt> {
+        let unmet = Window::first_without_witness(&self.load);
+        let unmet = unmet.map(|fault| (Code::NoWitness, crate::describe::no_witness(fault)));
+        self.doubt(self.load.started_at, self.ended).or(unmet)
+    }
+}
+
+/// The result of a count of violations. A doubt replaces the summary of a pass.
+fn conclude(
+    violations: usize,
+    violation: Code,
+    summary: String,
+    doubt: Option<Doubt>,
+) -> Measurement {
+    let (code, reason) = doubt.unzip();
+    let summary = reason.filter(|_| violations == 0).unwrap_or(summary);
+    Measurement::new(
+        Claim::violations(violations).without_witnesses(code).judge(violation),
+        summary,
+    )
+}
+
+impl Requirement for CallsCheck {
+    fn name(&self) -> &'static str {
+        "calls"
+    }
+
+    fn case_name(&self) -> String {
+        text::case_name(&self.to, self.path.as_deref())
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Effects
+    }
+
+    fn needs_fault(&self) -> bool {
+        self.guarantee.is_none() && !self.retry_after
+    }
+
+    fn measure(&self, drill: Drill) -> Measurement {
+        let Some(facts) = Facts::new(self, drill.run) else {
+            return Measurement::new(Code::CallsMissed, text::not_recorded(&self.to));
+        };
+        if facts.calls.is_empty() {
+            let (code, summary) = facts.blind.unwrap_or_else(|| {
+                (Code::NoCalls, text::no_calls(self, drill.run.calls.to(&self.to).len()))
+            });
+            return Measurement::new(code, summary);
+        }
+        // Health checks and other calls without a value dilute the storm of those that have one.
+        let of_writes = Facts::new(self, drill.run).map(|mut own| {
+            own.calls.retain(|call| !call.values.is_empty());
+            own
+        });
+        let amplification = |limit| {
+            let mut own = of_writes.iter().map(|own| amplification::judge(own, limit));
+            let storm = own.find(|measured| measured.evaluation == Code::TooManyCalls);
+            let is_part = |_: &Measurement| facts.calls.iter().any(|call| call.values.is_empty());
+            let storm = storm
+                .filter(is_part)
+                .map(|storm| Measurement { summary: text::of_writes(&storm.summary), ..storm });
+            storm.unwrap_or_else(|| amplification::judge(&facts, limit))
+        };
+        let parts = [
+            self.guarantee.map(|guarantee| guarantee::judge(&facts, guarantee)),
+            self.at_most
+                .filter(|_| !drill.run.record.faults.is_empty())
+                .map(|Factor(limit)| amplification(limit)),
+            self.retry_after.then(|| waits::judge(&facts)),
+        ];
+        let parts = Vec::from_iter(parts.into_iter().flatten());
+        let (evaluation, deciding) = combine(&parts, |part| part.evaluation);
+        let worst = parts.iter().filter(|part| part.evaluation.rank() == evaluation.rank());
+        let mut measured =
+            deciding.cloned().unwrap_or_else(|| Measurement::new(evaluation, String::new()));
+        let resets = drill.run.calls.resets(&self.to, Time::ZERO, facts.load.started_at);
+        measured.summary = text::joined(worst.map(|part| part.summary.as_str()), resets);
+        measured.figures = parts.iter().flat_map(|part| part.figures.clone()).collect();
+        measured.evidence = parts.iter().flat_map(|part| part.evidence.clone()).collect();
+        measured.with_figure("calls", facts.calls.len() as f64)
+    }
+}

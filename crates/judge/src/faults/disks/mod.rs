@@ -1,0 +1,202 @@
+//! The cases of power losses, stalled disks and damaged files: whether the fault met the system's data, and whether the
+//! nodes could use what it left.
+
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod text;
+
+use std::collections::HashMap;
+
+use crate::claims::requirement::Drill;
+use crate::drill::doubts::decide;
+use crate::times::window::Window;
+use crate::{Case, CaseKind, Code, Finding, Scope, ScopedCheck, Spec, Verdict, legend};
+use firedrill_record::history::disks::DiskFact;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, NodeEventKind, Operation, Outcome, Stage, Time};
+use firedrill_record::inventory::NodeId;
+
+/// The end of the names of these cases.
+pub const DISKS_CASE_SUFFIX: &str = ": disks";
+
+/// The facts of one fault.
+type Facts<'a> = [(&'a NodeId, &'a DiskFact)];
+
+fn facts<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a DiskFact)> {
+    run.disks.iter().filter(|one| one.fault == fault.id).map(|one| (&one.node, &one.fact)).collect()
+}
+
+/// One case for each of these faults that was injected.
+pub(crate) fn cases(run: &Run) -> Vec<Case> {
+    let case = |fault: &FaultSpan| {
+        let facts = facts(run, fault);
+        let finding = judge(run, &facts)?;
+        let is_open = finding.verdict != Verdict::Fail;
+        let finding = unreadable(run, fault).filter(|_| is_open).unwrap_or(finding);
+        let evidence = facts.iter().flat_map(|(node, fact)| text::evidence(node, fact));
+        Some(Case {
+            name: format!("fault {} {}{DISKS_CASE_SUFFIX}", fault.number(), fault.fault),
+            kind: CaseKind::Drill,
+            line: fault.planned_line(),
+            finding: finding.during(Some(fault)).with_evidence(evidence),
+            seconds: 0.0,
+        })
+    };
+    run.record.faults.iter().filter_map(case).collect()
+}
+
+/// `None`: the fault did not get far enough, which its other cases say.
+fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
+    let (mut lost, mut syncs, mut damaged) = (None::<Vec<_>>, None, vec![]);
+    let (mut has_written, mut elsewhere, mut down) = (false, None, None);
+    for (node, fact) in facts {
+        match fact {
+            DiskFact::Usage { has_written: here, elsewhere: files } => {
+                has_written |= here;
+                elsewhere = elsewhere.or(files.first().map(|file| (*node, file)));
+            }
+            DiskFact::Lost { files, .. } => {
+                lost.get_or_insert_default().extend(files.iter().map(|file| (*node, file)));
+            }
+            DiskFact::Syncs { count, .. } => *syncs.get_or_insert(0) += count,
+            DiskFact::Damaged { .. } => damaged.push(*node),
+            DiskFact::Down { log } => down = down.or(Some((*node, log))),
+            _ => {}
+        }
+    }
+    if !damaged.is_empty() {
+        return Some(
+            wrong_replica(run, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
+        );
+    }
+    let about = |node: &NodeId, finding: Finding| finding.about(node.to_string());
+    Some(match (down, elsewhere, lost, syncs) {
+        (_, _, None, None) => return None,
+        (Some((node, log)), ..) => {
+            about(node, Finding::new(Code::NodeNotStarted, text::down(node, log)))
+        }
+        (_, Some((node, file)), ..) => {
+            about(node, Finding::new(Code::DataElsewhere, text::elsewhere(node, file)))
+        }
+        (.., Some(0)) => Finding::new(Code::NoSyncs, text::NO_SYNCS),
+        (.., Some(count)) => Finding::pass(text::syncs(count)).with_figure("syncs", count as f64),
+        _ if !has_written => Finding::new(Code::DataElsewhere, text::NOTHING_WRITTEN),
+        _ if facts.iter().any(|(_, fact)| **fact == DiskFact::OtherSyncs) => {
+            Finding::new(Code::SyncsNotHeld, text::OTHER_SYNCS)
+        }
+        (_, _, Some(lost), _) => {
+            let bytes: u64 = lost.iter().map(|(_, (_, bytes))| bytes).sum();
+            Finding::pass(text::lost(&lost, bytes)).with_figure("lost_bytes", bytes as f64)
+        }
+    })
+}
+
+/// Finds data that only errors answered at the end, while the same node or system answered other operations.
+fn unreadable(run: &Run, fault: &FaultSpan) -> Option<Finding> {
+    let (record, healed) = (&run.record, fault.healed.as_ref()?.effective);
+    record.end.as_ref().filter(|end| end.aborted.is_none())?;
+    let later = || record.operations.iter().filter(|operation| operation.invoked > healed);
+    let is_at_victim =
+        |read: &Operation| read.node.as_ref().is_some_and(|node| fault.nodes.contains(node));
+    let mut attempts = HashMap::<_, Vec<&Operation>>::new();
+    for read in later().filter(|read| {
+        read.stage == Stage::Final || read.stage == Stage::Replica && is_at_victim(read)
+    }) {
+        let replica = read.node.as_ref().filter(|_| read.stage == Stage::Replica);
+        attempts.entry((replica, legend::key(&read.call))).or_default().push(read);
+    }
+    let timeout = record.header.workload.timeout.0;
+    let is_error = |read: &&Operation| {
+        !read.outcome.is_ok()
+            && read.returned.is_some_and(|at| at.since(read.invoked) < timeout / 2)
+    };
+    let has_answered = |replica: Option<&NodeId>, since: Time| {
+        later().any(|o| {
+            o.outcome.is_ok()
+                && o.invoked >= since
+                && replica.is_none_or(|node| o.node.as_ref() == Some(node))
+        })
+    };
+    // With a single key, only the last writes of the load can show that the system runs.
+    let since = record.load.and_then(|load| load.ended)? - timeout;
+    let refused = attempts.iter().filter(|((replica, _), all)| {
+        all.len() > 1 && all.iter().all(is_error) && has_answered(*replica, since)
+    });
+    let (key, last) = refused
+        .filter_map(|((_, key), all)| Some(((*key)?, *all.last()?)))
+        .min_by_key(|(key, last)| (*key, last.id))?;
+    let (Outcome::Fail(error) | Outcome::Unknown(error)) = &last.outcome else { return None };
+    Some(
+        Finding::new(Code::DataUnreadable, text::unreadable(key, error))
+            .about(format!("k{key}"))
+            .with_operations(record, [last]),
+    )
+}
+
+/// Compares the replicas of damaged nodes with the system's answers, also if the scenario has no `convergence`. Another
+/// node may have answered all other reads.
+fn wrong_replica(run: &Run, damaged: &[&NodeId]) -> Option<Finding> {
+    let mut run = run.clone();
+    let is_damaged = |node: &Option<NodeId>| node.as_ref().is_some_and(|n| damaged.contains(&n));
+    run.record.operations.retain(|read| read.stage != Stage::Replica || is_damaged(&read.node));
+    let check = ScopedCheck::new(Spec::Convergence, Scope::All, None);
+    let finding = decide(&check, Drill::of(&run));
+    (finding.verdict == Verdict::Fail).then_some(finding)
+}
+
+/// Whether a power loss came right after a write, and so tested whether that was synced.
+pub(crate) fn tests_syncs(run: &Run, fault: &FaultSpan) -> Option<bool> {
+    facts(run, fault).into_iter().find_map(|(_, fact)| match fact {
+        DiskFact::Lost { follows_write, .. } => Some(*follows_write),
+        _ => None,
+    })
+}
+
+/// Whether writes succeeded while syncs failed, and no power loss came during that time.
+pub(crate) fn hides_failed_syncs(run: &Run) -> bool {
+    Window::all(&run.record).any(|stall| {
+        let end = stall.fault.healed.as_ref().map_or(stall.end(), |heal| heal.issued);
+        let time = stall.injected.effective..end;
+        let is_cut = |cut: Window| {
+            time.contains(&cut.injected.issued) && tests_syncs(run, cut.fault).is_some()
+        };
+        let is_within = |write: &&Operation| {
+            time.contains(&write.invoked) && write.returned.is_some_and(|at| time.contains(&at))
+        };
+        let mut during = run.record.operations.iter().filter(is_within);
+        facts(run, stall.fault)
+            .iter()
+            .any(|(_, fact)| matches!(fact, DiskFact::Syncs { failed: true, .. }))
+            && during.any(|write| write.outcome.is_ok() && !write.call.is_read())
+            && !Window::all(&run.record).any(is_cut)
+    })
+}
+
+/// The damaged nodes that run again, and whose data no client has read. `is_checked`: a check judges what the clients
+/// read at the end.
+pub(crate) fn unread_nodes(run: &Run, is_checked: bool) -> Vec<&NodeId> {
+    let has = |node: &NodeId, test: fn(&DiskFact) -> bool| {
+        run.disks.iter().any(|one| one.node == *node && test(&one.fact))
+    };
+    let is_compared = |node: &NodeId| {
+        let mut reads = run.record.operations.iter().filter(|read| read.stage == Stage::Replica);
+        reads.any(|read| read.node.as_ref() == Some(node) && read.outcome.is_ok())
+    };
+    let is_unread = |node: &&NodeId| {
+        let is_read = is_compared(node) || is_checked && answers_at_end(run, node);
+        has(node, |fact| matches!(fact, DiskFact::Damaged { .. }))
+            && !has(node, |fact| matches!(fact, DiskFact::Down { .. }))
+            && !is_read
+    };
+    run.record.header.inventory.ids().filter(is_unread).collect()
+}
+
+/// Whether a node is alone in its group, or is the last one that has led it.
+fn answers_at_end(run: &Run, node: &NodeId) -> bool {
+    let groups = run.groups.iter().filter(|group| group.nodes.contains(node));
+    let group = groups.map(|group| group.nodes.clone()).min_by_key(Vec::len);
+    let peers = group.unwrap_or_else(|| run.record.header.inventory.ids().cloned().collect());
+    let mut leaders = run.record.nodes.iter().filter(|event| event.kind == NodeEventKind::Leads);
+    peers.len() == 1
+        || leaders.rfind(|event| peers.contains(&event.node)).is_some_and(|last| last.node == *node)
+}

@@ -1,0 +1,8 @@
+//! The cases and checks that belong to one family of faults: deploys, disks, dependencies and surges.
+//!
+//! May use `spec`, `times`, `claims`, `traffic`, `delivery`, `drill` and `scope`.
+
+pub mod calls;
+pub mod deploys;
+pub(crate) mod disks;
+pub mod scaling;

@@ -1,0 +1,191 @@
+//! The checks of [`Spec`]: as a [`Requirement`] of a run, and as a [`Check`] of any record.
+
+use firedrill_consistency::sessions::Sessions;
+use firedrill_consistency::{Bank, Linearizable};
+use firedrill_consistency::{convergence, counter, list_append, log, lost_writes, queue, set};
+
+use crate::claims::requirement::{Average, Drill, Part, RequiredReads, Requirement, Subject};
+use crate::data::evidence;
+use crate::data::exec;
+use crate::data::protection::restores;
+use crate::drill::node_deaths;
+use crate::faults::deploys;
+use crate::monitoring::alert;
+use crate::monitoring::probe;
+use crate::service_levels::availability::Availability;
+use crate::service_levels::latency::{Latency, Timeouts};
+use crate::service_levels::recovery;
+use crate::service_levels::redundancy;
+use crate::service_levels::timeline::Timeline;
+use crate::times::heals::Heals;
+use crate::times::intervals::Intervals;
+use crate::times::load::Load;
+use crate::{Budget, Check, Code, Finding, Measurement, Names, Scope, ScopedCheck, Spec, spec};
+use firedrill_record::history::Record;
+use firedrill_record::inventory::Inventory;
+
+impl Spec {
+    /// Creates the check.
+    pub fn build(&self) -> Box<dyn Check> {
+        self.build_within(Budget::default())
+    }
+
+    /// Creates the check with limits for searches.
+    pub fn build_within(&self, budget: Budget) -> Box<dyn Check> {
+        Box::new(OfRecord(self.clone(), budget))
+    }
+
+    fn subject(&self) -> Subject {
+        match self {
+            Spec::Counter | Spec::Set | Spec::Log => Subject::Data(RequiredReads::EachObject),
+            Spec::QueueOf(crate::spec::Queue { delivery: queue::Delivery::AtMostOnce })
+            | Spec::LostWrites(_) => Subject::Data(RequiredReads::WithLosses),
+            Spec::Linearizable
+            | Spec::Sessions(_)
+            | Spec::QueueOf(_)
+            | Spec::Bank
+            | Spec::ListAppend => Subject::Data(RequiredReads::AfterFaults),
+            Spec::Convergence => Subject::Data(RequiredReads::CheckSpecific),
+            Spec::Exec(_) => Subject::Effects,
+            Spec::Probe(_) => Subject::Monitoring,
+            _ if self.judges_service() => Subject::Service,
+            _ => Subject::Other,
+        }
+    }
+
+    fn measure(&self, record: &Record, names: &Names, budget: Budget) -> Measurement {
+        let by = |check: &dyn Check| Measurement::by(check, record, names);
+        match self.clone() {
+            Spec::Linearizable => by(&Linearizable::within(budget)),
+            Spec::Counter => by(&counter::Counter),
+            Spec::Set => by(&set::Set),
+            Spec::QueueOf(spec) => by(&queue::Queue(spec.delivery)),
+            Spec::Log => by(&log::Log),
+            Spec::Bank => by(&Bank::default()),
+            Spec::Sessions(spec) => by(&Sessions(spec.guarantees)),
+            Spec::ListAppend => by(&list_append::ListAppend { budget }),
+            Spec::Convergence => by(&convergence::Convergence),
+            Spec::LostWrites(spec) => by(&lost_writes::LostWrites(spec.max)),
+            Spec::Exec(spec) => by(&exec::Exec(spec)),
+            Spec::Recovery(spec) => recovery::Recovery(spec).measure(record, &Heals::default()),
+            Spec::Redundancy(spec) => redundancy::Redundancy(spec).measure(record),
+            Spec::Availability(spec) => Availability(spec).measure(record, None),
+            Spec::Latency(spec) => Latency(spec, Timeouts::Count).measure(record, None),
+            Spec::Probe(spec) => probe::Probe(spec).measure(record),
+            Spec::Alert(spec) => alert::Alert(spec).measure(record, false),
+            Spec::NodeDeaths(spec) => node_deaths::NodeDeaths(spec).measure(record),
+        }
+    }
+}
+
+/// A check of a record without its run.
+struct OfRecord(Spec, Budget);
+
+impl Check for OfRecord {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn check(&self, record: &Record) -> Finding {
+        self.check_named(record, Names::none())
+    }
+
+    fn check_named(&self, record: &Record, names: &Names) -> Finding {
+        evidence::require(self.0.subject(), record, self.0.measure(record, names, self.1))
+            .into_finding()
+    }
+}
+
+impl Requirement for ScopedCheck {
+    fn name(&self) -> &'static str {
+        self.spec.name()
+    }
+
+    fn subject(&self) -> Subject {
+        self.spec.subject()
+    }
+
+    fn measure(&self, Drill { run, record, budget, .. }: Drill) -> Measurement {
+        if let Err(reason) = self.spec.judges(&record.header.workload) {
+            return Measurement::new(Code::ModelUnsupported, reason);
+        }
+        // In its own phases, a rare kind of operation would count as faulted until its first operations after the heal,
+        // and pass with them.
+        let is_part = matches!(self.scope, Scope::Operation(_));
+        let is_faulted = self.average().is_some_and(|average| average.when == spec::When::Faulted);
+        let extended =
+            (is_part && is_faulted).then(|| deploys::without_end(run, &run.record)).flatten();
+        let whole =
+            is_part.then(|| Load::from_record(extended.as_ref().unwrap_or(&run.record))).flatten();
+        let phases = whole.as_ref().map(Timeline::from_load);
+        match self.spec.clone() {
+            Spec::Availability(spec) => Availability(spec).measure(record, phases.as_ref()),
+            Spec::Latency(spec) => Latency(spec, self.timeouts).measure(record, phases.as_ref()),
+            Spec::Recovery(spec) => {
+                let measured = recovery::Recovery(spec.clone()).measure(record, &Heals::of(run));
+                restores::add_times(run, &spec, measured)
+            }
+            Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
+            spec => spec.measure(record, Names::none(), budget),
+        }
+    }
+
+    fn stalls(&self, record: &Record) -> Intervals {
+        match &self.spec {
+            Spec::Probe(spec) => probe::stalls(spec, record),
+            other => other.subject().stalls(record),
+        }
+    }
+
+    fn without_stalls(&self, record: &Record) -> Option<Record> {
+        let Spec::Probe(spec) = &self.spec else { return None };
+        probe::without_stalls(spec, record)
+    }
+
+    fn case_name(&self) -> String {
+        match &self.spec {
+            Spec::Exec(spec::Exec { name: Some(name), .. }) => format!("exec {name}"),
+            spec => self.scope.qualify(spec.name()),
+        }
+    }
+
+    fn needs_fault(&self) -> bool {
+        self.spec.needs_fault()
+    }
+
+    fn average(&self) -> Option<Average> {
+        let (when, share) = match &self.spec {
+            Spec::Availability(rule) => (rule.when, Some(("availability_percent", rule.at_least))),
+            Spec::Probe(spec::Probe { within: None, holds: Some(least), when, .. }) => {
+                (when.unwrap_or_default(), Some(("probe_good_percent", *least)))
+            }
+            Spec::Latency(rule) => (rule.when, None),
+            _ => return None,
+        };
+        Some(Average { when, share })
+    }
+
+    fn select(&self, Drill { run, has_data_loss_check, .. }: Drill) -> Result<Part, String> {
+        let misreads_losses =
+            matches!(self.spec, Spec::Set | Spec::LostWrites(_) | Spec::Linearizable);
+        let reduced =
+            misreads_losses.then(|| restores::without_expected_losses(run, has_data_loss_check));
+        let (reduced, remark) = reduced.flatten().unzip();
+        let record = self.scope.select(reduced.as_ref().unwrap_or(run))?;
+        let mut record = record.or(reduced.map(|run| run.record));
+        if let Spec::Recovery(rule) = &self.spec {
+            record = deploys::in_steps(run, record.as_ref().unwrap_or(&run.record), rule.from)
+                .or(record);
+        }
+        if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
+            record = deploys::without_end(run, record.as_ref().unwrap_or(&run.record)).or(record);
+        }
+        let refusing = run.refusing_nodes();
+        if self.spec == Spec::Convergence && !refusing.is_empty() {
+            let inventory = &mut record.get_or_insert_with(|| run.record.clone()).header.inventory;
+            let others = inventory.nodes().iter().filter(|node| !refusing.contains(&&node.id));
+            *inventory = Inventory::new(others.cloned().collect());
+        }
+        Ok(Part { record, remark })
+    }
+}

@@ -1,0 +1,48 @@
+//! Faults that ended before their time. Once the service is back, the rest of a fault has nothing more to show to the
+//! checks of service and of data.
+
+use std::time::Duration;
+
+use crate::claims::claim::Doubt;
+use crate::claims::requirement::Subject;
+use crate::drill::actions::{find, text};
+use crate::judgement::key_figures::recovery_rule;
+use crate::service_levels::recovery::Recovery;
+use crate::{Code, RunCheck};
+use firedrill_record::history::action::ActionKind;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Time};
+
+/// Says that a fault ended before the plan or the tests were done with it.
+pub(crate) fn ended_early(run: &Run, fault: &FaultSpan, checks: &[RunCheck]) -> Option<Doubt> {
+    if let Some(action) = find(run, ActionKind::Expired { fault: fault.id }) {
+        return Some((Code::FaultExpired, text::expired(fault, action)));
+    }
+    let action = find(run, ActionKind::Heal { fault: fault.id })?;
+    let (length, loss) =
+        (cut_short(fault, action.at)?, loss_by_heal(run, fault, checks, action.at)?);
+    Some((Code::FaultCutShort, text::cut_short(fault, action, length, &loss)))
+}
+
+/// Says which verdict a drill loses if a person heals a fault at this time. `None`: it loses none.
+pub fn loss_by_heal(run: &Run, fault: &FaultSpan, checks: &[RunCheck], at: Time) -> Option<String> {
+    cut_short(fault, at).filter(|_| !checks.is_empty() || !run.hypotheses.is_empty())?;
+    let has_clients = run.record.header.workload.has_clients();
+    if has_clients && !Recovery(recovery_rule(checks)).has_survived(&run.record, fault, at) {
+        return Some(text::NOT_BACK.into());
+    }
+    let all = checks.iter().map(|check| check.requirement_and_line().0);
+    let open = all.filter(|check| {
+        !matches!(check.subject(), Subject::Service | Subject::Data(_) | Subject::Results)
+    });
+    let open = Vec::from_iter(open.map(|check| check.case_name()));
+    (!open.is_empty() || !has_clients).then(|| text::need_whole_fault(&open))
+}
+
+/// How long a planned fault lasted, if that is less than planned. For other faults, the duration is only a limit.
+fn cut_short(fault: &FaultSpan, healed_at: Time) -> Option<Duration> {
+    let length = healed_at.since(fault.injected.as_ref()?.effective);
+    // `firedrill inject` plans a day for a fault that lasts until a person heals it.
+    let is_planned = fault.is_planned() && fault.planned_for < Duration::from_secs(24 * 3600);
+    (is_planned && length < fault.planned_for).then_some(length)
+}

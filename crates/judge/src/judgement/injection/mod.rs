@@ -1,0 +1,54 @@
+//! Whether the injection and the heal of each fault were proven. A fault that was not injected says nothing about the
+//! system, so its case is inconclusive, never a pass.
+
+mod text;
+
+use crate::drill::actions;
+use crate::{Case, CaseKind, Code, Finding, RunCheck};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Change, FaultSpan};
+
+/// Returns the two cases of a fault: its injection and its heal. Without checks, a fault may end at any time.
+pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> [Case; 2] {
+    let case = |kind, change: Option<&Change>, interference| {
+        let summary = text::summary(fault, kind, change);
+        let unproven = missing_proof(fault, change).map(|code| (code, summary.clone()));
+        let doubt = actions::skipped(run, fault).or(unproven).or(interference);
+        let (code, summary) = doubt.unwrap_or((Code::Ok, summary));
+        let mut finding = Finding::new(code, summary).during(Some(fault));
+        if let Some(change) = change {
+            let evidence = change.evidence.iter().map(|e| format!("{}: {}", e.node, e.measured));
+            finding = finding
+                .with_evidence(evidence)
+                .with_figure(format!("{}_in_ms", text::verb(kind)), duration_ms(change));
+        }
+        let name = format!("fault {} {}: {}", fault.number(), fault.fault, text::verb(kind));
+        let seconds = change.map_or(0.0, |c| c.measured.since(c.issued).as_secs_f64());
+        Case { name, kind, line: fault.planned_line(), finding, seconds }
+    };
+    let separated = actions::separated(run, fault);
+    let mut injected = case(CaseKind::Injection, fault.injected.as_ref(), separated);
+    let response = actions::response(run, fault);
+    for (name, time) in [
+        ("time_to_detect_ms", response.time_to_detect),
+        ("time_to_mitigate_ms", response.time_to_mitigate),
+    ] {
+        injected.finding.figures.extend(time.map(|time| (name.into(), time.as_secs_f64() * 1e3)));
+    }
+    let ended_early =
+        crate::judgement::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
+    [injected, case(CaseKind::Heal, fault.healed.as_ref(), ended_early)]
+}
+
+fn missing_proof(fault: &FaultSpan, change: Option<&Change>) -> Option<Code> {
+    match change {
+        None if fault.injected.is_none() => Some(Code::FaultNotInjected),
+        None => Some(Code::FaultNotHealed),
+        Some(Change { unproven: Some(_), .. }) => Some(Code::FaultNotProven),
+        Some(change) => change.evidence.is_empty().then_some(Code::FaultNotMeasured),
+    }
+}
+
+fn duration_ms(change: &Change) -> f64 {
+    change.effective.since(change.issued).as_secs_f64() * 1e3
+}

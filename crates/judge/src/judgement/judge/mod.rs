@@ -1,0 +1,104 @@
+//! Judges a record: whether the drill itself is valid, whether each fault is proven, and the result of each check.
+
+mod text;
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use crate::claims::requirement::{Drill, Subject};
+use crate::data::protection::{ProtectionCheck, restores};
+use crate::drill::actions;
+use crate::drill::doubts::decide;
+use crate::drill::validity;
+use crate::faults::deploys;
+use crate::faults::disks;
+use crate::faults::scaling::Demand;
+use crate::judgement::injection;
+use crate::judgement::key_figures::KeyFigures;
+use crate::monitoring::guards;
+use crate::{Budget, Case, CaseKind, Code, Finding, Judgement, RunCheck, Spec, traffic};
+use firedrill_record::history::run::Run;
+
+/// Judges a run. Case names depend only on the plan and the checks: a second `recovery` is named `recovery 2`. A check
+/// for which `refuse` returns a reason, such as a program of unknown origin, does not run and is inconclusive.
+pub fn judge_all(
+    run: &Run,
+    checks: &[RunCheck],
+    budget: Budget,
+    refuse: &dyn Fn(&Spec) -> Option<String>,
+) -> Judgement {
+    let has_data_loss_check =
+        checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
+    let (record, drill) = (&run.record, Drill { has_data_loss_check, budget, ..Drill::of(run) });
+    let hypotheses = actions::hypothesis_cases(run);
+    let mut cases = cases_of_drill(run, checks, !checks.is_empty() || !hypotheses.is_empty());
+    let first_check = cases.len();
+    let requirements = || checks.iter().map(RunCheck::requirement_and_line);
+    // A drill without faults passes if its other checks do.
+    let skips_fault_checks =
+        record.faults.is_empty() && requirements().any(|(check, _)| !check.needs_fault());
+    let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
+    let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
+    for ((check, line), spec) in requirements().zip(checks.iter().map(RunCheck::spec)) {
+        let name = check.case_name();
+        let count = name_counts.entry(name.clone()).or_default();
+        *count += 1;
+        let name = if *count > 1 { format!("{name} {count}") } else { name };
+        let started_at = Instant::now();
+        let finding = if skips_fault_checks && check.needs_fault() {
+            match has_peak {
+                true => Finding::new(Code::NoFault, text::ONLY_STAGES),
+                false => Finding::new(Code::NotApplicable, text::NO_FAULT),
+            }
+        } else if let Some(reason) = spec.and_then(refuse) {
+            Finding::new(Code::CheckRefused, reason)
+        } else if check.subject() == Subject::Results {
+            Finding::new(Code::Undecided, String::new())
+        } else {
+            decide(check, drill)
+        };
+        let seconds = started_at.elapsed().as_secs_f64();
+        cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
+    }
+    cases.extend(hypotheses);
+    for (index, (check, _)) in (first_check..).zip(requirements()) {
+        if check.subject() == Subject::Results {
+            let figures = KeyFigures::of_run(run, checks, &cases);
+            cases[index].finding = decide(check, Drill { figures: Some(&figures), ..drill });
+        }
+    }
+    Judgement::of(cases)
+}
+
+/// The cases about the drill itself, its faults and its restores.
+fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
+    let record = &run.record;
+    let has_deaths_check = checks.iter().any(|c| matches!(c.spec(), Some(Spec::NodeDeaths(_))));
+    let mut cases = vec![
+        drill_case("steady state", validity::steady(record)),
+        drill_case("drill ran to its end", validity::completion(record)),
+    ];
+    cases.extend(deploys::cases(run, has_checks, has_deaths_check));
+    cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
+    if record.header.workload.has_clients() {
+        cases.push(drill_case("enough work", validity::work(record)));
+    }
+    cases.extend(traffic::judge(run, has_checks).map(|finding| drill_case("traffic", finding)));
+    cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
+    if record.faults.is_empty() {
+        let doubt = actions::finished_without_fault(run).filter(|_| has_checks);
+        let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
+        cases.push(drill_case("faults", Finding::new(code, summary)));
+    }
+    cases.extend(
+        record.faults.iter().flat_map(|fault| injection::cases(run, fault, checks, has_checks)),
+    );
+    cases.extend(restores::cases(run));
+    cases.extend(disks::cases(run));
+    cases.extend(crate::faults::calls::cases(run));
+    cases
+}
+
+fn drill_case(name: &str, finding: Finding) -> Case {
+    Case { name: name.into(), kind: CaseKind::Drill, line: None, finding, seconds: 0.0 }
+}

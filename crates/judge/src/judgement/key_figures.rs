@@ -1,0 +1,326 @@
+//! The figures by which runs are compared: recovery time, loss, availability and latency. A run has them whether or
+//! not its scenario sets a limit for them, except for the loss, which only a check can count.
+//!
+//! The history, comparisons and baselines use only these figures of each result.
+
+use crate::claims::figures::FAULTS;
+pub use crate::claims::figures::{Figure, KeyFigures, Metric};
+use crate::data::protection::ProtectionCheck;
+use crate::delivery::MessageCheck;
+use crate::service_levels::availability::Availability;
+use crate::service_levels::recovery::Recovery;
+pub use crate::service_levels::recovery::RecoveryTime;
+use crate::spec::{self, Since, When};
+use crate::times::heals::Heals;
+use crate::times::load::{Load, Point};
+use crate::times::service;
+use crate::{Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Record, Time};
+use firedrill_record::quantity::{Ratio, Span};
+
+/// Latency counts from a scheduled start, and timers have a step of 1 ms.
+const LATENCY_RESOLUTION_MS: f64 = 0.5;
+
+impl KeyFigures {
+    /// Measures the figures. `cases` is the judgement of `checks`.
+    pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
+        KeyFigures::with_times(
+            record,
+            checks,
+            cases,
+            &Recovery(recovery_rule(checks)).times(record, &Heals::default()),
+        )
+    }
+
+    /// Like [`KeyFigures::measure`], with the further facts of a run.
+    pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
+        let rule = recovery_rule(checks);
+        let steps = crate::faults::deploys::in_steps(run, &run.record, rule.from);
+        let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record), &Heals::of(run));
+        KeyFigures::with_times(&run.record, checks, cases, &times)
+    }
+
+    fn with_times(
+        record: &Record,
+        checks: &[RunCheck],
+        cases: &[Case],
+        times: &[Option<RecoveryTime>],
+    ) -> KeyFigures {
+        let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
+        let mut figures = KeyFigures::default();
+        let (header, workload) = (&record.header, &record.header.workload);
+        figures.set_condition("scenario", header.scenario.clone());
+        figures.set_condition("target", header.target.clone());
+        figures.set_condition(FAULTS, faults(record));
+        if workload.has_clients() {
+            let load = format!("{}, {}, {}", workload.client, workload.model, workload.rate);
+            figures.set_condition("workload", load);
+            if let Some(peak) =
+                record.planned_peak().filter(|peak| *peak > workload.rate.per_second())
+            {
+                figures.set_condition("peak rate", format!("{peak}/s"));
+            }
+            figures.measure_service(record, &recovery_rule(checks), times);
+            let times = [figures.get(Metric::Recovery)].into_iter();
+            let others = cases.iter().filter_map(|case| other_recovery(case).map(Some));
+            figures.set(Metric::Recovery, slowest(times.chain(others)));
+        } else {
+            figures.set(Metric::Recovery, slowest(judged().filter_map(probe_return)));
+            figures.measure_probes(record, checks);
+        }
+        let lost = judged().filter_map(|(check, case)| lost(check, case)).reduce(f64::max);
+        let is_down = figures.get(Metric::Recovery).is_some_and(|time| time.at_least);
+        figures.comparable = is_comparable(cases, is_down);
+        figures.set(Metric::Loss, lost.map(|count| Figure::new(count, 0.0)));
+        figures
+    }
+
+    fn measure_service(
+        &mut self,
+        record: &Record,
+        rule: &spec::Recovery,
+        times: &[Option<RecoveryTime>],
+    ) {
+        let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
+        let spec::Recovery { window, success, rate, .. } = rule;
+        let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
+        self.set_condition("recovery", definition);
+        self.set(Metric::Recovery, slowest(times.iter().map(|time| time.map(|time| time.figure))));
+        for fault in record.faults.iter().filter(|_| record.faults.len() > 1) {
+            let own = times.iter().flatten().filter(|time| time.fault == fault.number());
+            self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
+        }
+        let all = spec::Availability { at_least: Ratio::NONE, when: When::All };
+        let measured = Availability(all).measure(record, None).figures;
+        let Some(load) = Load::from_record(record) else { return };
+        let step = 100.0 / load.points.len().max(1) as f64;
+        let availability = measured.get("availability_percent");
+        self.set(Metric::Availability, availability.map(|percent| Figure::new(*percent, step)));
+        let unanswered =
+            load.points.iter().filter(|point| crate::times::load::is_unanswered(&load, point));
+        self.unanswered_percent = Some(step * unanswered.count() as f64);
+        let since_due = |end: &dyn Fn(&Point) -> Time| -> Vec<u64> {
+            load.answers().map(|point| end(point).0.saturating_sub(point.due().0)).collect()
+        };
+        // A stall, a late start and a slow client are the runner's delays, so they add to the resolution.
+        let clients = crate::times::client_delay::ClientDelays::from_record(record);
+        let mut delays = since_due(&|point| match load.has_met_stall(point) {
+            true => point.returned(),
+            false => point.at() + clients.during(*point).unwrap_or_default(),
+        });
+        let mut latencies = since_due(&|point| point.returned());
+        for (metric, share) in [(Metric::LatencyP50, 0.5), (Metric::LatencyP99, 0.99)] {
+            let rank = ((share * latencies.len() as f64).ceil() as usize).checked_sub(1);
+            let figure = rank.map(|rank| {
+                let ms = |nanos: &mut [u64]| *nanos.select_nth_unstable(rank).1 as f64 / 1e6;
+                Figure::new(ms(&mut latencies), LATENCY_RESOLUTION_MS + ms(&mut delays))
+            });
+            self.set(metric, figure);
+        }
+    }
+
+    fn measure_probes(&mut self, record: &Record, checks: &[RunCheck]) {
+        let probes = checks.iter().filter_map(|check| match &check.as_record()?.spec {
+            Spec::Probe(probe) if probe.within.is_some() => Some(probe),
+            _ => None,
+        });
+        let rules = probes.clone().map(|probe| {
+            let from = if probe.from == Some(Since::Heal) { "heal" } else { "injection" };
+            format!("probe {} from the {from}", probe.name)
+        });
+        self.set_condition("recovery", Vec::from_iter(rules).join(", "));
+        let all =
+            Vec::from_iter(probes.map(|probe| crate::monitoring::probe::returns(probe, record)));
+        let faults = (0..record.faults.len()).filter(|_| record.faults.len() > 1);
+        self.recovery_by_fault =
+            faults.map(|at| slowest(all.iter().map(|times| times[at]))).collect();
+    }
+
+    /// Whether the recovery time counts from the heal, and so is not the outage.
+    pub fn counts_from_heal(&self) -> bool {
+        self.conditions.get("recovery").is_some_and(|rule| rule.contains("from the heal"))
+    }
+
+    /// The name of a figure in tables, as on the page of a run.
+    pub fn label(&self, metric: Metric) -> &'static str {
+        match metric {
+            Metric::Recovery if self.counts_from_heal() => "recovery after heal",
+            Metric::Recovery => "outage",
+            Metric::Loss => "data loss",
+            other => other.label(),
+        }
+    }
+
+    fn set_condition(&mut self, name: &str, value: String) {
+        self.conditions.insert(name.into(), value);
+    }
+}
+
+/// The kinds and planned lengths of the faults, without their victims.
+fn faults(record: &Record) -> String {
+    let faults = record.faults.iter().map(|f| format!("{} for {}", f.fault, Span(f.planned_for)));
+    let faults = faults.collect::<Vec<_>>().join(", ");
+    if faults.is_empty() { "none".into() } else { faults }
+}
+
+/// A system that a fault stopped for good does too little work, and its figures are what a comparison must show.
+fn is_comparable(cases: &[Case], is_down: bool) -> bool {
+    cases.iter().all(|case| match case.kind {
+        CaseKind::Check => case.finding.code != Code::RunnerBusy,
+        CaseKind::Heal if is_down && case.finding.code == Code::FaultNotProven => true,
+        _ if is_down && case.finding.code == Code::NodeDied => true,
+        _ if case.finding.code == Code::NotEnoughWork => case.finding.fault.is_some(),
+        _ => case.finding.verdict != Verdict::Inconclusive,
+    })
+}
+
+/// The first `recovery` of all operations among the checks, applied to all faults. Without one, the default rule with a
+/// limit of a day.
+pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
+    let whole = checks.iter().filter_map(RunCheck::as_record).filter(|c| c.scope == Scope::All);
+    let mut rules = whole.filter_map(|check| match &check.spec {
+        Spec::Recovery(rule) => Some(spec::Recovery { fault: None, ..rule.clone() }),
+        _ => None,
+    });
+    rules.next().unwrap_or(spec::Recovery::within(Span::secs(86_400)))
+}
+
+/// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
+pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
+    Recovery(rule.clone()).times(record, &Heals::default()).into_iter().flatten().collect()
+}
+
+/// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
+pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
+    Recovery(rule.clone()).times(record, &Heals::of(run)).into_iter().flatten().collect()
+}
+
+/// The longest recovery time by this rule, in milliseconds. `None`: that of some fault is unknown.
+pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
+    let times = Recovery(rule.clone()).times(record, &Heals::default()).into_iter();
+    slowest(times.map(|time| Some(time?.figure)))
+}
+
+/// The last answer before each outage, and the first one after it or the end of the load.
+pub fn outages(record: &Record) -> Vec<(Time, Time)> {
+    let Some(load) = Load::from_record(record) else { return vec![] };
+    let all = service::outages(&load, service::Rule::default().window);
+    all.iter().map(|outage| (outage.from, outage.answered)).collect()
+}
+
+/// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.
+pub fn other_recovery(case: &Case) -> Option<Figure> {
+    let figure = |name| case.finding.figures.get(name).copied();
+    let unfinished = figure("not_reconnected_ms");
+    let value = unfinished.or(figure("interruption_ms")).or(figure("restore_ms"))?;
+    let at_least = unfinished.is_some()
+        || matches!(case.finding.code, Code::RestoreFailed | Code::NotReconnected);
+    let resolution = figure("interruption_resolution_ms").unwrap_or_default();
+    let ended_by_heal = case.finding.code == Code::EndedByHeal;
+    Some(Figure { value, resolution, at_least, ended_by_heal })
+}
+
+/// An unknown time may be the longest, unless another one never ended.
+fn slowest(times: impl Iterator<Item = Option<Figure>>) -> Option<Figure> {
+    let times: Vec<Option<Figure>> = times.collect();
+    let order = |a: &&Figure, b: &&Figure| {
+        a.at_least.cmp(&b.at_least).then_with(|| a.value.total_cmp(&b.value))
+    };
+    let slowest = *times.iter().flatten().max_by(order)?;
+    let ended_by_heal = times.iter().flatten().any(|time| time.ended_by_heal);
+    (slowest.at_least || !times.contains(&None)).then_some(Figure { ended_by_heal, ..slowest })
+}
+
+/// The time until a probe was good again, if the check measures that.
+fn probe_return((check, case): (&RunCheck, &Case)) -> Option<Option<Figure>> {
+    let Spec::Probe(spec::Probe { within: Some(within), .. }) = &check.as_record()?.spec else {
+        return None;
+    };
+    let figure = |name| case.finding.figures.get(name).copied();
+    let resolution = figure("probe_return_resolution_ms").unwrap_or_default();
+    let measured = figure("probe_return_ms").map(|ms| Figure::new(ms, resolution));
+    let limit = within.0.as_secs_f64() * 1e3;
+    Some(match case.finding.verdict {
+        Verdict::Fail if measured.is_none_or(|time| time.value <= limit) => {
+            Some(Figure { at_least: true, ..Figure::new(limit, 0.0) })
+        }
+        Verdict::Inconclusive => None,
+        _ => measured,
+    })
+}
+
+/// How many acknowledged writes or messages a check found lost. `None`: it does not count them, or had no evidence.
+pub fn lost(check: &RunCheck, case: &Case) -> Option<f64> {
+    let names: &[&str] = match (check, check.as_record().map(|check| &check.spec)) {
+        (RunCheck::Messages(MessageCheck::Delivery(_), _), _) => {
+            &["lost_messages", "missed_messages"]
+        }
+        (RunCheck::Protection(ProtectionCheck::DataLoss(_), _), _)
+        | (_, Some(Spec::LostWrites(_))) => &["lost_writes"],
+        (_, Some(Spec::Set | Spec::QueueOf(_))) => &["lost_elements"],
+        (_, Some(Spec::Log)) => &["lost_messages"],
+        _ => return None,
+    };
+    let counts = names.iter().filter_map(|name| case.finding.figures.get(*name).copied());
+    match (counts.reduce(|a, b| a + b), case.finding.verdict) {
+        (count, Verdict::Pass) => Some(count.unwrap_or_default()),
+        (count, Verdict::Fail) => count,
+        (count, Verdict::Inconclusive) => count.filter(|count| *count > 0.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_record::history::SampleValue;
+
+    #[test]
+    fn probes_have_their_rule_and_a_figure_for_each_fault() {
+        use crate::fixtures::{kill, ms, record};
+        let mut record = record("register");
+        record.faults = vec![kill(0, ms(1e3), ms(9e3)), kill(1, ms(11e3), ms(19e3))];
+        for second in 0..20 {
+            let value = if (11..15).contains(&second) {
+                SampleValue::Fails("down".into())
+            } else {
+                SampleValue::Holds
+            };
+            let at = ms(f64::from(second) * 1e3);
+            record.samples.push(firedrill_record::history::Sample {
+                probe: "page".into(),
+                at,
+                returned: at,
+                value,
+            });
+        }
+        let spec = serde_json::from_str(r#"{"probe": {"name": "page", "within": "8s"}}"#).unwrap();
+        let mut figures = KeyFigures::default();
+        figures.measure_probes(
+            &record,
+            &[RunCheck::Record(crate::ScopedCheck::new(spec, Scope::All, None))],
+        );
+        assert_eq!(figures.conditions["recovery"], "probe page from the injection");
+        assert_eq!(
+            Vec::from_iter(figures.recovery_by_fault.iter().flatten().map(|f| f.value)),
+            [0.0, 4e3]
+        );
+    }
+
+    #[test]
+    fn rule_of_one_fault_measures_all() {
+        let rule =
+            spec::Recovery { fault: Some("pause".into()), ..spec::Recovery::within(Span::secs(1)) };
+        let check = crate::ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
+        assert_eq!(recovery_rule(&[RunCheck::Record(check)]).fault, None);
+    }
+
+    #[test]
+    fn unknown_recovery_hides_shorter_ones() {
+        let (fast, slow) = (Figure::new(1.0, 0.0), Figure::new(9.0, 0.0));
+        let never = Figure { at_least: true, ..fast };
+        assert_eq!(slowest([Some(slow), Some(fast)].into_iter()), Some(slow));
+        assert_eq!(slowest([Some(slow), None].into_iter()), None);
+        assert_eq!(slowest([Some(slow), None, Some(never)].into_iter()), Some(never));
+    }
+}

@@ -1,0 +1,55 @@
+//! Finds reads that cannot have come from the group that stores the writes.
+
+use super::text;
+use crate::times::load::{Load, Point};
+use crate::times::service::Rule;
+use crate::times::window::Window;
+use crate::traffic::{busy_at_times, whole_groups};
+use firedrill_record::history::run::{GroupRecord, NodeState, Run};
+
+/// Whether these faults have ended the processes of a whole group.
+fn end_group(run: &Run, faults: &[u32], group: &GroupRecord) -> bool {
+    let ends = run
+        .changes
+        .iter()
+        .filter(|c| faults.contains(&c.fault) && c.state == Some(NodeState::Down));
+    group.nodes.iter().all(|node| ends.clone().any(|change| change.node == *node))
+}
+
+/// Whether a read succeeded during a fault, while writes failed.
+fn spares_reads(load: &Load, window: &Window) -> bool {
+    let healed = window.fault.healed.as_ref().map_or(load.ended_at, |heal| heal.issued);
+    let sent = load.between(window.injected.effective, healed).iter().filter_map(Point::operation);
+    let (reads, writes): (Vec<_>, Vec<_>) = sent.partition(|operation| operation.call.is_read());
+    // A platform may bring the group back before the heal, and reads may work a moment before writes do.
+    let back = writes
+        .iter()
+        .filter(|write| write.outcome.is_ok())
+        .filter_map(|write| write.returned)
+        .min();
+    let back = back.map_or(healed, |at| healed.min(at - Rule::default().window));
+    !writes.is_empty()
+        && reads.iter().any(|read| read.outcome.is_ok() && read.returned < Some(back))
+}
+
+/// Names a group without which only writes failed, and the groups in use that have kept their memory since.
+pub(crate) fn cached_reads(run: &Run) -> Option<String> {
+    let (groups, load) = (whole_groups(run), Load::from_record(&run.record)?);
+    Window::all(&run.record).find_map(|window| {
+        let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));
+        let down = down.filter(|_| spares_reads(&load, &window))?;
+        let traffic = run.traffic.within(load.started_at, window.end());
+        let busy = busy_at_times(run, traffic);
+        let serves = |node| {
+            !traffic.measures(node) || busy.iter().any(|route| route.server.node() == Some(node))
+        };
+        let later = Window::all(&run.record)
+            .filter(|other| other.injected.issued >= window.injected.issued);
+        let later = Vec::from_iter(later.map(|other| other.fault.id));
+        let kept = groups
+            .iter()
+            .filter(|group| group.nodes.iter().any(serves) && !end_group(run, &later, group));
+        let kept = Vec::from_iter(kept.map(|group| group.name.as_str()));
+        (!kept.is_empty()).then(|| text::cached_reads(&down.name, window.fault, &kept))
+    })
+}

@@ -1,0 +1,153 @@
+//! The faults that met no traffic, and the traffic that could not be measured.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::{NotTestedCode, text};
+use crate::delivery::untested_nodes;
+use crate::times::window::{Window, first_injection};
+use crate::traffic::{NetworkFault, Reach, Share, busy_at_times, reach, steady};
+use firedrill_record::history::run::{NodeState, Run};
+use firedrill_record::history::traffic::Route;
+use firedrill_record::history::{FaultSpan, NodeEventKind, Stage, Time};
+use firedrill_record::inventory::NodeId;
+
+/// A load balancer may need this long to use a node again. That is the default interval of the health checks of
+/// HAProxy.
+const RETURN_TIME: Duration = Duration::from_secs(2);
+/// The traffic of this time before a fault shows whether its nodes were in use. A shorter time does not tell a light
+/// load from health checks.
+const RECENT: Duration = Duration::from_secs(4);
+
+pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
+    let faults = |is_selected: fn(&NetworkFault) -> bool| {
+        let measured = NetworkFault::all(run).filter(|fault| fault.unmeasured().is_empty());
+        let all = Vec::from_iter(measured.filter(is_selected).map(|fault| fault.span()));
+        Some(all).filter(|all| !all.is_empty())
+    };
+    let idle = faults(|fault| fault.is_idle());
+    let unasked = faults(|fault| !fault.scope.dns.is_empty() && fault.failed_queries() == 0);
+    [
+        (NotTestedCode::IdleLink, idle.as_deref().map(text::idle_links)),
+        (NotTestedCode::NoDnsQueries, unasked.as_deref().map(text::no_dns_queries)),
+        (NotTestedCode::UnusedNode, unused_nodes(run)),
+        (NotTestedCode::UnmeasuredTraffic, unmeasured(run)),
+    ]
+}
+
+/// Whether the load may have felt a fault at this node: the node and the fault's links were in use, or not measured.
+pub fn was_felt(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
+    let Some(issued) = fault.injected.as_ref().map(|change| change.issued) else { return false };
+    let mut own = NetworkFault::all(run).filter(|other| other.span().id == fault.id);
+    let earlier = run.traffic.around(issued - RECENT, issued);
+    let talks = || busy_at_times(run, earlier).iter().any(|route| route.peer_of(node).is_some());
+    let is_used = || !earlier.measures(node) || answered(run, node, Time::ZERO..issued) || talks();
+    !own.any(|fault| fault.unmeasured().is_empty() && fault.is_idle()) && is_used()
+}
+
+/// Whether an operation of the load in this time went to this node, and succeeded.
+fn answered(run: &Run, node: &NodeId, time: Range<Time>) -> bool {
+    let mut all = run.record.operations.iter().filter(|o| time.contains(&o.invoked));
+    all.any(|o| o.stage == Stage::Load && o.outcome.is_ok() && o.node.as_ref() == Some(node))
+}
+
+fn unmeasured(run: &Run) -> Option<String> {
+    if reach(run) == Reach::Unknown {
+        let steady = steady(run);
+        let nodes = run.record.header.inventory.ids().filter(|node| !steady.measures(node));
+        return Some(text::unmeasured("the load reached the nodes", nodes.collect()));
+    }
+    let idle = NetworkFault::all(run).filter(|fault| match fault.scope.links.is_empty() {
+        true => fault.failed_queries() == 0,
+        false => fault.is_idle(),
+    });
+    let nodes = BTreeSet::from_iter(idle.flat_map(|fault| fault.unmeasured()));
+    let all = [
+        ("the system felt each network fault", nodes),
+        ("the load used each version", crate::faults::deploys::unmeasured_nodes(run)),
+    ];
+    let (question, nodes) = all.into_iter().find(|(_, nodes)| !nodes.is_empty())?;
+    Some(text::unmeasured(question, nodes))
+}
+
+/// The nodes that had at most health checks before a fault stopped them, and those that served callers only before it.
+fn unused_nodes(run: &Run) -> Option<String> {
+    let (mut before, mut after) = (BTreeSet::new(), BTreeSet::from_iter(untested_nodes(run)));
+    // Other clients follow a leader, so a node that returns as a follower gets no operation.
+    let is_balanced = run.record.header.workload.client == "http";
+    for window in Window::all(&run.record) {
+        let (issued, healed) = (window.injected.issued, window.end());
+        let earlier = run.traffic.around(issued - RECENT, issued);
+        let nodes = Vec::from_iter(stopped(run, window.fault).filter(|n| earlier.measures(n)));
+        if nodes.is_empty() {
+            continue;
+        }
+        let was_busy = busy_at_times(run, earlier);
+        for node in nodes {
+            // A load balancer may use the node again only after some time, and after further faults.
+            let stops = Window::all(&run.record)
+                .filter(|w| stopped(run, w.fault).any(|other| other == node));
+            let next = stops.map(|w| w.injected.issued).filter(|at| *at > issued).min();
+            let next = next.unwrap_or(Time(u64::MAX));
+            let later = run.traffic.within(healed, next);
+            let serves =
+                |all: &BTreeSet<&Route>| all.iter().any(|route| route.server.node() == Some(node));
+            let talks =
+                |all: &BTreeSet<&Route>| all.iter().any(|route| route.peer_of(node).is_some());
+            let has_answered = answered(run, node, Time::ZERO..issued);
+            if !has_answered && !talks(&was_busy) {
+                before.insert(node.as_str());
+            } else if later.length() > RETURN_TIME
+                && !run.refusing_nodes().contains(&node)
+                && later.measures(node)
+                && !answered(run, node, healed..next)
+            {
+                let is_busy = busy_at_times(run, later);
+                let is_unused = is_balanced && has_answered
+                    || serves(&was_busy) && !serves(&is_busy)
+                    || talks(&was_busy) && !talks(&is_busy);
+                after.extend(
+                    (is_unused && !has_rejoined(run, node, healed)).then_some(node.as_str()),
+                );
+            }
+        }
+    }
+    after.extend(dropped_out(run).into_iter().flatten().map(NodeId::as_str));
+    (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
+}
+
+/// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
+fn has_rejoined(run: &Run, node: &NodeId, healed: Time) -> bool {
+    let times = first_injection(&run.record).zip(run.record.load.and_then(|load| load.ended));
+    let curve = run.record.planned_rate();
+    let share = times.and_then(|times| Share::of(node, &run.traffic, curve.as_ref(), times.into()));
+    share.is_some_and(|share| share.is_back_since(healed))
+}
+
+/// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
+fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
+    let healed = Window::all(&run.record).map(|window| window.end()).max()?;
+    let ended = run.record.load?.ended.filter(|at| at.since(healed) > RECENT)?;
+    let (first, curve) = (first_injection(&run.record)?, run.record.planned_rate());
+    // A leader that has been replaced, and a node that an autoscaler has removed, are meant to get no load.
+    let is_exempt = |node: &NodeId| {
+        let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
+        events.any(|event| {
+            matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
+        }) || Window::all(&run.record)
+            .any(|window| stopped(run, window.fault).any(|other| other == node))
+    };
+    let has_none = |node: &NodeId| {
+        let share = Share::of(node, &run.traffic, curve.as_ref(), [first, ended]);
+        share.is_some_and(|share| share.is_absent_since(healed))
+    };
+    let servers =
+        busy_at_times(run, steady(run)).into_iter().filter_map(|route| route.server.node());
+    Some(servers.filter(|node| !is_exempt(node) && has_none(node)).collect())
+}
+
+fn stopped<'a>(run: &'a Run, fault: &FaultSpan) -> impl Iterator<Item = &'a NodeId> {
+    let changes = run.changes.iter().filter(|change| change.fault == fault.id);
+    changes.filter(|change| change.state >= Some(NodeState::Paused)).map(|change| &change.node)
+}

@@ -1,0 +1,109 @@
+//! The samples of a probe, compared with its limits. Samples with the same start are the series of one query, and form
+//! one reading.
+
+use std::time::Duration;
+
+use crate::spec;
+use crate::times::intervals::Intervals;
+use crate::times::window::first_injection;
+use firedrill_record::history::{Detail, Record, Sample, SampleValue, Time, Timing};
+
+/// A resolution that is fine enough for any fault and limit. It allows for the default interval on a busy machine.
+pub const FINE_RESOLUTION: Duration = Duration::from_secs(2);
+
+/// The result of a probe at one time.
+#[derive(Debug, Clone, Copy)]
+pub struct Reading<'a> {
+    pub at: Time,
+    pub returned: Time,
+    /// `None`: there is no result to compare.
+    pub is_good: Option<bool>,
+    /// The value that decides.
+    pub value: &'a SampleValue,
+    /// The values of all series.
+    pub samples: &'a [&'a Sample],
+}
+
+/// All readings of a probe.
+pub struct Readings<'a> {
+    spec: &'a spec::Probe,
+    samples: Vec<&'a Sample>,
+    pub timing: Timing,
+    /// The times in which the runner stood still although a sample was due, unless the next sample covers them.
+    pub stalls: Intervals,
+    /// When the observation began to count.
+    pub started_at: Time,
+    /// When it ended.
+    pub ended_at: Time,
+}
+
+impl<'a> Readings<'a> {
+    pub fn from_record(spec: &'a spec::Probe, record: &'a Record) -> Readings<'a> {
+        let mut samples: Vec<_> = record.samples.iter().filter(|s| s.probe == spec.name).collect();
+        let first = samples.first().map_or(Time::ZERO, |sample| sample.at);
+        let last = samples.last().map_or(Time::ZERO, |sample| sample.returned);
+        let started_at = record.load.map_or(first, |load| load.began);
+        let ended_at = record.load.and_then(|load| load.ended).unwrap_or(last).max(last);
+        let (timing, name) = (Timing::of(record, &spec.name), Detail::Stall.of(&spec.name));
+        let stalls = record.samples.iter().filter(|sample| sample.probe == name);
+        let stalls = stalls.filter_map(|sample| {
+            let length =
+                sample.duration().filter(|time| *time > timing.refresh.max(timing.min_lag))?;
+            Some(sample.at..sample.at + length)
+        });
+        // A new query has no result until its metrics exist, which says nothing about the system.
+        let is_empty = |sample: &Sample| matches!(sample.value, SampleValue::Unknown(_));
+        let first_result = samples.iter().find(|sample| !is_empty(sample)).map(|sample| sample.at);
+        let first_result =
+            first_result.filter(|at| first_injection(record).is_none_or(|first| *at < first));
+        let ready_at =
+            first_result.max(record.steady.map(|steady| steady.from)).unwrap_or_default();
+        let started_at = started_at.max(first_result.filter(|at| *at > first).unwrap_or_default());
+        samples.retain(|sample| sample.at >= ready_at || !is_empty(sample));
+        Readings { spec, samples, timing, stalls: stalls.collect(), started_at, ended_at }
+    }
+
+    /// Returns the readings in order of time.
+    pub fn all(&self) -> Vec<Reading<'_>> {
+        let readings = self.samples.chunk_by(|a, b| a.at == b.at).filter_map(|samples| {
+            let value = self.spec.worst(samples.iter().map(|sample| &sample.value))?;
+            let (at, returned) = (samples[0].at, samples[0].returned);
+            Some(Reading { at, returned, is_good: self.spec.is_good(value), value, samples })
+        });
+        readings.collect()
+    }
+
+    /// Whether the probe returns numbers, and the check has nothing to compare them with.
+    pub fn lacks_limit(&self, spec: &spec::Probe) -> bool {
+        self.samples.iter().any(|sample| spec.lacks_limit(&sample.value))
+    }
+}
+
+impl spec::Probe {
+    /// Returns the value that decides whether several series meet the limits: the one that is farthest beyond them,
+    /// or else one without a result.
+    pub fn worst<'a>(
+        &self,
+        values: impl IntoIterator<Item = &'a SampleValue>,
+    ) -> Option<&'a SampleValue> {
+        values.into_iter().max_by(|a, b| self.excess(a).total_cmp(&self.excess(b)))
+    }
+
+    /// Whether the value is a number, and there is no limit to compare it with.
+    pub fn lacks_limit(&self, value: &SampleValue) -> bool {
+        matches!(value, SampleValue::Number(_)) && self.at_most.or(self.at_least).is_none()
+    }
+
+    /// How far a value is beyond the limits: negative if it is good, and zero if it has no result.
+    pub(super) fn excess(&self, value: &SampleValue) -> f64 {
+        match (self.is_good(value), value) {
+            (Some(true), _) => -1.0,
+            (None, _) => 0.0,
+            (Some(false), SampleValue::Number(figure)) => {
+                let above = self.at_most.map_or(0.0, |limit| figure - limit.value());
+                above.max(self.at_least.map_or(0.0, |limit| limit.value() - figure))
+            }
+            (Some(false), _) => f64::INFINITY,
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! Tests the recovery of kinds of operations, and the figures of outages.
+
+use std::ops::Range;
+
+use crate::fixtures::{add, done, kill, ms, record, whole};
+use crate::spec::{Recovery, Since};
+use crate::times::heals::Heals;
+use crate::{Code, Finding, Spec};
+use firedrill_record::history::FaultSpan;
+use firedrill_record::history::run::{NodeChange, NodeState, Run};
+use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
+use firedrill_record::history::{Call, NodeEvent, NodeEventKind, Outcome, Record};
+use firedrill_record::quantity::{Rate, Span};
+
+/// Returns a load of 30 s at 200/s, with a fault from 6 s to 16 s. One operation in `every` is `rare`. Those fail
+/// during `down`, in ms.
+fn drill(model: &str, rare: &Call, every: u32, down: Range<f64>) -> Record {
+    let mut record = record(model);
+    whole(&mut record, 30_000.0);
+    record.header.workload.rate = Rate::per_second_of(200.0).unwrap();
+    record.faults.push(kill(0, ms(6000.0), ms(16_000.0)));
+    for i in 0..6000 {
+        let (at, is_rare) = (f64::from(i) * 5.0, i % every == 1);
+        let call = if is_rare { rare.clone() } else { Call::Read { key: 0 } };
+        let fails = is_rare && down.contains(&at);
+        let outcome = if fails { Outcome::Fail("status 503".into()) } else { done() };
+        add(&mut record, i, call, ms(at), ms(at + 2.0), outcome);
+    }
+    record
+}
+
+fn mix(every: u32, down: Range<f64>) -> Record {
+    drill("requests", &Call::Read { key: 3 }.for_request(1), every, down)
+}
+
+fn judge(record: &Record, seconds: u64) -> Finding {
+    Spec::Recovery(Recovery::within(Span::secs(seconds))).build().check(record)
+}
+
+#[test]
+fn service_is_back_when_its_rare_request_is() {
+    let record = mix(200, 6000.0..16_000.0);
+    insta::assert_snapshot!(judge(&record, 5).summary, @r"
+    fault 1: kill n1: degraded 10.005 s (9.003 s to 11.007 s) for request 2 of the mix with 99% of all operations served, allowed 5s
+    ");
+    let record = mix(200, 6000.0..14_000.0);
+    let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);
+    assert_eq!(codes, [Code::RecoveryTooSlow, Code::TooUncertain, Code::Ok]);
+}
+
+#[test]
+fn rare_writes_that_never_return_fail() {
+    let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
+    let finding = judge(&record, 5);
+    assert_eq!(finding.code, Code::NotRecovered);
+    assert!(finding.summary.contains("not back for writes"), "{}", finding.summary);
+}
+
+#[test]
+fn kind_with_few_samples_widens_the_resolution() {
+    // Requests at 0, 10 and 20 s. They miss the outage, or one of them fails.
+    for down in [0.0..0.0, 6000.0..16_000.0] {
+        let finding = judge(&mix(2000, down), 5);
+        assert_eq!(finding.code, Code::TooUncertain, "{finding:?}");
+        assert!(finding.figures["recovery_resolution_ms"] >= 10_000.0, "{finding:?}");
+    }
+    assert_eq!(judge(&mix(2000, 0.0..0.0), 20).code, Code::Ok);
+}
+
+#[test]
+fn kind_without_a_success_after_the_fault_never_passes() {
+    assert_eq!(judge(&mix(6000, 0.0..0.0), 600).code, Code::TooUncertain);
+    assert_eq!(judge(&mix(200, 0.0..30_000.0), 600).code, Code::TooUncertain);
+}
+
+#[test]
+fn single_late_failure_of_a_rare_kind_is_inconclusive() {
+    for at in [13_000.0, 25_000.0] {
+        let finding = judge(&mix(200, at..at + 500.0), 5);
+        assert_eq!(finding.code, Code::TooUncertain, "{finding:?}");
+    }
+}
+
+#[test]
+fn heal_may_break_a_rare_kind() {
+    assert_eq!(judge(&mix(200, 16_000.0..25_000.0), 5).code, Code::RecoveryTooSlow);
+    assert_eq!(judge(&mix(200, 16_000.0..18_000.0), 5).code, Code::Ok);
+}
+
+#[test]
+fn frequent_kinds_keep_a_fine_resolution() {
+    for (every, down) in [(2, 6000.0..7000.0), (10, 0.0..0.0), (10, 13_000.0..13_010.0)] {
+        let finding = judge(&mix(every, down), 2);
+        assert_eq!(finding.code, Code::Ok, "{finding:?}");
+        assert!(finding.figures["recovery_resolution_ms"] < 15.0, "{finding:?}");
+    }
+}
+
+/// Lets all operations fail during these times, in ms.
+fn with_outages(mut record: Record, outages: &[Range<f64>]) -> Record {
+    for o in &mut record.operations {
+        if outages.iter().any(|range| (ms(range.start)..ms(range.end)).contains(&o.invoked)) {
+            o.outcome = Outcome::Fail("refused".into());
+        }
+    }
+    record
+}
+
+#[test]
+fn rare_kind_does_not_excuse_a_long_outage() {
+    let record = with_outages(mix(2000, 0.0..0.0), &[6000.0..8000.0, 8000.0..9000.0]);
+    assert_eq!(judge(&record, 1).code, Code::RecoveryTooSlow);
+}
+
+#[test]
+fn longest_outage_counts_from_each_injection() {
+    let outages = [6000.0..10_500.0, 20_000.0..23_000.0, 24_000.0..27_000.0];
+    let mut record = with_outages(mix(2, 0.0..0.0), &outages);
+    record.faults.push(kill(1, ms(20_000.0), ms(27_000.0)));
+    let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(1)) };
+    let finding = Spec::Recovery(spec).build().check(&record);
+    let seconds = |name: &str| (finding.figures[name] / 100.0).round() / 10.0;
+    assert_eq!(["recovery_ms", "longest_outage_ms", "outage_ms"].map(seconds), [0.0, 4.5, 6.0]);
+}
+
+#[test]
+fn outage_during_a_slow_heal_counts() {
+    let mut record = drill("register", &Call::Write { key: 0, value: 1 }, 2, 16_500.0..22_000.0);
+    record.faults[0].healed.as_mut().unwrap().effective = ms(22_000.0);
+    assert_eq!(judge(&record, 2).code, Code::RecoveryTooSlow);
+    let summary = judge(&record, 8).summary;
+    assert!(summary.contains("after a heal 5."), "{summary}");
+}
+
+#[test]
+fn outage_that_only_the_heal_ends_has_no_upper_bound() {
+    let all_kinds = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(6000.0..16_000.0)));
+    for mut record in [all_kinds, mix(2, 6000.0..16_000.0), mix(200, 6000.0..16_000.0)] {
+        let codes = [5, 15].map(|limit| judge(&record, limit).code);
+        assert_eq!(codes, [Code::RecoveryTooSlow, Code::EndedByHeal]);
+        record.faults[0].fault = "restart".into();
+        assert_eq!(judge(&record, 15).code, Code::Ok);
+    }
+}
+
+#[test]
+fn service_that_returns_just_before_the_heal_passes() {
+    assert_eq!(judge(&mix(2, 6000.0..15_900.0), 15).code, Code::Ok);
+}
+
+#[test]
+fn crash_is_exempt_only_if_the_platform_restarts_the_node() {
+    let mut record = mix(2, 6000.0..16_500.0);
+    record.faults[0].fault = "crash".into();
+    assert_eq!(judge(&record, 15).code, Code::EndedByHeal);
+    let node = record.faults[0].nodes[0].clone();
+    record.nodes.push(NodeEvent { at: ms(15_000.0), node, kind: NodeEventKind::Started });
+    assert_eq!(judge(&record, 15).code, Code::Ok);
+}
+
+#[test]
+fn heal_of_an_overlapping_fault_may_end_the_outage() {
+    let mut record = mix(2, 14_000.0..16_000.0);
+    record.faults.push(kill(1, ms(14_000.0), ms(25_000.0)));
+    let finding = judge(&record, 5);
+    assert_eq!((finding.code, finding.fault), (Code::EndedByHeal, Some(1)), "{finding:?}");
+}
+
+/// n1 is cut off from n2 from 6 s to 12 s. Another fault stops a node from 10 s to 25 s. Service is back after 18 s.
+fn cut_off_and_stopped(node: &str, state: NodeState) -> Run {
+    let mut run = Run::from(mix(2, 6000.0..18_000.0));
+    let cut = FaultSpan { fault: "partition".into(), ..kill(0, ms(6000.0), ms(12_000.0)) };
+    run.record.faults = vec![cut, kill(1, ms(10_000.0), ms(25_000.0))];
+    let mut scope = FaultScope::default();
+    scope.links.insert(FaultedLink::new("n1".into(), Some(Party::Node("n2".into())), [].into()));
+    run.traffic.faults.push(scope);
+    run.changes.push(NodeChange::new(1, node.into(), Some(state), String::new()));
+    let kind = NodeEventKind::Ended("signal 9".into());
+    let end = NodeEvent { at: ms(10_000.0), node: node.into(), kind };
+    run.record.nodes.extend((state == NodeState::Down).then_some(end));
+    run
+}
+
+fn judge_run(run: &Run) -> Code {
+    let check = super::Recovery(Recovery::within(Span::secs(14)));
+    check.measure(&run.record, &Heals::of(run)).evaluation.code()
+}
+
+#[test]
+fn healed_link_of_a_dead_or_paused_node_ends_no_outage() {
+    for state in [NodeState::Down, NodeState::Paused] {
+        let codes = ["n1", "n2", "n3"].map(|node| judge_run(&cut_off_and_stopped(node, state)));
+        assert_eq!(codes, [Code::Ok, Code::Ok, Code::EndedByHeal], "{state:?}");
+    }
+    let mut run = cut_off_and_stopped("n1", NodeState::Down);
+    let between_others = FaultedLink::new("n2".into(), Some(Party::Clients), [].into());
+    run.traffic.faults[0].links.insert(between_others);
+    assert_eq!(judge_run(&run), Code::EndedByHeal);
+}
+
+#[test]
+fn healed_link_counts_when_the_replacement_runs() {
+    let codes = [11_000.0, 15_000.0, 20_000.0].map(|at| {
+        let mut run = cut_off_and_stopped("n1", NodeState::Down);
+        run.record.header.target = "kubernetes".into();
+        let start = NodeEvent { at: ms(at), node: "n1".into(), kind: NodeEventKind::Started };
+        run.record.nodes.push(start);
+        judge_run(&run)
+    });
+    assert_eq!(codes, [Code::EndedByHeal, Code::EndedByHeal, Code::Ok]);
+}
+
+#[test]
+fn outage_of_a_later_fault_is_not_charged_to_an_earlier_heal() {
+    let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(2)) };
+    let codes = [21_000.0, 24_000.0].map(|end| {
+        let mut record = mix(2, 14_000.0..end);
+        record.faults.push(kill(1, ms(14_000.0), ms(20_000.0)));
+        Spec::Recovery(spec.clone()).build().check(&record).code
+    });
+    assert_eq!(codes, [Code::Ok, Code::RecoveryTooSlow]);
+}
+
+#[test]
+fn next_fault_one_window_after_a_harmless_heal_is_no_outage() {
+    let mut record = mix(2, 0.0..0.0);
+    record.faults = vec![kill(0, ms(6000.0), ms(16_001.0)), kill(1, ms(17_002.0), ms(25_000.0))];
+    assert_eq!(judge(&record, 2).code, Code::Ok);
+}
+
+#[test]
+fn fault_between_two_operations_has_no_witness() {
+    let mut record = mix(2, 0.0..0.0);
+    record.faults = vec![kill(0, ms(6001.0), ms(6004.0))];
+    for check in ["recovery: {within: 5s}", "availability: {at_least: 99%}", "latency: {max: 1s}"] {
+        let spec: Spec = serde_yaml::from_str(check).unwrap();
+        assert_eq!(spec.build().check(&record).code, Code::NoWitness, "{check}");
+    }
+}
+
+#[test]
+fn partial_outage_needs_enough_successes_before_the_heal() {
+    // The fault is healed at 16 s. One read in ten fails.
+    let code = |end| judge(&drill("register", &Call::Read { key: 0 }, 10, 6000.0..end), 20).code;
+    assert_eq!([12_000.0, 15_900.0].map(code), [Code::Ok, Code::EndedByHeal]);
+}
+
+#[test]
+fn operations_that_hang_until_the_heal_show_no_service() {
+    // Every other read hangs until `end`, or until its time-out of 8 s. The fault is healed at 16 s.
+    let code = |end: f64| {
+        let mut record = drill("register", &Call::Read { key: 0 }, 2, 0.0..0.0);
+        record.header.workload.timeout = Span::secs(8);
+        let every_other = record.operations.iter_mut().step_by(2);
+        for read in every_other.filter(|o| (ms(6000.0)..ms(end)).contains(&o.invoked)) {
+            let limit = read.invoked + Span::secs(8).0;
+            read.returned = Some(limit.min(ms(end + 2.0)));
+            if limit <= ms(end) {
+                read.outcome = Outcome::Fail("time-out".into());
+            }
+        }
+        judge(&record, 9).code
+    };
+    assert_eq!([14_500.0, 16_000.0].map(code), [Code::Ok, Code::EndedByHeal]);
+}
+
+#[test]
+fn operation_that_an_injection_breaks_belongs_to_the_faulted_phase() {
+    let mut record = drill("register", &Call::Read { key: 0 }, 2, 5500.0..6000.0);
+    let failed = record.operations.iter_mut().filter(|o| !o.outcome.is_ok());
+    failed.for_each(|read| read.returned = Some(ms(6010.0)));
+    let code = |when| {
+        let json = format!(r#"{{"availability": {{"at_least": "99%", "when": "{when}"}}}}"#);
+        serde_json::from_str::<Spec>(&json).unwrap().build().check(&record).code
+    };
+    assert_eq!(["steady", "faulted"].map(code), [Code::Ok, Code::AvailabilityTooLow]);
+}
+
+#[test]
+fn phases_of_a_full_and_of_a_lasting_outage_do_not_pass() {
+    let code = |check, every, down| {
+        let record = drill("register", &Call::Read { key: 0 }, every, down);
+        serde_yaml::from_str::<Spec>(check).unwrap().build().check(&record).code
+    };
+    let recovered = "availability: {at_least: 99%, when: recovered}";
+    assert_eq!(code(recovered, 10, 6000.0..20_000.0), Code::Ok);
+    assert_eq!(code(recovered, 10, 6000.0..29_900.0), Code::TooShort);
+    let mut record = drill("register", &Call::Read { key: 0 }, 2, 6000.0..23_000.0);
+    record.faults.push(kill(1, ms(22_000.0), ms(23_000.0)));
+    let spec: Spec = serde_yaml::from_str(recovered).unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::TooShort, "not back between two faults");
+
+    let mut record = mix(2, 0.0..0.0);
+    let is_faulted = |at| (ms(6000.0)..ms(16_000.0)).contains(&at);
+    for operation in record.operations.iter_mut().filter(|o| is_faulted(o.invoked)) {
+        operation.outcome = Outcome::Fail("status 503".into());
+    }
+    let spec: Spec = serde_yaml::from_str("latency: {p99: 1s, when: faulted}").unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::NoSuccess);
+
+    // Errors after the heal must not dilute the faulted phase.
+    for operation in record.operations.iter_mut().skip(3200).step_by(25) {
+        operation.outcome = Outcome::Fail("status 503".into());
+    }
+    let spec: Spec = serde_yaml::from_str("availability: {at_least: 50%, when: faulted}").unwrap();
+    assert_eq!(spec.build().check(&record).code, Code::AvailabilityTooLow);
+}
+
+#[test]
+fn reads_of_a_cache_do_not_hide_that_writes_wait() {
+    let mut record = drill("register", &Call::Write { key: 0, value: 1 }, 2, 0.0..0.0);
+    let waiting = record.operations.iter_mut().filter(|o| !o.call.is_read());
+    for write in waiting.filter(|o| (ms(6000.0)..ms(8000.0)).contains(&o.invoked)) {
+        write.returned = Some(ms(8000.0));
+    }
+    let finding = judge(&record, 5);
+    assert!(finding.figures["recovery_ms"] + finding.figures["recovery_resolution_ms"] >= 2000.0);
+    let finding = judge(&record, 1);
+    assert_eq!(finding.code, Code::TooUncertain);
+    assert!(finding.summary.contains("writes waited that long"), "{}", finding.summary);
+}

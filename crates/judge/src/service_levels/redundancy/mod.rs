@@ -1,0 +1,305 @@
+//! Whether all members are healthy and caught up again in time after each heal, even if clients were served
+//! throughout. A system that has permanently lost a member looks healthy until it loses the next one.
+//!
+//! The time starts at the confirmed heal, or at the last heal if faults overlap. It ends when all members are caught
+//! up and stay so in every poll until the next injection or the last poll. The resolution is the time since the
+//! previous poll.
+//!
+//! If a heal is not proven, only members whose process started after it can fail the check, because the fault may
+//! still affect the others. A member that was not caught up before the first fault was not lost because of the
+//! faults.
+
+mod text;
+
+use std::time::Duration;
+
+use crate::claims::claim::{self, Evaluation};
+use crate::claims::return_time::{Period, Seen};
+use crate::times::member_status::{MemberOutcome, MemberStatuses};
+use crate::times::window::{first_injection, next_injection};
+use crate::{Code, Measurement, Verdict, spec};
+use firedrill_record::history::{Change, FaultSpan, MemberStatus, NodeEventKind, Record, Time};
+use firedrill_record::inventory::NodeId;
+
+/// Compares the time until all members are caught up with the limit.
+#[derive(Debug)]
+pub struct Redundancy(pub spec::Redundancy);
+
+/// The result for one fault.
+struct FaultResult<'a> {
+    fault: &'a FaultSpan,
+    evaluation: Evaluation,
+    outcome: RedundancyOutcome<'a>,
+}
+
+/// How the members developed after a fault. Times count from the heal.
+enum RedundancyOutcome<'a> {
+    NotInjected,
+    NotHealed,
+    /// Another fault was active until the end.
+    Overlapped,
+    /// The state of this member is unknown, for this reason.
+    Unknown(&'a NodeId, &'a str),
+    /// All members were caught up after `elapsed`. `last`: the last one to catch up, and its previous state.
+    Back {
+        elapsed: Duration,
+        resolution: Duration,
+        last: Option<(&'a NodeId, &'a MemberStatus)>,
+    },
+    /// All members were caught up after this time at the latest; later faults are included.
+    AtMost(Duration),
+    /// The next fault or the last poll came after this time.
+    TooShort {
+        left: Duration,
+        before_fault: bool,
+    },
+    /// These members were not caught up after `waited`.
+    NotBack {
+        members: Vec<MissingMember<'a>>,
+        waited: Duration,
+    },
+}
+
+/// A member that is not caught up.
+struct MissingMember<'a> {
+    member: &'a NodeId,
+    since: Time,
+    /// Its last known state.
+    status: &'a MemberStatus,
+    /// When and how its process died after that. This is the most frequent cause.
+    died: Option<(Time, &'a str)>,
+}
+
+/// An interval without an active fault.
+#[derive(Clone, Copy)]
+struct QuietInterval {
+    from: Time,
+    to: Time,
+}
+
+/// The state of the members in a quiet interval.
+enum ClusterState<'a> {
+    /// All members are caught up since `at`. `last`: the last one to catch up, and its previous state.
+    Back { at: Time, resolution: Duration, last: Option<(&'a NodeId, &'a MemberStatus)> },
+    /// These members are not caught up.
+    NotBack(Vec<MissingMember<'a>>),
+    /// The state of this member is unknown, for this reason.
+    Unknown(&'a NodeId, &'a str),
+}
+
+impl<'a> FaultResult<'a> {
+    /// Returns the time until all members were caught up, and its resolution.
+    fn elapsed(&self) -> Option<(Duration, Duration)> {
+        match self.outcome {
+            RedundancyOutcome::Back { elapsed, resolution, .. } => Some((elapsed, resolution)),
+            _ => None,
+        }
+    }
+
+    /// Returns the member that decides the result, if there is one.
+    fn object(&self) -> Option<&'a NodeId> {
+        match &self.outcome {
+            RedundancyOutcome::Unknown(member, _) => Some(member),
+            _ => self.lost().first().copied(),
+        }
+    }
+
+    /// Returns the members that were not caught up in time.
+    fn lost(&self) -> Vec<&'a NodeId> {
+        match &self.outcome {
+            RedundancyOutcome::Back { last, .. } if self.evaluation == Code::RedundancyTooSlow => {
+                last.iter().map(|(member, _)| *member).collect()
+            }
+            RedundancyOutcome::NotBack { members, .. } => {
+                members.iter().map(|lost| lost.member).collect()
+            }
+            _ => vec![],
+        }
+    }
+}
+
+impl Redundancy {
+    /// Measures a record.
+    pub fn measure(&self, record: &Record) -> Measurement {
+        if record.faults.is_empty() {
+            return Measurement::new(Code::NoFault, text::NO_FAULT);
+        }
+        let Some(statuses) = MemberStatuses::from_record(record) else {
+            return Measurement::new(Code::MembersNotPolled, text::NOT_POLLED);
+        };
+        let evaluator = Evaluator { record, statuses, within: self.0.within.0 };
+        let results: Vec<FaultResult> =
+            record.faults.iter().map(|fault| evaluator.check_fault(fault)).collect();
+        evaluator.summarize(&results)
+    }
+}
+
+struct Evaluator<'a> {
+    record: &'a Record,
+    statuses: MemberStatuses<'a>,
+    within: Duration,
+}
+
+impl<'a> Evaluator<'a> {
+    fn check_fault(&self, fault: &'a FaultSpan) -> FaultResult<'a> {
+        let result = |code: Code, outcome| FaultResult { fault, evaluation: code.into(), outcome };
+        if fault.injected.is_none() {
+            return result(Code::FaultNotInjected, RedundancyOutcome::NotInjected);
+        }
+        let Some(healed) = &fault.healed else {
+            return result(Code::FaultNotHealed, RedundancyOutcome::NotHealed);
+        };
+        let Some(quiet) = self.quiet(healed.effective) else {
+            return result(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
+        };
+        let period = Period::among_faults(self.record, quiet.from, self.statuses.until);
+        let time = period.time_until_back(self.within, |_, end| self.observe(quiet, end));
+        let violation = match &time.detail {
+            RedundancyOutcome::NotBack { members, .. } => self.failure_code(healed, members),
+            _ => Code::RedundancyTooSlow,
+        };
+        let at_most = time.most.filter(|_| time.includes_later_faults);
+        let outcome = at_most.map_or(time.detail, RedundancyOutcome::AtMost);
+        FaultResult { fault, evaluation: time.claim.judge(violation), outcome }
+    }
+
+    /// Examines the first quiet interval since `first` that lasts until `end`.
+    fn observe(&self, first: QuietInterval, end: Time) -> Seen<RedundancyOutcome<'a>> {
+        let mut all = std::iter::successors(Some(first), |quiet| self.quiet(quiet.to));
+        let Some(quiet) = all.find(|quiet| quiet.to >= end) else {
+            return Seen::nothing(Code::FaultsOverlap, RedundancyOutcome::Overlapped);
+        };
+        let (waited, poll_interval) = (quiet.to.since(quiet.from), self.statuses.poll_interval);
+        // The last poll before the next fault may be one interval old.
+        let before_fault = quiet.to < self.statuses.until;
+        let observed_until = if before_fault { quiet.to - poll_interval } else { quiet.to };
+        match self.cluster_state(quiet) {
+            ClusterState::Unknown(member, reason) => {
+                Seen::nothing(Code::MemberStateUnknown, RedundancyOutcome::Unknown(member, reason))
+            }
+            ClusterState::Back { at, resolution, last } if waited >= poll_interval => {
+                let elapsed = at.since(quiet.from);
+                Seen::back(
+                    at - resolution,
+                    at,
+                    RedundancyOutcome::Back { elapsed, resolution, last },
+                )
+            }
+            ClusterState::NotBack(members) if observed_until > quiet.from + self.within => {
+                let outcome = RedundancyOutcome::NotBack { members, waited };
+                Seen::not_back(observed_until, Code::TooShort, outcome)
+            }
+            _ => Seen::nothing(
+                Code::TooShort,
+                RedundancyOutcome::TooShort { left: waited, before_fault },
+            ),
+        }
+    }
+
+    /// Returns the first interval without an active fault since this heal, or `None`.
+    fn quiet(&self, healed: Time) -> Option<QuietInterval> {
+        let mut from = healed;
+        loop {
+            let mut still = self.record.faults.iter().filter_map(|f| {
+                let injected = f.injected.as_ref()?.issued <= from;
+                let end = f.healed.as_ref().map(|h| h.effective);
+                (injected && end.is_none_or(|end| end > from)).then_some(end)
+            });
+            match still.next() {
+                Some(end) => from = end?,
+                None => break,
+            }
+        }
+        let next = next_injection(self.record, from);
+        let until = self.statuses.until;
+        Some(QuietInterval { from, to: next.map_or(until, |next| next.min(until)) })
+    }
+
+    fn cluster_state(&self, quiet: QuietInterval) -> ClusterState<'a> {
+        let (mut lost, mut unknown) = (vec![], None);
+        let mut back = (quiet.from, self.statuses.poll_interval, None);
+        for member in self.statuses.members() {
+            match self.statuses.outcome(member, quiet.from, quiet.to) {
+                MemberOutcome::Unknown(reason) => unknown = Some((member, reason)),
+                MemberOutcome::NotFull { since, last_status } => {
+                    let died = self.death(member, since);
+                    lost.push(MissingMember { member, since, status: last_status, died });
+                }
+                MemberOutcome::Full { at, resolution, before } if at > back.0 => {
+                    back = (at, resolution, before.map(|before| (member, before.status)));
+                }
+                MemberOutcome::Full { .. } => {}
+            }
+        }
+        match (lost.is_empty(), unknown) {
+            (false, _) => ClusterState::NotBack(lost),
+            (true, Some((member, reason))) => ClusterState::Unknown(member, reason),
+            (true, None) => ClusterState::Back { at: back.0, resolution: back.1, last: back.2 },
+        }
+    }
+
+    /// Returns the code for members that are not back: whether the system is responsible.
+    fn failure_code(&self, healed: &Change, members: &[MissingMember]) -> Code {
+        let first = first_injection(self.record).unwrap_or_default();
+        let mut lost = members.iter().filter(|l| self.statuses.was_full(l.member, first));
+        let started = |member: &NodeId| {
+            let after = self.record.nodes.iter().filter(|e| e.at >= healed.issued);
+            after.filter(|e| e.node == *member).any(|e| e.kind == NodeEventKind::Started)
+        };
+        match lost.clone().next() {
+            None => Code::AlreadyDegraded,
+            Some(_) if healed.unproven.is_none() => Code::MemberNotRestored,
+            Some(_) if lost.any(|l| started(l.member)) => Code::MemberNotRestored,
+            Some(_) => Code::FaultNotProven,
+        }
+    }
+
+    /// Returns when and how a member's process died since this time, unless it was started again.
+    fn death(&self, member: &NodeId, since: Time) -> Option<(Time, &'a str)> {
+        let mut events = self.record.nodes.iter().filter(|e| e.at >= since && e.node == *member);
+        events.rfind(|e| is_of_process(&e.kind)).and_then(|e| match &e.kind {
+            NodeEventKind::Died(cause) => Some((e.at, cause.as_str())),
+            _ => None,
+        })
+    }
+
+    fn summarize(&self, results: &[FaultResult]) -> Measurement {
+        let slowest = results.iter().filter_map(FaultResult::elapsed).max();
+        let (evaluation, deciding) = claim::combine(results, |result| result.evaluation);
+        let unknown = |member: &NodeId| {
+            let outcome = self.statuses.outcome(member, Time(0), Time(u64::MAX));
+            matches!(outcome, MemberOutcome::Unknown(_))
+        };
+        let lacks_states =
+            evaluation.rank() == Verdict::Inconclusive && self.statuses.members().any(unknown);
+        let client = lacks_states.then_some(self.record.header.workload.client.as_str());
+        let summary = text::summary(deciding, slowest, self.within, client);
+        let mut measured =
+            Measurement::new(evaluation, summary).during(deciding.map(|result| result.fault));
+        measured.object = deciding.and_then(FaultResult::object).map(NodeId::to_string);
+        let mut figure = |name: String, (elapsed, margin): (Duration, Duration)| {
+            measured.figures.insert(format!("{name}_ms"), elapsed.as_secs_f64() * 1e3);
+            measured.figures.insert(format!("{name}_resolution_ms"), margin.as_secs_f64() * 1e3);
+        };
+        slowest.into_iter().for_each(|elapsed| figure("redundancy".into(), elapsed));
+        for (result, elapsed) in
+            results.iter().filter_map(|result| Some((result, result.elapsed()?)))
+        {
+            figure(format!("fault{}_redundancy", result.fault.number()), elapsed);
+        }
+        let mut missing: Vec<&NodeId> = results.iter().flat_map(FaultResult::lost).collect();
+        missing.sort();
+        missing.dedup();
+        let events = missing
+            .into_iter()
+            .flat_map(|member| text::member_events(self.record, &self.statuses, member));
+        let others =
+            results.iter().filter(|result| deciding.is_none_or(|b| b.fault.id != result.fault.id));
+        measured.with_evidence(others.map(|result| text::line(result, self.within)).chain(events))
+    }
+}
+
+/// Whether the event concerns the process, not the member's role in the system.
+fn is_of_process(kind: &NodeEventKind) -> bool {
+    !matches!(kind, NodeEventKind::Leads | NodeEventKind::Noticed(_) | NodeEventKind::Stands { .. })
+}

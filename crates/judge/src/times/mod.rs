@@ -1,0 +1,14 @@
+//! What happened when: the load, outages, faults, heals, and firedrill's own delays.
+//!
+//! May use `spec`.
+
+pub(crate) mod client_delay;
+pub(crate) mod heals;
+pub(crate) mod intervals;
+pub(crate) mod load;
+pub(crate) mod member_status;
+pub(crate) mod proxy_errors;
+pub(crate) mod saturation;
+pub(crate) mod service;
+pub(crate) mod stalls;
+pub(crate) mod window;

@@ -1,0 +1,46 @@
+//! The errors that firedrill's proxies have caused. A failed check of service counts only if it also fails without the
+//! operations that they may have cost.
+
+use std::time::Duration;
+
+use crate::times::saturation::instant_success;
+use firedrill_record::history::calls::ProxyError;
+use firedrill_record::history::{Operation, Outcome, Record, Reply, Stage, Time};
+
+/// How late the time of an error can be: an agent's clock is read with the delay of its answer.
+const CLOCK_ERROR: Duration = Duration::from_millis(20);
+
+/// Returns the best record without these errors, which must be in order. A late refusal costs one operation, and the
+/// others all that were in flight. `None`: there are none.
+pub fn best_case(errors: &[(Time, ProxyError)], record: &Record) -> Option<Record> {
+    errors.first()?;
+    let (mut best, mut errors, timeout) =
+        (record.clone(), errors.to_vec(), record.header.workload.timeout.0);
+    let first_between = |errors: &[(Time, _)], from, to| {
+        let index = errors.partition_point(|(at, _)| *at < from);
+        errors.get(index).filter(|(at, _)| *at <= to).map(|(_, error)| (index, *error))
+    };
+    let end_of = |operation: &Operation| operation.returned.unwrap_or(operation.invoked + timeout);
+    let mut load = Vec::from_iter(best.operations.iter_mut().filter(|o| o.stage == Stage::Load));
+    // The operation that ends first has the fewest errors to choose from.
+    load.sort_by_key(|operation| end_of(operation));
+    for operation in load {
+        let end = end_of(operation) + CLOCK_ERROR;
+        let is_ok = matches!(operation.outcome, Outcome::Ok(_));
+        match first_between(&errors, operation.invoked, end) {
+            None => continue,
+            Some((_, ProxyError::LateRefusal)) if is_ok => continue,
+            Some((index, ProxyError::LateRefusal)) => drop(errors.remove(index)),
+            Some(_) => {}
+        }
+        operation.returned = Some(operation.invoked);
+        if !is_ok {
+            operation.outcome = Outcome::Ok(Reply::Done);
+        }
+    }
+    // Connections that wait for a file keep their workers.
+    errors.retain(|(_, error)| *error == ProxyError::NoFiles);
+    let is_excused = |due: &mut Time| first_between(&errors, *due - timeout, *due).is_some();
+    best.operations.extend(best.dropped.extract_if(.., is_excused).map(instant_success));
+    Some(best)
+}

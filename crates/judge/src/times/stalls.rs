@@ -1,0 +1,175 @@
+//! The one model of firedrill's own lateness.
+//!
+//! | an operation is late by | consequence |
+//! |---|---|
+//! | at most [`LATE_START`] | none: timers are that late on a shared machine |
+//! | more | a *stall*: the operations of that time show no outage and no latency |
+//! | more than [`MISSED_START`] | the drill was also *blind*: the stall has no witnesses |
+//!
+//! What a stall can hide depends on its time and its size. One that is short, lies between successes, and does not hide
+//! the moments after an injection or a heal is *quiet*. Like the time between two operations, it is only a gap in the
+//! sample, as long as such gaps are a small part of the load.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::times::intervals::{Intervals, length};
+use firedrill_record::history::{Delay, DelaySource, FaultSpan, Operation, Record, Stage, Time};
+
+/// An operation that starts this long after its scheduled time had a free worker, so the runner's machine was busy.
+pub const LATE_START: Duration = Duration::from_millis(100);
+
+/// An operation or a sample that starts later than this has missed its time. The load engine drops such a start, unless
+/// a worker was already waiting for it. It is a quarter of [`SHORT_STALL`], so that the figures of a window still hold.
+pub const MISSED_START: Duration = Duration::from_millis(250);
+
+/// The longest gap in a sample. It is the default window of `recovery`, which sees no shorter disturbance either.
+pub const SHORT_STALL: Duration = Duration::from_secs(1);
+
+/// A system that is 90 % busy needs ten times a stall to work off the burst of its overdue operations.
+pub const CATCH_UP: u32 = 10;
+
+/// Overdue operations start at once, in any order. The earliest due time is searched among this many.
+pub const MAX_BURST: usize = 16;
+
+/// The times in which the load engine has measured that the runner kept the workers busy, in order.
+pub struct Saturation(pub Vec<Delay>);
+
+impl Saturation {
+    /// Reads the intervals of a record.
+    pub fn from_record(record: &Record) -> Saturation {
+        Saturation(record.delays(DelaySource::Runner).collect())
+    }
+
+    /// Returns the delay that the runner may have added to an operation, if it was saturated at this time.
+    pub fn at(&self, time: Time) -> Option<Duration> {
+        let delay = self.0.get(self.0.partition_point(|delay| delay.to <= time))?;
+        (delay.from <= time).then_some(delay.length)
+    }
+
+    /// Whether the runner stood still at this time.
+    pub fn is_stalled(&self, time: Time) -> bool {
+        self.at(time).is_some_and(|delay| delay > MISSED_START)
+    }
+
+    /// The times in which it stood still.
+    pub fn stalls(&self) -> Intervals {
+        self.0
+            .iter()
+            .filter(|delay| delay.length > MISSED_START)
+            .map(|delay| delay.from..delay.to)
+            .collect()
+    }
+
+    /// Whether an operation may have reached the system far too late. Those of generators start in time, but may wait
+    /// in a proxy of the runner.
+    pub fn has_missed(&self, operation: &Operation) -> bool {
+        let is_late = |at: Time| at.since(operation.intended) > MISSED_START;
+        let has_waited =
+            || operation.returned.is_none_or(is_late) && self.is_stalled(operation.intended);
+        operation.stage == Stage::Load && (is_late(operation.invoked) || has_waited())
+    }
+}
+
+/// Returns the stalls between these operations, which are sorted by their starts. A stall shows as late starts. If all
+/// workers were busy, only the engine's own measurement shows it.
+pub fn between<'a>(
+    record: &Record,
+    mut started: impl Iterator<Item = &'a Operation> + Clone,
+) -> Intervals {
+    let measured = Saturation::from_record(record).stalls();
+    let (mut stalls, mut last) = (vec![], started.next().map_or(Time::ZERO, |first| first.invoked));
+    loop {
+        let burst = started.clone().take(MAX_BURST);
+        let Some(next) = started.next().map(|one| one.invoked) else {
+            return stalls.into_iter().collect();
+        };
+        if next.since(last) > LATE_START {
+            let from = burst.map(|one| one.intended).fold(next, Time::min).max(last);
+            stalls.extend(Some(from..next).filter(|late| length(late) > LATE_START));
+            stalls.extend(
+                measured.within(last, next).iter().filter(|part| length(part) > MISSED_START),
+            );
+        }
+        last = next;
+    }
+}
+
+/// Returns the times of the load in which operations were due, but none reached the system in time.
+pub fn blind(record: &Record) -> Intervals {
+    let runner = Saturation::from_record(record);
+    let started = record.operations.iter().filter(|o| o.stage == Stage::Load);
+    let started = started.map(|o| (o.intended, runner.has_missed(o)));
+    let all = started.chain(record.dropped.iter().map(|due| (*due, runner.is_stalled(*due))));
+    if !all.clone().any(|(_, is_missed)| is_missed) {
+        return Intervals::default();
+    }
+    let (mut all, began) = (Vec::from_iter(all), record.load.map_or(Time::ZERO, |load| load.began));
+    all.sort_unstable();
+    let runs = all.chunk_by(|a, b| a.1 == b.1).filter(|run| run[0].1);
+    // The last missed operation was due that long before the end, unless the runner has measured an earlier end.
+    let stalls = runner.stalls();
+    let end = |last: Time| {
+        stalls
+            .iter()
+            .filter(|stall| stall.contains(&last))
+            .fold(last + MISSED_START, |end, stall| end.min(stall.end))
+    };
+    runs.map(|run| run[0].0..end(run[run.len() - 1].0)).filter(|one| one.end > began).collect()
+}
+
+/// How much of a time stalls may cover: a tenth, or [`SHORT_STALL`] of a time that is three times as long.
+fn allowed(length: Duration) -> Duration {
+    (length / 10).max(SHORT_STALL * u32::from(length >= 3 * SHORT_STALL))
+}
+
+/// Returns each fault that the stalls cover for too long. The random faults of one entry count as a whole.
+pub fn hidden_faults<'a>(
+    record: &'a Record,
+    stalls: &Intervals,
+) -> Vec<(&'a FaultSpan, Range<Time>)> {
+    let end = record.load.and_then(|load| load.ended).unwrap_or(Time(u64::MAX));
+    let mut entries = BTreeMap::<_, Vec<_>>::new();
+    for fault in record.faults.iter().filter(|_| !stalls.is_empty()) {
+        let to = fault.healed.as_ref().map_or(end, |heal| heal.effective);
+        let time = fault.injected.as_ref().map(|injected| (fault, injected.issued..to));
+        entries
+            .entry((fault.planned_line().ok_or(fault.id), &fault.fault))
+            .or_default()
+            .extend(time);
+    }
+    let hidden = |time: &Range<Time>| stalls.within(time.start, time.end).total();
+    let entries = entries.into_values().filter(|all| {
+        all.iter().map(|(_, time)| hidden(time)).sum::<Duration>()
+            > all.iter().map(|(_, time)| allowed(length(time))).sum()
+    });
+    entries.flatten().filter(|(_, time)| hidden(time) > allowed(length(time))).collect()
+}
+
+/// Returns the quiet ones of these stalls, each with the margin in which operations may still feel it. `is_calm`:
+/// whether the operations around such an interval have succeeded.
+pub fn quiet(
+    record: &Record,
+    stalls: &Intervals,
+    is_calm: impl Fn(&Range<Time>) -> bool,
+) -> Intervals {
+    let changes = record.faults.iter().flat_map(|fault| [&fault.injected, &fault.healed]).flatten();
+    // The runner makes an overdue heal at the end of its stall, and then it sees all that follows.
+    let hides_change = |stall: &Range<Time>| {
+        let mut all = changes.clone();
+        all.any(|c| stall.end > c.issued + MISSED_START && stall.start < c.effective + MISSED_START)
+    };
+    let hidden = hidden_faults(record, &blind(record)).into_iter().map(|(_, time)| time);
+    let hidden: Intervals = hidden.collect();
+    let short = stalls.iter().filter(|stall| length(stall) <= SHORT_STALL);
+    let load = record.load.and_then(|load| Some(load.ended?.since(load.began)));
+    if short.clone().map(|stall| length(&stall)).sum::<Duration>()
+        > allowed(load.unwrap_or(Duration::MAX))
+    {
+        return Intervals::default();
+    }
+    let short = short.filter(|stall| !hides_change(stall));
+    let short = short.map(|stall| stall.start - LATE_START..stall.end + LATE_START);
+    short.filter(|time| hidden.touching(time.start, time.end).is_empty() && is_calm(time)).collect()
+}

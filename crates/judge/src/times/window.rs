@@ -1,0 +1,126 @@
+//! The time of a fault: its injection, its heal, and the faults that overlap it.
+
+use std::ops::Range;
+
+use crate::times::heals::Heals;
+use crate::times::load::Load;
+use firedrill_record::abilities::Abilities;
+use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
+
+/// The faults that restore a backup.
+const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
+
+/// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
+/// such a fault is no help that a real incident would lack.
+pub fn ends_by_itself(fault: &str, target: &str) -> bool {
+    match fault {
+        "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" => true,
+        // The cluster replaces a pod at once, and the heal only waits for that.
+        "kill" | "stop" | "crash" => Abilities::of(target).has_orchestrator,
+        _ => RESTORES.contains(&fault),
+    }
+}
+
+/// A fault that was injected.
+#[derive(Debug, Clone, Copy)]
+pub struct Window<'a> {
+    record: &'a Record,
+    pub fault: &'a FaultSpan,
+    pub injected: &'a Change,
+}
+
+impl<'a> Window<'a> {
+    /// `None`: the fault was not injected.
+    pub fn of(record: &'a Record, fault: &'a FaultSpan) -> Option<Window<'a>> {
+        Some(Window { record, fault, injected: fault.injected.as_ref()? })
+    }
+
+    /// The windows of all faults that were injected.
+    pub fn all(record: &'a Record) -> impl Iterator<Item = Window<'a>> {
+        record.faults.iter().filter_map(move |fault| Window::of(record, fault))
+    }
+
+    /// When its heal was complete.
+    pub fn end(&self) -> Time {
+        self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.effective)
+    }
+
+    /// From the start of its injection to its end.
+    pub fn time(&self) -> Range<Time> {
+        self.injected.issued..self.end()
+    }
+
+    /// Whether the fault would have ended without firedrill.
+    pub fn ends_by_itself(&self) -> bool {
+        ends_by_itself(&self.fault.fault, &self.record.header.target)
+            || self.fault.fault == "crash" && self.was_restarted_before_heal()
+    }
+
+    /// The heal of a crash starts the nodes that no supervisor has started.
+    fn was_restarted_before_heal(&self) -> bool {
+        let heal = self.fault.healed.as_ref().map_or(Time(u64::MAX), |heal| heal.issued);
+        let starts = self.record.nodes.iter().filter(|event| {
+            event.kind == NodeEventKind::Started && (self.injected.issued..heal).contains(&event.at)
+        });
+        self.fault.nodes.iter().all(|node| starts.clone().any(|event| event.node == *node))
+    }
+
+    /// The fault by whose heal firedrill may have ended an outage: this one, if nothing shows service before its heal,
+    /// or an overlapping one, if service was down at its heal. Such an outage has no upper bound.
+    pub fn helped_by(
+        &self,
+        heals: &Heals,
+        was_served_before: impl Fn(Time) -> bool,
+        was_down_at: impl Fn(Time) -> bool,
+    ) -> Option<&'a FaultSpan> {
+        let held = Window::all(self.record).filter(|other| !other.ends_by_itself());
+        held.map(|other| other.fault).find(|other| {
+            other.healed.as_ref().is_some_and(|heal| {
+                let overlaps = (self.injected.effective..self.end()).contains(&heal.issued);
+                // The steps of a rollback have the number of their deploy, and come after its heal.
+                let is_own = other.id == self.fault.id && heal.issued >= self.injected.issued;
+                let may_have_helped =
+                    |at| (is_own || overlaps && was_down_at(at)) && !was_served_before(at);
+                may_have_helped(heal.issued)
+                    && heals.effect(other, heal.issued).is_some_and(may_have_helped)
+            })
+        })
+    }
+
+    /// The last heal of the faults that were active at the heal of this one. `None`: there was none.
+    pub fn last_overlapping_heal(&self) -> Option<&'a Change> {
+        last_active(self.record, self.fault.healed.as_ref()?.issued)?.fault.healed.as_ref()
+    }
+
+    /// Whether an operation was sent while the fault was certainly in effect.
+    pub fn has_witness(&self, load: &Load) -> bool {
+        let (from, to) = match &self.fault.healed {
+            Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
+            _ => (self.injected.issued, self.end()),
+        };
+        !load.between(from, to).is_empty()
+    }
+
+    /// The first fault that no operation of a load has met. All later operations meet the data of a restore.
+    pub fn first_without_witness(load: &Load<'a>) -> Option<&'a FaultSpan> {
+        let unmet = Window::all(load.record).filter(|window| !window.has_witness(load));
+        unmet.map(|window| window.fault).find(|fault| !RESTORES.contains(&fault.fault.as_str()))
+    }
+}
+
+/// Of the faults that were active at this time, the one with the last heal.
+pub fn last_active(record: &Record, at: Time) -> Option<Window<'_>> {
+    let healed_at = |window: &Window| window.fault.healed.as_ref().map(|heal| heal.issued);
+    let active = Window::all(record).filter(|window| window.injected.issued <= at);
+    active.filter(|window| healed_at(window) > Some(at)).max_by_key(healed_at)
+}
+
+/// When the first injection after this time starts.
+pub fn next_injection(record: &Record, after: Time) -> Option<Time> {
+    Window::all(record).map(|window| window.injected.issued).filter(|at| *at > after).min()
+}
+
+/// When the first injection starts.
+pub fn first_injection(record: &Record) -> Option<Time> {
+    Window::all(record).map(|window| window.injected.issued).min()
+}

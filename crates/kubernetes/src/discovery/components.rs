@@ -1,0 +1,166 @@
+//! Describes the pods of controllers and of Services, for `firedrill new --from`. Reads no Secret.
+
+use kube::api::ListParams;
+use serde_json::{Value, json};
+
+use crate::api::cluster::{self, Cluster, Which};
+use crate::error::{Lookup, SetupError};
+use crate::objects::selection::PodSelector;
+use crate::objects::site::Site;
+use firedrill_scenario::draft::Component;
+use firedrill_target::Refused;
+use firedrill_target::restore_kubernetes::Kind;
+
+/// The values of a label such as `role` that operators give a leader, and those for its followers.
+const LEADER_ROLES: [&str; 3] = ["primary", "master", "leader"];
+const FOLLOWER_ROLES: [&str; 3] = ["replica", "standby", "follower"];
+
+/// Reads these objects, each with its namespace if it names one, its kind, and its name. The kind `None` stands for a
+/// Service, which is the way to name the pods of an operator.
+pub async fn components(
+    which: &Which,
+    objects: &[(Option<String>, Option<Kind>, String)],
+) -> Result<Vec<Component>, Refused> {
+    let own = cluster::connect(which).await?;
+    let mut found: Vec<Component> = vec![];
+    for (namespace, kind, name) in objects {
+        let cluster = namespace.as_ref().map_or(own.clone(), |name| own.at(&Site::new(name)));
+        // Without the permission, the scenario names no Service.
+        let services = cluster.dynamic_api("v1", "Service", "services");
+        let services = services.list(&ListParams::default()).await.map(|all| all.items);
+        let services = services.unwrap_or_default().into_iter();
+        let services: Vec<_> =
+            services.filter_map(|mut s| Some((s.metadata.name?, s.data["spec"].take()))).collect();
+        let (selection, spec) = match kind {
+            Some(kind) => {
+                let controller = cluster.controllers(*kind).get(name).await;
+                let mut controller =
+                    controller.map_err(failed(Lookup::Controller(*kind, name.clone())))?;
+                ((kind.field(), name.clone()), controller.data["spec"].take())
+            }
+            None => pods_of_service(&cluster, name).await?,
+        };
+        let is_taken = found.iter().any(|other| other.name == *name);
+        let name = if is_taken { format!("{name}-{}", cluster.namespace) } else { name.clone() };
+        found.push(Component {
+            selection: Some(selection),
+            namespace: (cluster.site() != own.site()).then(|| cluster.namespace.clone()),
+            leader_label: services
+                .iter()
+                .find_map(|(_, service)| leader_label(service, &spec["template"])),
+            ..component(&name, &spec, &services)
+        });
+    }
+    Ok(found)
+}
+
+fn failed(lookup: Lookup) -> impl FnOnce(kube::Error) -> SetupError {
+    |e| SetupError::Lookup { lookup, cause: e.into(), roles: None }
+}
+
+/// The selector of a Service's pods in any role, and the specification of a controller for them.
+async fn pods_of_service(
+    cluster: &Cluster,
+    name: &str,
+) -> Result<((&'static str, String), Value), SetupError> {
+    let service = cluster.dynamic_api("v1", "Service", "services").get(name).await;
+    let service = service.map_err(failed(Lookup::EntryPoint("Service", name.into())))?;
+    let labels = selected_labels(&service.data["spec"]);
+    let labels =
+        labels.filter(|label| !is_role(*label, &LEADER_ROLES) && !is_role(*label, &FOLLOWER_ROLES));
+    let selector = Vec::from_iter(labels.map(|(key, value)| format!("{key}={value}"))).join(",");
+    let pods = cluster
+        .dynamic_api("v1", "Pod", "pods")
+        .list(&ListParams::default().labels(&selector))
+        .await;
+    let pods = pods.map_err(failed(Lookup::Pods))?.items;
+    let Some(pod) = pods.first().filter(|_| !selector.is_empty()) else {
+        let (namespace, selector) = (cluster.namespace.clone(), PodSelector::Labels(selector));
+        return Err(SetupError::NoPods { namespace, selector });
+    };
+    let template = json!({"metadata": pod.metadata, "spec": pod.data["spec"]});
+    Ok((("selector", selector), json!({"replicas": pods.len(), "template": template})))
+}
+
+fn selected_labels(service: &Value) -> impl Iterator<Item = (&str, &str)> {
+    let all = service["selector"].as_object().into_iter().flatten();
+    all.filter_map(|(key, value)| Some((key.as_str(), value.as_str()?)))
+}
+
+fn is_role((key, value): (&str, &str), roles: &[&str]) -> bool {
+    key.to_lowercase().ends_with("role") && roles.contains(&value)
+}
+
+/// The label by which a Service selects the leader among the pods of a template.
+fn leader_label(service: &Value, template: &Value) -> Option<String> {
+    let (roles, others): (Vec<_>, Vec<_>) =
+        selected_labels(service).partition(|label| is_role(*label, &LEADER_ROLES));
+    let (metadata, (key, value)) = (&template["metadata"], roles.first()?);
+    // If the template of a controller has that label, all its pods do. Only a pod has a uid.
+    let is_fixed = metadata["uid"].is_null() && !metadata["labels"][key].is_null();
+    let is_selected =
+        !others.is_empty() && others.iter().all(|(key, value)| metadata["labels"][key] == *value);
+    (is_selected && !is_fixed).then(|| format!("{key}={value}"))
+}
+
+fn items<'a>(object: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    object[field].as_array().into_iter().flatten()
+}
+
+/// The TCP ports of a Service as `NAME:PORT`, each with its target port, if it has an address and selects such pods.
+fn service_ports(name: &str, service: &Value, template: &Value) -> Vec<(String, Option<u16>)> {
+    let is_label = |(key, value): (&str, &str)| template["metadata"]["labels"][key] == value;
+    let is_selected =
+        selected_labels(service).next().is_some() && selected_labels(service).all(is_label);
+    if service["clusterIP"] == "None" || !is_selected && leader_label(service, template).is_none() {
+        return vec![];
+    }
+    let number = |target: &Value| {
+        let mut declared = items(&template["spec"], "containers").flat_map(|c| items(c, "ports"));
+        let named = declared.find(|port| port["name"] == *target);
+        u16::try_from(named.map_or(target, |port| &port["containerPort"]).as_u64()?).ok()
+    };
+    let ports = items(service, "ports").filter(|port| port["protocol"] == "TCP");
+    ports.map(|port| (format!("{name}:{}", port["port"]), number(&port["targetPort"]))).collect()
+}
+
+/// Describes the pod's default container, else the first one with a port, else the first.
+fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Component {
+    let (metadata, pod) = (&spec["template"]["metadata"], &spec["template"]["spec"]);
+    let default = &metadata["annotations"]["kubectl.kubernetes.io/default-container"];
+    let container = items(pod, "containers").find(|container| container["name"] == *default);
+    let container = container.or_else(|| items(pod, "containers").find(|c| c["ports"].is_array()));
+    let container = container.unwrap_or(&pod["containers"][0]);
+    let text = |value: &Value| value.as_str().map(String::from);
+    let declared = items(container, "ports").filter(|port| port["protocol"] != "UDP");
+    let probed =
+        ["httpGet", "tcpSocket"].map(|action| &container["readinessProbe"][action]["port"]);
+    let ports = declared.map(|port| &port["containerPort"]).chain(probed);
+    let words = items(container, "command").chain(items(container, "args")).filter_map(text);
+    let env = items(container, "env").filter_map(|v| Some((text(&v["name"])?, text(&v["value"]))));
+    let labels = metadata["labels"].as_object().into_iter().flatten();
+    let probe = &container["readinessProbe"]["httpGet"];
+    let named = items(container, "ports").find(|port| port["name"] == probe["port"]);
+    let port = named.map_or(&probe["port"], |port| &port["containerPort"]);
+    let health_check = text(&probe["path"]).map(|path| format!("http://localhost:{port}{path}"));
+    let probe_words = items(&container["readinessProbe"]["exec"], "command").filter_map(text);
+    Component {
+        name: name.into(),
+        image: text(&container["image"]).unwrap_or_default(),
+        command: words.collect::<Vec<_>>().join(" "),
+        replicas: spec["replicas"].as_u64().and_then(|n| n.try_into().ok()).unwrap_or(1),
+        ports: ports.filter_map(|port| port.as_u64()?.try_into().ok()).collect(),
+        is_published: false,
+        services: services
+            .iter()
+            .flat_map(|(n, s)| service_ports(n, s, &spec["template"]))
+            .collect(),
+        labels: labels.filter_map(|(key, value)| Some((key.clone(), text(value)?))).collect(),
+        env: env.collect(),
+        restart: "always".into(),
+        health_check: health_check.unwrap_or_else(|| Vec::from_iter(probe_words).join(" ")),
+        aliases: Vec::from_iter(text(&spec["serviceName"])),
+        mounts: items(container, "volumeMounts").filter_map(|m| text(&m["mountPath"])).collect(),
+        ..Component::default()
+    }
+}

@@ -1,0 +1,486 @@
+//! Finds the pods that are the nodes, and determines their names and zones.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use k8s_openapi::jiff::Timestamp;
+use kube::api::ListParams;
+use kube::core::Selector;
+
+use crate::api::cluster::{Cluster, is_forbidden};
+use crate::discovery::zones::{self, MachineZones, ZoneLabels};
+use crate::error::{Lookup, RolloutBlocker, SetupError};
+use crate::objects::managers;
+use crate::objects::pod::{PodState, is_terminating, pending_reason};
+use crate::objects::pod_identity::{deployment, is_firedrill_pod, label, runner_pod_name};
+use crate::objects::selection::{
+    Origin, PodSelection, PodSelector, PodSource, renames_pods, workload,
+};
+use crate::objects::site::{ControllerId, Site};
+use crate::objects::{Controller, ControllerSpec, Node, Pod};
+use crate::permissions;
+use firedrill_record::inventory::NodeId;
+use firedrill_target::restore_kubernetes::Kind;
+
+/// The maximum number of objects in one response.
+const PAGE_SIZE: u32 = 500;
+/// The zone of a node without any zone information.
+const DEFAULT_ZONE: &str = "default";
+/// The standard zone label of Kubernetes nodes. It is also used if the nodes have another zone label.
+const TOPOLOGY_LABEL: &str = "topology.kubernetes.io/zone";
+/// The cluster's own namespace, which firedrill never drills.
+const SYSTEM_NAMESPACE: &str = "kube-system";
+
+/// The name of the role that only allows finding the nodes.
+pub(crate) const DISCOVERY_ROLE: &str = "firedrill-discovery";
+
+/// A pod that is a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FoundNode {
+    pub node: NodeId,
+    pub zone: String,
+    /// Whether a replacement of the pod certainly has another name.
+    pub has_generated_name: bool,
+    /// Why the pod cannot start, and its age. `None` if it can.
+    pub pending_reason: Option<(String, Duration)>,
+    pub state: PodState,
+    pub origin: Origin,
+}
+
+/// The current nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Discovered {
+    /// Sorted by name.
+    pub nodes: Vec<FoundNode>,
+    /// The zones of Kubernetes nodes, if they were needed.
+    pub machines: Option<MachineZones>,
+    /// Whether the account may not read those zones. The nodes without another one then have the default zone.
+    pub are_zones_hidden: bool,
+    /// A label selector that matches all nodes and their replacements. Empty if it has to match all pods of the
+    /// namespace.
+    pub label_selector: String,
+    /// The controllers whose rollout would not replace their pods.
+    pub rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
+    /// The controllers that a GitOps tool or an operator manages, each with its name.
+    pub managers: BTreeMap<ControllerId, String>,
+    /// Pods that match but are not nodes, because they have ended or are being deleted.
+    pub terminating_pods: Vec<String>,
+}
+
+/// What a drill needs to know about zones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ZoneNeed {
+    /// Nothing. It only shows them.
+    None,
+    /// The zone of each node.
+    OfNodes,
+    /// The zone of each Kubernetes node, because a fault cordons a whole zone.
+    OfMachines,
+}
+
+/// Finds the nodes with lists of pods. Also lists the Kubernetes nodes if they know a zone that is otherwise unknown.
+pub(crate) async fn find(
+    cluster: &Cluster,
+    selection: &PodSelection,
+    zone_need: ZoneNeed,
+) -> Result<Discovered, SetupError> {
+    if selection.sites().contains(&Site::new(SYSTEM_NAMESPACE)) {
+        return Err(SetupError::SystemNamespace(SYSTEM_NAMESPACE));
+    }
+    let (mut pods, mut terminating_pods) = (BTreeMap::new(), BTreeSet::new());
+    let (mut label_selector, mut rollout_blockers) = (String::new(), BTreeMap::new());
+    let mut managers = BTreeMap::new();
+    for source @ PodSource { site, selector, .. } in &selection.sources {
+        let (cluster, runner_pod) = (cluster.at(site), runner_pod_name(&site.namespace));
+        let lookup_failed = |lookup, e| lookup_error(selection, site, lookup, e);
+        let mut labels =
+            if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
+        if let Some(id) = source.controller() {
+            let found = cluster.controller(id.kind, &id.name).await;
+            let Controller { metadata, spec, .. } = found
+                .map_err(|e| lookup_failed(Lookup::Controller(id.kind, id.name.clone()), e))?;
+            rollout_blockers.extend(rollout_blocker(&spec).map(|blocker| (id.clone(), blocker)));
+            managers.extend(managers::reconciler(&metadata).map(|name| (id, name)));
+            // The API server accepts only valid selectors.
+            labels = Selector::try_from(spec.selector).unwrap_or_default().to_string();
+        }
+        let listed = list_pods(&cluster, &labels, |pod| {
+            !is_firedrill_pod(pod, runner_pod.as_deref()) && selector.selects_listed(pod)
+        });
+        let listed = listed.await.map_err(|e| lookup_failed(Lookup::Pods, e))?;
+        let (ended, live): (Vec<Pod>, Vec<Pod>) = listed.into_iter().partition(is_terminating);
+        if let Some(error) =
+            missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
+        {
+            return Err(error);
+        }
+        terminating_pods.extend(ended.into_iter().filter_map(|pod| pod.metadata.name));
+        pods.extend(live.into_iter().map(|pod| ((site, pod.metadata.name.clone()), pod)));
+        if !selection.is_union() {
+            label_selector = labels;
+        }
+    }
+    let (pods, terminating_pods) =
+        (Vec::from_iter(pods.into_values()), Vec::from_iter(terminating_pods));
+    let named = keep_apart(name_nodes(&pods, selection), &cluster.site());
+    if let Some([(node, _), _]) = named.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        return Err(SetupError::DuplicateNode(node.clone()));
+    }
+    let lacks_zone = |(name, pod): &(String, &Pod)| {
+        listed_zone(selection, name, pod).is_none() && label(pod, &selection.zone_label).is_none()
+    };
+    let needs_machines = zone_need == ZoneNeed::OfMachines || named.iter().any(lacks_zone);
+    let machine_list = match needs_machines {
+        true => match cluster.machines().list(&ListParams::default()).await {
+            Ok(all) => Some(all.items),
+            Err(e) if is_forbidden(&e) && zone_need == ZoneNeed::None => None,
+            Err(e) => return Err(lookup_error(selection, &cluster.site(), Lookup::Zones, e)),
+        },
+        false => None,
+    };
+    let labels = |keys: &[&str]| zone_labels(machine_list.as_deref().unwrap_or_default(), keys);
+    let nodes = assign_zones(selection, named, &labels(&[&selection.zone_label]))?;
+    let placements = nodes.iter().map(|found| (found.state.machine.as_str(), found.zone.as_str()));
+    let machines =
+        zones::map_machines(&labels(&[&selection.zone_label, TOPOLOGY_LABEL]), placements);
+    let machines = machine_list.is_some().then_some(machines);
+    let are_zones_hidden = needs_machines && machines.is_none();
+    Ok(Discovered {
+        nodes,
+        machines,
+        are_zones_hidden,
+        label_selector,
+        rollout_blockers,
+        managers,
+        terminating_pods,
+    })
+}
+
+/// The zone that the scenario gives a node, by its name or that of its pod.
+fn listed_zone<'a>(selection: &'a PodSelection, node: &str, pod: &Pod) -> Option<&'a String> {
+    selection.zones.get(node).or_else(|| selection.zones.get(pod.metadata.name.as_ref()?))
+}
+
+/// The names of the nodes' pods, each also as NAME.NAMESPACE. Leaves out a name that two of them have.
+pub(crate) fn aliases<'a>(
+    nodes: impl Iterator<Item = (&'a NodeId, &'a PodState)>,
+) -> BTreeMap<String, NodeId> {
+    let mut all = BTreeMap::new();
+    for (node, PodState { pod, site, .. }) in nodes {
+        for name in [pod.clone(), format!("{pod}.{site}")] {
+            all.entry(name).and_modify(|known| *known = None).or_insert(Some(node.clone()));
+        }
+    }
+    all.into_iter().filter_map(|(name, node)| Some((name, node?))).collect()
+}
+
+/// The nodes with their zones.
+fn assign_zones(
+    selection: &PodSelection,
+    named: Vec<(String, &Pod)>,
+    labels: &ZoneLabels,
+) -> Result<Vec<FoundNode>, SetupError> {
+    let is_known = |listed: &String| {
+        named.iter().any(|(name, pod)| name == listed || pod.metadata.name.as_ref() == Some(listed))
+    };
+    if let Some(unknown) = selection.zones.keys().find(|listed| !is_known(listed)) {
+        let nodes = named.iter().map(|(name, _)| name.clone()).collect();
+        return Err(SetupError::UnknownNodeInZones { node: unknown.clone(), nodes });
+    }
+    let found = named.into_iter().map(|(name, pod)| {
+        if selection.container_of(pod).is_none() {
+            let container = selection.named_container(pod).unwrap_or_default().into();
+            return Err(SetupError::NoSuchContainer { pod: name, container });
+        }
+        let state = selection.state(pod);
+        let machine_zone = || labels.get(&state.machine).cloned().flatten();
+        let zone = listed_zone(selection, &name, pod).cloned();
+        let origin = Origin { has_fixed_zone: zone.is_some(), ..selection.origin(pod) };
+        let zone = zone.or_else(|| label(pod, &selection.zone_label)).or_else(machine_zone);
+        let zone = zone.unwrap_or_else(|| DEFAULT_ZONE.into());
+        let pending_reason = pending_reason(pod).map(|reason| (reason, age(pod)));
+        let has_generated_name =
+            origin.workload.as_ref().is_some_and(|(kind, _)| renames_pods(kind));
+        let node = NodeId::new(name);
+        Ok(FoundNode { node, zone, has_generated_name, pending_reason, state, origin })
+    });
+    found.collect()
+}
+
+fn age(pod: &Pod) -> Duration {
+    let created_at = pod.metadata.creation_timestamp.as_ref();
+    let age = created_at.map(|created_at| Timestamp::now().duration_since(created_at.0));
+    age.and_then(|age| Duration::try_from(age).ok()).unwrap_or_default()
+}
+
+/// Why a rollout would not replace the pods of a controller.
+fn rollout_blocker(spec: &ControllerSpec) -> Option<RolloutBlocker> {
+    let update = spec.update_strategy.clone().unwrap_or_default();
+    let all = [
+        (update.type_.as_deref() == Some("OnDelete"), RolloutBlocker::OnDelete),
+        (update.rolling_update.partition > 0, RolloutBlocker::Partition),
+        (spec.paused == Some(true), RolloutBlocker::Paused),
+        (spec.revision_history_limit == Some(0), RolloutBlocker::NoHistory),
+    ];
+    all.into_iter().find_map(|(applies, blocker)| applies.then_some(blocker))
+}
+
+pub(crate) async fn list_pods(
+    cluster: &Cluster,
+    label_selector: &str,
+    keep: impl Fn(&Pod) -> bool,
+) -> Result<Vec<Pod>, kube::Error> {
+    let (pods, mut all) = (cluster.pods(), vec![]);
+    let mut params = ListParams::default().labels(label_selector).limit(PAGE_SIZE);
+    loop {
+        let page = pods.list(&params).await?;
+        all.extend(page.items.into_iter().filter(&keep));
+        match page.metadata.continue_.filter(|token| !token.is_empty()) {
+            Some(token) => params.continue_token = Some(token),
+            None => return Ok(all),
+        }
+    }
+}
+
+/// An error if the selected pods do not exist.
+fn missing_pods_error(
+    selector: &PodSelector,
+    found: &[Pod],
+    namespace: &str,
+    runner_pod: Option<&str>,
+) -> Option<SetupError> {
+    let namespace = namespace.to_string();
+    if let PodSelector::Names(names) = selector {
+        let exists =
+            |name: &String| found.iter().any(|pod| pod.metadata.name.as_ref() == Some(name));
+        let missing = names.iter().find(|name| !exists(name))?;
+        return Some(match runner_pod == Some(missing) {
+            true => SetupError::RunnerPodSelected { pod: missing.clone() },
+            false => SetupError::NoSuchPod { namespace, pod: missing.clone() },
+        });
+    }
+    found.is_empty().then(|| SetupError::NoPods { namespace, selector: selector.clone() })
+}
+
+/// The zone label of each Kubernetes node: the first of these labels that it has.
+fn zone_labels(machines: &[Node], keys: &[&str]) -> ZoneLabels {
+    let label = |machine: &Node| {
+        keys.iter().find_map(|keys| machine.metadata.labels.as_ref()?.get(*keys).cloned())
+    };
+    machines
+        .iter()
+        .filter_map(|machine| Some((machine.metadata.name.clone()?, label(machine))))
+        .collect()
+}
+
+/// The error if an object cannot be found. For a missing permission it includes the necessary role.
+fn lookup_error(
+    selection: &PodSelection,
+    site: &Site,
+    lookup: Lookup,
+    e: kube::Error,
+) -> SetupError {
+    let permissions =
+        permissions::discovery(&selection.selectors_at(site), lookup == Lookup::Zones);
+    let roles =
+        is_forbidden(&e).then(|| permissions::roles(&permissions, DISCOVERY_ROLE, &site.namespace));
+    SetupError::Lookup { lookup, cause: e.into(), roles }
+}
+
+/// The nodes with their names, sorted by name. A node has the name of its pod, unless it belongs to a Deployment or a
+/// DaemonSet: those pods get new names, so the node has the controller's name and a number. Pods that the scenario
+/// lists by name keep their names.
+fn name_nodes<'a>(pods: &'a [Pod], selection: &PodSelection) -> Vec<(String, &'a Pod)> {
+    let mut counts: BTreeMap<(Site, String), u32> = BTreeMap::new();
+    let name = |pod: &Pod| pod.metadata.name.clone().unwrap_or_default();
+    let daemon_set = |pod: &Pod| workload(pod).filter(|(kind, _)| kind == Kind::DaemonSet.name());
+    let mut sorted: Vec<&Pod> = pods.iter().collect();
+    // A node of a DaemonSet has the same number in each drill.
+    sorted.sort_by_key(|pod| {
+        (daemon_set(pod).and_then(|_| pod.spec.as_ref()?.node_name.clone()), name(pod))
+    });
+    let mut named: Vec<(String, &Pod)> = sorted
+        .into_iter()
+        .map(|pod| {
+            let controller = deployment(pod).or_else(|| Some(daemon_set(pod)?.1));
+            match controller.filter(|_| !selection.origin(pod).is_by_name) {
+                Some(controller) => {
+                    let count =
+                        counts.entry((Site::of(&pod.metadata), controller.clone())).or_default();
+                    *count += 1;
+                    (format!("{controller}-{count}"), pod)
+                }
+                None => (name(pod), pod),
+            }
+        })
+        .collect();
+    named.sort_by(|(a, _), (b, _)| a.cmp(b));
+    named
+}
+
+/// Adds the namespace to each name that several namespaces have, except in the drill's own.
+fn keep_apart<'a>(named: Vec<(String, &'a Pod)>, own: &Site) -> Vec<(String, &'a Pod)> {
+    let mut all = vec![];
+    for same in named.chunk_by(|a, b| a.0 == b.0) {
+        all.extend(same.iter().map(|(name, pod)| match same.len() {
+            1 => (name.clone(), *pod),
+            _ => (Site::of(&pod.metadata).qualify(name, own), *pod),
+        }));
+    }
+    all.sort_by(|(a, _), (b, _)| a.cmp(b));
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn pod(name: &str, owner: Option<(&str, &str)>) -> Pod {
+        let owner = owner.map(|(kind, name)| {
+            json!([{"apiVersion": "apps/v1", "kind": kind, "name": name, "uid": "u", "controller": true}])
+        });
+        serde_json::from_value(json!({"metadata": {
+            "name": name, "ownerReferences": owner.unwrap_or(json!([])), "labels": {"pod-template-hash": "7d9f"},
+        }}))
+        .unwrap()
+    }
+
+    fn only(selector: PodSelector) -> PodSelection {
+        PodSelection { sources: vec![selector.into()], zone_label: "zone".into(), zones: [].into() }
+    }
+
+    #[test]
+    fn deployment_nodes_have_stable_names() {
+        let pods = [
+            pod("web-7d9f-zz", Some(("ReplicaSet", "web-7d9f"))),
+            pod("etcd-1", Some(("StatefulSet", "etcd"))),
+            pod("web-7d9f-aa", Some(("ReplicaSet", "web-7d9f"))),
+            pod("lone", None),
+        ];
+        let node_names = |selector: &PodSelector| -> Vec<String> {
+            name_nodes(&pods, &only(selector.clone())).into_iter().map(|(name, _)| name).collect()
+        };
+        let by_name = node_names(&PodSelector::Names(vec![]));
+        assert_eq!(by_name, ["etcd-1", "lone", "web-7d9f-aa", "web-7d9f-zz"]);
+        let named = name_nodes(&pods, &only(PodSelector::Labels(String::new())));
+        let named: Vec<(&str, &str)> = named
+            .iter()
+            .map(|(name, pod)| (name.as_str(), pod.metadata.name.as_deref().unwrap()))
+            .collect();
+        assert_eq!(
+            named,
+            [
+                ("etcd-1", "etcd-1"),
+                ("lone", "lone"),
+                ("web-1", "web-7d9f-aa"),
+                ("web-2", "web-7d9f-zz")
+            ]
+        );
+    }
+
+    #[test]
+    fn equal_names_of_two_namespaces_stay_apart() {
+        let pods = [("chat", "proxy-x1"), ("edge", "proxy-x1"), ("edge", "proxy-x2")].map(
+            |(namespace, name)| {
+                let mut pod = pod(name, Some(("DaemonSet", "proxy")));
+                pod.metadata.namespace = Some(namespace.into());
+                pod
+            },
+        );
+        let selection = only(PodSelector::Labels(String::new()));
+        let named = keep_apart(name_nodes(&pods, &selection), &Site::new("chat"));
+        let nodes = Vec::from_iter(
+            named.iter().map(|(name, pod)| (NodeId::new(name), selection.state(pod))),
+        );
+        let aliases = aliases(nodes.iter().map(|(node, state)| (node, state)));
+        let aliases = Vec::from_iter(aliases.iter().map(|(pod, node)| format!("{pod}={node}")));
+        let expected = "proxy-x1.chat=proxy-1 proxy-x1.edge=proxy-1.edge proxy-x2=proxy-2 proxy-x2.edge=proxy-2";
+        assert_eq!(aliases.join(" "), expected);
+    }
+
+    #[test]
+    fn finished_and_deleted_pods_are_not_nodes() {
+        let mut deleted = pod("a", None);
+        assert!(!is_terminating(&deleted));
+        let phase: Pod = serde_json::from_value(json!({"status": {"phase": "Succeeded"}})).unwrap();
+        assert!(is_terminating(&phase));
+        deleted.metadata.deletion_timestamp =
+            serde_json::from_value(json!("2026-01-01T00:00:00Z")).unwrap();
+        assert!(is_terminating(&deleted));
+    }
+
+    #[test]
+    fn selects_pods_by_owner_or_name() {
+        let member = pod("etcd-1", Some(("StatefulSet", "etcd")));
+        let web = pod("web-7d9f-aa", Some(("ReplicaSet", "web-7d9f")));
+        let selected =
+            |selector: PodSelector| [&member, &web].map(|pod| selector.selects_listed(pod));
+        assert_eq!(selected(PodSelector::Labels("a=b".into())), [true, true]);
+        assert_eq!(selected(PodSelector::StatefulSet("etcd".into())), [true, false]);
+        assert_eq!(selected(PodSelector::StatefulSet("web".into())), [false, false]);
+        assert_eq!(selected(PodSelector::Deployment("web".into())), [false, true]);
+        assert_eq!(selected(PodSelector::Deployment("web-7d9f".into())), [false, false]);
+        assert_eq!(selected(PodSelector::Names(vec!["etcd-1".into()])), [true, false]);
+    }
+
+    #[test]
+    fn missing_pods_are_reported() {
+        let names = PodSelector::Names(["a", "b"].map(String::from).to_vec());
+        let existing = [pod("a", None)];
+        let error_for = |selector: &PodSelector, found: &[Pod], runner_pod| {
+            missing_pods_error(selector, found, "db", runner_pod).map(|e| e.to_string())
+        };
+        assert_eq!(error_for(&names, &[pod("b", None), pod("a", None)], None), None);
+        let missing = error_for(&names, &existing, None).unwrap();
+        assert!(missing.contains("`b`") && missing.contains("namespace db"), "{missing}");
+        assert!(error_for(&names, &existing, Some("b")).unwrap().contains("firedrill runs in"));
+        assert_eq!(error_for(&PodSelector::Deployment("web".into()), &existing, None), None);
+        let no_pods = error_for(&PodSelector::Deployment("web".into()), &[], None).unwrap();
+        assert_eq!(no_pods, "no pod in namespace db belongs to Deployment web");
+    }
+
+    #[test]
+    fn firedrills_own_pods_are_not_nodes() {
+        let mut runner_pod = pod("drill-1", None);
+        assert!(
+            is_firedrill_pod(&runner_pod, Some("drill-1"))
+                && !is_firedrill_pod(&runner_pod, Some("drill-2"))
+        );
+        assert!(!is_firedrill_pod(&runner_pod, None));
+        runner_pod.metadata.labels =
+            Some([(firedrill_agent::control::RUN_LABEL.into(), "r".into())].into());
+        assert!(is_firedrill_pod(&runner_pod, None));
+    }
+
+    #[test]
+    fn zones_come_from_map_then_pod_then_machine() {
+        let mut pods = ["a", "b", "c", "d"].map(|name| pod(name, None));
+        for (pod, machine) in pods.iter_mut().zip(["m1", "m1", "m1", "m2"]) {
+            pod.spec =
+                serde_json::from_value(json!({"nodeName": machine, "containers": [{"name": "x"}]}))
+                    .unwrap();
+        }
+        pods[1].metadata.labels.as_mut().unwrap().insert("zone".into(), "of-pod".into());
+        let selection = PodSelection {
+            zones: [("a".into(), "of-map".into())].into(),
+            ..only(PodSelector::Labels("a=b".into()))
+        };
+        let machines = [("m1".to_string(), Some("of-machine".to_string()))].into();
+        let found = assign_zones(&selection, name_nodes(&pods, &selection), &machines).unwrap();
+        let zones: Vec<&str> = found.iter().map(|found| found.zone.as_str()).collect();
+        assert_eq!(zones, ["of-map", "of-pod", "of-machine", DEFAULT_ZONE]);
+        let mut selection = selection;
+        selection.sources[0].container = Some("y".into());
+        let error = assign_zones(&selection, name_nodes(&pods, &selection), &machines)
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains("no container `y`"), "{error}");
+        let selection = PodSelection { zones: [("x".into(), "z".into())].into(), ..selection };
+        let error = assign_zones(&selection, name_nodes(&pods, &selection), &machines)
+            .unwrap_err()
+            .to_string();
+        assert_eq!(error, "`zones`: x is none of the nodes: a, b, c, d");
+    }
+}

@@ -1,0 +1,247 @@
+//! A running drill's target: its parts, and the order in which they apply a node's condition.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use futures::future::{join_all, try_join_all};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::clients::backends::Backends;
+use crate::clients::routing::Routing;
+use crate::discovery::runner_pod::RunnerPod;
+use crate::drill::events::EventQueue;
+use crate::error::NodeError;
+use crate::faults::added_pods::AddedPodFaults;
+use crate::faults::cluster::ClusterFaults;
+use crate::faults::lifecycle::CONNECT_TIMEOUT;
+use crate::faults::network::PodNetwork;
+use crate::nodes::context::Context;
+use crate::nodes::member::Member;
+use crate::nodes::pod_counts::PodCounts;
+use crate::relays::RelayKeeper;
+use firedrill_core::condition::{Condition, Life, Power};
+use firedrill_core::wait;
+use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_target::TargetError;
+
+/// The state of a target while its nodes are up.
+#[derive(Debug)]
+pub(crate) struct RunningTarget {
+    pub context: Arc<Context>,
+    pub network: Arc<PodNetwork>,
+    pub added: AddedPodFaults,
+    pub cluster_faults: Arc<ClusterFaults>,
+    pub backends: Arc<Backends>,
+    pub relays: Arc<RelayKeeper>,
+    /// All selected pods, including those that are not nodes.
+    pub pod_counts: PodCounts,
+    /// Writes Events on the pods. `None` after the drill.
+    pub event_queue: Mutex<Option<Arc<EventQueue>>>,
+    /// When the drill began.
+    pub started_at: Instant,
+    /// Whether `firedrill heal` has asked this drill to stop.
+    pub stop_requested: AtomicBool,
+}
+
+impl RunningTarget {
+    /// Connects the parts. It starts no task.
+    pub fn new(context: Context, runner: RunnerPod, book: AddressBook) -> RunningTarget {
+        let (shared, routes) = (Arc::new(context), Arc::new(Routing::default()));
+        let (context, routing) = (|| shared.clone(), || routes.clone());
+        let (needs_agents, forwards) = Default::default();
+        let network = Arc::new(PodNetwork { context: context(), routing: routing(), needs_agents });
+        let backends =
+            Arc::new(Backends { context: context(), routing: routing(), book, forwards });
+        RunningTarget {
+            context: context(),
+            added: AddedPodFaults { context: context(), network: network.clone() },
+            cluster_faults: Arc::new(ClusterFaults::new(context(), runner)),
+            relays: Arc::new(RelayKeeper {
+                context: context(),
+                routing: routing(),
+                backends: backends.clone(),
+                network: network.clone(),
+            }),
+            network,
+            backends,
+            pod_counts: PodCounts::default(),
+            event_queue: Mutex::default(),
+            started_at: Instant::now(),
+            stop_requested: AtomicBool::new(false),
+        }
+    }
+
+    /// Waits until all nodes are ready.
+    pub(crate) async fn wait_until_ready(&self) -> Result<(), TargetError> {
+        let ready = self.context.members.values().map(|member| async {
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            member.await_ready(&self.context, &mut state, true, Instant::now()).await
+        });
+        try_join_all(ready).await?;
+        wait::announce("the ports of the pods".into(), self.await_ports()).await
+    }
+
+    /// Waits until the ready port accepts connections, because a pod without a readiness probe is ready before that.
+    /// A selector may also match pods of another workload, which do not have the port. They have another container.
+    async fn await_ports(&self) -> Result<(), TargetError> {
+        let ports = &self.context.options.ports;
+        let timeout = self.context.options.ready_timeout;
+        let deadline = Instant::now() + timeout;
+        let with_port = self.context.members.values().filter(|m| ports.ready.contains_key(&m.id));
+        let (mut closed, mut serving) = (Vec::from_iter(with_port), BTreeSet::new());
+        let container = |member: &Member| member.current.borrow().container.name.clone();
+        loop {
+            let attempts = closed.drain(..).map(|member| async move {
+                let current = member.current.borrow().clone();
+                (member, member.accepts(&self.context, &current).await)
+            });
+            for (member, accepts) in join_all(attempts.collect::<Vec<_>>()).await {
+                match accepts {
+                    true => drop(serving.insert(container(member))),
+                    false => closed.push(member),
+                }
+            }
+            let is_awaited = |m: &&Member| {
+                let is_in_group = !ports.groups_of(&m.id).is_empty();
+                is_in_group || serving.is_empty() || serving.contains(&container(m))
+            };
+            let Some(awaited) = closed.iter().copied().find(is_awaited) else { break };
+            let (pod, port) = (awaited.current.borrow().pod.clone(), ports.ready[&awaited.id]);
+            wait::report(format_args!("port {port} of {pod} does not accept connections"));
+            if Instant::now() >= deadline {
+                return Err(awaited.failed(NodeError::PortClosed { pod, port, timeout }));
+            }
+            sleep(CONNECT_TIMEOUT).await;
+        }
+        for member in closed {
+            let port = ports.ready[&member.id];
+            tracing::warn!("{}: port {port} accepts no connection", member.id);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn member(&self, id: &NodeId) -> Result<&Member, TargetError> {
+        self.context.member(id)
+    }
+
+    pub(crate) async fn apply(
+        &self,
+        id: &NodeId,
+        condition: &Condition,
+    ) -> Result<(), TargetError> {
+        let member = self.member(id)?;
+        let expects_termination = condition.machine.evicts()
+            || condition.machine.power != Power::On
+            || !condition.controller.is_healthy();
+        if expects_termination {
+            member.expects_termination.store(true, Ordering::Release);
+        }
+        {
+            let current = member.current.borrow().clone();
+            *member.pod_at_injection.lock() = current;
+        }
+        member.request_links(&condition.links);
+        self.backends.avoid_lost_machine(member, condition.machine.power);
+        // A failure does not stop the other steps, so that a heal reverts as much as possible.
+        let cluster_result = self.cluster_faults.apply_cluster_faults(member, condition).await;
+        let mut state = member.state.lock().await;
+        state.agents.request(condition);
+        member.refresh(&mut state);
+        // Only the injection retries an eviction, not the heal of another fault.
+        let was_refused = state.eviction_refusal.is_some() && !state.expect_refusal;
+        state.expect_refusal = condition.expect_refusal;
+        let before = state.life;
+        let mut life_result = match cluster_result.is_err() && condition.life >= Life::Evicted {
+            true => Ok(()), // its next pod could start on a Kubernetes node that the fault excludes
+            false => member.set_life(&self.context, &mut state, condition.life).await,
+        };
+        if state.eviction_refusal.is_some() && !condition.expect_refusal && !was_refused {
+            drop(state); // other nodes may need its address in the meantime
+            life_result = member.retry_eviction(&self.context).await;
+            state = member.state.lock().await;
+        }
+        let uid = state.current.uid.clone();
+        let mut agents_result = self.network.apply_network_faults(member, &mut state).await;
+        agents_result =
+            agents_result.and(member.inject_process_faults(&self.context, &mut state).await);
+        if agents_result.is_err() {
+            member.refresh(&mut state);
+            if state.current.uid != uid || state.current.terminating {
+                // The faults ended with the pod. Its replacement gets them from the watch.
+                agents_result = Ok(());
+            }
+        }
+        let links_healthy = state.agents.network.links.is_healthy();
+        drop(state);
+        let added_pods_result = self.added.update_added_pods(&member.zone()).await;
+        member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;
+        let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
+        if condition.life == Life::Running && !may_be_absent && condition.machine.is_healthy() {
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            if before == Life::Running
+                && state.agents.has_command
+                && !state.current.container.running
+            {
+                return Ok(()); // the command stopped it
+            }
+            member.await_ready(&self.context, &mut state, links_healthy, Instant::now()).await?;
+            member.expects_termination.store(false, Ordering::Release);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::drill::fake;
+    use crate::objects::pod::PodState;
+    use firedrill_core::condition::{Closed, Link, Peer};
+
+    #[tokio::test]
+    async fn links_heal_even_if_uncordon_fails() {
+        let server = fake::Server::new();
+        let (pod, uid, machine) = ("a".into(), "u".into(), "n1".into());
+        let target = fake::running_target(
+            &server,
+            &[("a", PodState { pod, uid, machine, ..PodState::default() })],
+        );
+        let member = target.member(&"a".into()).unwrap();
+        let mut condition = Condition::default();
+        condition.machine.closed = Closed::Machine;
+        condition.links.from.insert(Peer::Clients, Link::CUT);
+        target.cluster_faults.apply_cluster_faults(member, &condition).await.unwrap();
+        member.state.lock().await.agents.network.set_requested(&condition);
+        server.rejects_changes.store(true, Ordering::Relaxed);
+        let error = target.apply(&member.id, &Condition::default()).await.unwrap_err().to_string();
+        assert!(error.contains("Kubernetes node n1: not now"), "{error}");
+        assert!(member.state.lock().await.agents.network.is_healthy());
+    }
+
+    #[tokio::test]
+    async fn ready_pod_with_a_closed_port_is_not_ready() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let pod = |container: &str, host: u8| {
+            let addresses = [[127, 0, 0, host].into()].into();
+            let mut pod =
+                PodState { pod: "p".into(), ready: true, addresses, ..PodState::default() };
+            (pod.container.name, pod.container.running) = (container.into(), true);
+            pod
+        };
+        let wait_until_ready = async |nodes: &[(&str, PodState)]| {
+            let ready = nodes.iter().map(|(node, _)| ((*node).into(), port)).collect();
+            let target = fake::changed_target(nodes, |context| context.options.ports.ready = ready);
+            target.wait_until_ready().await.map_err(|e| e.to_string())
+        };
+        let closed = format!("node b: pod p: port {port} accepts no connection");
+        assert!(wait_until_ready(&[("b", pod("web", 2))]).await.unwrap_err().starts_with(&closed));
+        let one = wait_until_ready(&[("a", pod("web", 1)), ("b", pod("web", 2))]).await;
+        assert!(one.unwrap_err().starts_with(&closed));
+        assert_eq!(wait_until_ready(&[("a", pod("web", 1)), ("b", pod("db", 2))]).await, Ok(()));
+    }
+}

@@ -1,0 +1,516 @@
+//! Implements [`Target`] for Kubernetes: starts the watches and the agents, and removes them after the drill.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt, join_all, try_join_all};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+
+use crate::agents::capabilities;
+use crate::api::cluster;
+use crate::clients::forward;
+use crate::discovery::discover;
+use crate::discovery::discover::ZoneNeed;
+use crate::discovery::runner_pod;
+use crate::drill::detection_times;
+use crate::drill::event_objects;
+use crate::drill::events;
+use crate::drill::logs;
+use crate::drill::pod_watch;
+use crate::drill::running_target::RunningTarget;
+use crate::drill::spared::UsedPods;
+use crate::error::{NodeError, PodsNotWatched, SetupError};
+use crate::nodes::context::Context;
+use crate::nodes::execute::execute;
+use crate::nodes::member::Member;
+use crate::objects::labels;
+use crate::{
+    Options, cordons_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
+};
+use firedrill_agent::command::Output;
+use firedrill_agent::control::{cannot_shape, too_old};
+use firedrill_core::condition::{Condition, Life};
+use firedrill_core::event::Event;
+use firedrill_record::history::scaling::GroupSize;
+use firedrill_record::history::spared::Spared;
+use firedrill_record::history::traffic::Reading;
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_target::agents::Agents;
+use firedrill_target::handle::Handle;
+use firedrill_target::versions::{RolloutError, RunningVersion};
+use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
+use firedrill_target::{Containers, Network, Orchestrator, Versions, ZoneLoss};
+
+/// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
+/// runner never connected to. A shorter time would cause false warnings about leftover agents when a kubelet is busy.
+const AGENT_EXIT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The Kubernetes target.
+#[derive(Debug)]
+pub struct Kubernetes {
+    options: Options,
+    handle: Handle<RunningTarget>,
+}
+
+impl Kubernetes {
+    /// Creates a target. Does not connect to the cluster yet.
+    pub fn new(options: Options) -> Kubernetes {
+        Kubernetes { options, handle: Handle::new() }
+    }
+
+    async fn start_target(&self) -> Result<Inventory, TargetError> {
+        let options = &self.options;
+        let cluster = cluster::connect(&options.cluster).await?;
+        // Planning has refused unknown zones if the scenario uses them.
+        let zone_need = if options.upcoming.iter().any(cordons_zone) {
+            ZoneNeed::OfMachines
+        } else {
+            ZoneNeed::None
+        };
+        let found = discover::find(&cluster, &options.pods, zone_need);
+        let discover::Discovered { nodes: found, machines, label_selector, .. } = found.await?;
+        managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;
+        let runner = runner_pod::RunnerPod::find(&cluster).await?;
+        let (agents, losses) = Agents::new().map_err(SetupError::ProbeSocket)?;
+        for found in &found {
+            agents.addresses.record(&found.node, &found.state.addresses);
+        }
+        match options.forwarded {
+            true => tracing::warn!("{}", forward::FORWARDED_NOTE),
+            false => tracing::info!("{}", forward::DIRECT_NOTE),
+        }
+        let member = |found: discover::FoundNode| {
+            let mut member = Member::new(found.node, found.zone, found.state).with_clients(options);
+            member.origin = found.origin;
+            (member.id.clone(), member)
+        };
+        let event_queue = events::EventQueue::start(cluster.clone(), options.run.clone());
+        let context = Context {
+            cluster,
+            options: options.clone(),
+            members: found.into_iter().map(member).collect(),
+            added_pods: Default::default(),
+            agents,
+            notices: self.handle.notices.clone(),
+            machine_zones: machines.unwrap_or_default(),
+            label_selector,
+            watch_token: CancellationToken::new(),
+            watch_interrupted: Default::default(),
+        };
+        let target = Arc::new(RunningTarget::new(context, runner, self.handle.book()));
+        *target.event_queue.lock() = Some(Arc::new(event_queue));
+        self.handle.begin(target.clone());
+        pod_watch::watch(target.clone(), losses);
+        let (context, cluster) = (&target.context, &target.context.cluster);
+        context.spawn_watch(detection_times::watch_endpoints(target.clone()));
+        context.spawn_watch(target.cluster_faults.clone().check_settings());
+        if !context.machine_zones.is_empty() {
+            context
+                .spawn_watch(detection_times::watch_machines(target.clone(), cluster.machines()));
+        }
+        target.backends.follow_service().await?;
+        target.wait_until_ready().await?;
+        target.relays.start_relays().await;
+        target.backends.inventory().await
+    }
+
+    /// Starts an agent in every pod if any condition affects any node's network: a link is measured from both ends.
+    async fn prepare_agents(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> Result<(), TargetError> {
+        let target = self.handle.up()?;
+        for (node, condition) in &upcoming {
+            let member = target.member(node)?;
+            let state = member.state.lock().await;
+            if terminates_pod(condition)
+                && let Some(error) = crate::agents::blockers::deletion_blocker(&state.current)
+            {
+                return Err(member.failed(error));
+            }
+        }
+        target.cluster_faults.rollouts().check_versions(&upcoming).await?;
+        let is_network_affected = upcoming.values().any(needs_network_agent);
+        let process_conditions = self
+            .options
+            .upcoming
+            .iter()
+            .chain(upcoming.values())
+            .filter(|condition| needs_process_agent(condition));
+        let capabilities = process_conditions
+            .map(capabilities::needed_for)
+            .max_by_key(|all| all.len())
+            .unwrap_or(&[]);
+        let needs_ptrace = self
+            .options
+            .upcoming
+            .iter()
+            .any(|condition| matches!(condition.life, Life::Crashed | Life::Paused));
+        target.network.needs_agents.fetch_or(is_network_affected, Ordering::Release);
+        let agents = target.context.members.values().map(|member| async {
+            let condition = upcoming.get(&member.id).cloned().unwrap_or_default();
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            if is_network_affected {
+                let agent = member.network_agent(&target.context, &mut state).await?;
+                // The agent reports this when it starts, which is before the first fault.
+                let old = too_old(&condition, &agent.hello);
+                if let Some(error) = cannot_shape(&condition, &agent.hello.shaping).or(old) {
+                    return Err(member.failed(error));
+                }
+            }
+            if capabilities.len() > state.capabilities.len() {
+                state.capabilities = capabilities;
+            }
+            if prefers_agent(&condition) {
+                member.prepare_kill(&target.context, &mut state).await;
+            }
+            // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
+            if needs_process_agent(&condition) || needs_ptrace && condition.life > Life::Running {
+                member
+                    .process_agent(&target.context, &mut state)
+                    .await
+                    .map_err(|e| member.failed(e))?;
+            }
+            Ok(())
+        });
+        try_join_all(agents).await?;
+        // The loss of a zone only uses the traffic to say what it spares, so it does not risk an image that fails.
+        let is_useful = self.options.loses_zones && has_process_agent(&target.context).await;
+        if !is_network_affected && (self.options.needs_traffic || is_useful) {
+            let is_counted = count_calls(&target.context).await;
+            // The check also needs the traffic of replacements.
+            let is_needed = is_counted && self.options.needs_traffic;
+            target.network.needs_agents.fetch_or(is_needed, Ordering::Release);
+        }
+        if upcoming.values().any(crate::needs_services) {
+            target.network.services().find_service_traffic().await;
+        }
+        Ok(())
+    }
+
+    async fn stop_target(&self) -> Vec<String> {
+        let Some(target) = self.handle.end() else { return vec![] };
+        target.context.agents.close();
+        let (unready_machines, ()) = tokio::join!(
+            target.cluster_faults.revert_cluster_faults(),
+            target.relays.delete_relays()
+        );
+        let leftovers = target.context.members.values().map(|member| async {
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            let resumed = member.set_life(&target.context, &mut state, Life::Running).await;
+            state.agents.network.remove_agent();
+            state.process.agent = None;
+            state.sidecar_agents.clear();
+            if let Err(e) = resumed {
+                tracing::warn!("{e}"); // the agent has exited, and its faults ended with it
+            }
+            member
+                .wait_for_agents_to_exit(
+                    &target.context,
+                    target.context.options.lease + AGENT_EXIT_TIMEOUT,
+                )
+                .await
+        });
+        let added_pods = target.context.added_pods.all();
+        let added_leftovers = added_pods.iter().map(|added_pod| async {
+            added_pod.state.lock().await.agents.network.remove_agent();
+            added_pod
+                .wait_for_agents_to_exit(
+                    &target.context,
+                    target.context.options.lease + AGENT_EXIT_TIMEOUT,
+                )
+                .await
+        });
+        let (leftovers, added_leftovers) =
+            tokio::join!(join_all(leftovers), join_all(added_leftovers));
+        let leftovers = leftovers
+            .into_iter()
+            .chain(added_leftovers)
+            .flatten()
+            .chain(unready_machines)
+            .chain(target.cluster_faults.rollouts().remaining_versions())
+            .collect();
+        logs::save(&target).await;
+        let event_queue = target.event_queue.lock().take();
+        if let Some(event_queue) = event_queue {
+            events::EventQueue::flush(event_queue).await;
+        }
+        target.context.watch_token.cancel();
+        leftovers
+    }
+}
+
+async fn has_process_agent(context: &Context) -> bool {
+    let has_agent = async |member: &Member| member.state.lock().await.process.agent.is_some();
+    join_all(context.members.values().map(has_agent)).await.contains(&true)
+}
+
+/// Starts the agents that count the nodes' traffic. The drill also runs without them. Returns whether all run.
+async fn count_calls(context: &Context) -> bool {
+    let started = context.members.values().map(async |member| {
+        let agent = member.network_agent(context, &mut *member.state.lock().await).await;
+        agent.inspect_err(|e| tracing::info!("its calls are not counted: {e}")).is_ok()
+    });
+    !join_all(started).await.contains(&false)
+}
+
+impl Target for Kubernetes {
+    fn inventory(&self) -> Inventory {
+        managed::inventory(&self.options.nodes)
+    }
+
+    fn keep_addresses(&self, book: AddressBook) {
+        self.handle.keep_addresses(book);
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        async move {
+            let result = self.start_target().await;
+            if result.is_err() {
+                self.stop_target().await;
+            }
+            result
+        }
+        .boxed()
+    }
+
+    fn prepare(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        self.prepare_agents(upcoming).boxed()
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        self.handle.notices()
+    }
+
+    fn restores<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<firedrill_target::Restore>> {
+        async move {
+            // `apply` reports this error.
+            let Ok(target) = self.handle.up() else { return vec![] };
+            match target.member(node) {
+                Ok(member) => target.cluster_faults.restores(member, condition).await,
+                Err(_) => vec![],
+            }
+        }
+        .boxed()
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move { self.handle.up()?.apply(node, condition).await }.boxed()
+    }
+
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
+        let proof = async {
+            let target = self.handle.up()?;
+            Ok::<_, TargetError>(crate::drill::prove::prove(&target, target.member(node)?).await)
+        };
+        proof.map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            let pod = Some(target.member(node).ok()?.current.borrow().clone()).filter(|pod| {
+                (!pod.ready || pod.restarted.is_some()) && !pod.terminating && !pod.uid.is_empty()
+            })?;
+            Some(
+                target
+                    .cluster_faults
+                    .rollouts()
+                    .describe_failure(&pod, &pod.container.reason.to_string())
+                    .await,
+            )
+        })
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        self.stop_target().boxed()
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+
+    fn orchestrator(&self) -> Option<&dyn Orchestrator> {
+        Some(self)
+    }
+}
+
+impl Network for Kubernetes {
+    fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
+        async {
+            let target = self.handle.up().ok()?;
+            Some(target.context.agents.traffic(&*target.context).await)
+        }
+        .boxed()
+    }
+
+    fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<firedrill_agent::calls::Report>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            target.context.agents.calls(&*target.context, is_last).await
+        })
+    }
+}
+
+impl Versions for Kubernetes {
+    fn version<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<RunningVersion>> {
+        Box::pin(async {
+            let target = self.handle.up().ok()?;
+            target.cluster_faults.rollouts().version(target.member(node).ok()?).await
+        })
+    }
+}
+
+impl Containers for Kubernetes {
+    fn spared<'a>(&'a self, loss: ZoneLoss<'a>) -> BoxFuture<'a, Vec<Spared>> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return vec![] };
+            let Context { cluster, options, members, machine_zones, .. } = &*target.context;
+            let machine = |node: &NodeId| Some(members.get(node)?.current.borrow().machine.clone());
+            let used = UsedPods::read(cluster, &options.pods, machine_zones, loss.called).await;
+            used.spared(loss, options.commands.off.is_some(), machine)
+        })
+    }
+
+    fn execute<'a>(
+        &'a self,
+        node: &'a NodeId,
+        argv: &'a [String],
+        limit: Duration,
+    ) -> BoxFuture<'a, Result<Output, TargetError>> {
+        let execution = async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let pod = member.current.borrow().clone();
+            execute(&target.context.cluster_of(member).pods(), &pod, argv, limit)
+                .await
+                .map_err(|e| member.failed(e))
+        };
+        execution.boxed()
+    }
+
+    fn group_sizes<'a>(
+        &'a self,
+        groups: &'a [String],
+    ) -> BoxFuture<'a, Result<Vec<GroupSize>, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            crate::nodes::group_sizes::group_sizes(&target.context, &target.pod_counts, groups)
+                .await
+        })
+    }
+}
+
+impl Orchestrator for Kubernetes {
+    fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>> {
+        self.handle.up().ok()?.backends.routing.notices.take_receiver()
+    }
+
+    fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>> {
+        Box::pin(async {
+            let target = self.handle.up().map_err(RolloutError::Other)?;
+            target
+                .cluster_faults
+                .rollouts()
+                .await_rollout(target.member(node).map_err(RolloutError::Other)?)
+                .await
+        })
+    }
+
+    fn zones(&self) -> BTreeMap<NodeId, String> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        target
+            .context
+            .members
+            .values()
+            .map(|member| (member.id.clone(), member.sync_zone()))
+            .collect()
+    }
+
+    fn pod_names(&self) -> BTreeMap<NodeId, String> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        let all =
+            target.context.members.values().map(|m| (m.id.clone(), m.current.borrow().pod.clone()));
+        all.filter(|(_, pod)| !pod.is_empty()).collect()
+    }
+
+    fn labelled(&self, nodes: &[NodeId], selector: &str) -> Result<Vec<NodeId>, TargetError> {
+        let target = self.handle.up()?;
+        if *target.context.watch_interrupted.borrow() {
+            return Err(TargetError::platform(PodsNotWatched));
+        }
+        let mut found = vec![];
+        for node in nodes {
+            let pod = target.member(node)?.current.borrow();
+            let is_alive = pod.container.running && !pod.terminating;
+            found.extend(
+                (is_alive && labels::matches(selector, &pod.labels))
+                    .then(|| (node.clone(), pod.ready)),
+            );
+        }
+        // A pod on a lost Kubernetes node keeps its labels.
+        let has_ready = found.iter().any(|(_, is_ready)| *is_ready);
+        Ok(found
+            .into_iter()
+            .filter_map(|(node, is_ready)| (is_ready == has_ready).then_some(node))
+            .collect())
+    }
+
+    fn lease_holder<'a>(
+        &'a self,
+        node: &'a NodeId,
+        lease: &'a str,
+    ) -> BoxFuture<'a, Result<String, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            let (site, name) = target.member(node)?.origin.site.resolve(lease);
+            let found = target.context.cluster.at(&site).leases().get(name).await;
+            let found = found
+                .map_err(|e| TargetError::platform(NodeError::Lease(lease.into(), e.into())))?;
+            Ok(found.data["spec"]["holderIdentity"].as_str().unwrap_or_default().into())
+        })
+    }
+
+    fn absent_nodes(&self) -> Vec<NodeId> {
+        let Ok(target) = self.handle.up() else { return vec![] };
+        let absent =
+            target.context.members.values().filter(|member| member.current.borrow().uid.is_empty());
+        absent.map(|member| member.id.clone()).collect()
+    }
+
+    fn stop_request(&self) -> Option<String> {
+        let requested =
+            self.handle.up().is_ok_and(|target| target.stop_requested.load(Ordering::Acquire));
+        requested.then(|| "stopped by `firedrill heal --cluster-of --force`".into())
+    }
+
+    fn observe(&self, event: &Event) {
+        if let Ok(target) = self.handle.up() {
+            event_objects::announce(&target, event);
+        }
+    }
+}

@@ -1,0 +1,441 @@
+//! Applies and measures a node's requested changes of Kubernetes nodes and of its controller.
+//!
+//! Invariant: a fault on a node's Kubernetes node stays on the Kubernetes node that the pod ran on when the fault
+//! started, even if the pod moves.
+//!
+//! The loss of a zone cordons all its Kubernetes nodes before it deletes any pod. Otherwise a pod could return on a
+//! spare one. The pods of a DaemonSet tolerate a cordon, so their zone also gets a taint, which evicts nothing. If a
+//! replacement starts there all the same, the fault has ended early. Rejected: deleting each replacement, which the
+//! controller would create again at once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::join_all;
+use tokio::time::{Duration, Instant, sleep};
+
+use crate::api::cluster::{self, Which};
+use crate::changes::controller;
+use crate::changes::machines::MachineFaults;
+use crate::changes::machines::MachineRequest;
+use crate::changes::ownership;
+use crate::changes::shared_change::Turn;
+use crate::cleanup::restore::{Restore, What};
+use crate::discovery::runner_pod::RunnerPod;
+use crate::error::{ChangeError, NodeError, describe_error};
+use crate::faults::versions::{Controllers, Deploys, Rollouts};
+use crate::nodes::context::Context;
+use crate::nodes::member::{Member, NodeState};
+use crate::objects::pod::{PodState, Tolerance};
+use crate::objects::site::ControllerId;
+use firedrill_agent::control::judge::{Measurement, confirmed, refuted};
+use firedrill_core::condition::{
+    Closed, Condition, Controller, Life, Machine, Power, Taint, TaintEffect,
+};
+use firedrill_target::{self as target, TargetError};
+
+/// How long an evicting taint may take to remove a pod before the proof reports that the pod stays.
+const TAINT_EVICTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The key of the taint that keeps pods out of a lost zone if a cordon does not.
+const LOST_ZONE_TAINT: &str = "firedrill.zone-lost";
+/// Pause between checks for deleted pods.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Pause between checks whether the Kubernetes nodes and the controller still have their faults.
+const CHECK_PERIOD: Duration = Duration::from_secs(1);
+
+/// How to keep a pod out of a lost zone if no taint can.
+pub(crate) const SWITCH_OFF_HELP: &str = "use `how: cut`, or `how: nodes` with `node_commands`";
+
+/// The requested changes of Kubernetes nodes and of controllers.
+#[derive(Debug)]
+pub(crate) struct ClusterFaults {
+    context: Arc<Context>,
+    /// The settings with which another process finds the same cluster.
+    pinned: Which,
+    /// The pod that firedrill runs in.
+    runner: RunnerPod,
+    machine_faults: MachineFaults,
+    controller_changes: Controllers,
+    deploys: Deploys,
+}
+
+impl ClusterFaults {
+    pub fn new(context: Arc<Context>, runner: RunnerPod) -> ClusterFaults {
+        let (options, members) = (&context.options, context.members.values());
+        let controllers = members.filter_map(|member| member.origin.controller.clone());
+        ClusterFaults {
+            pinned: cluster::pinned(&options.cluster),
+            runner,
+            machine_faults: MachineFaults::new(options.guard.clone(), options.ready_timeout),
+            controller_changes: controllers.map(|key| (key, Default::default())).collect(),
+            deploys: Deploys::default(),
+            context,
+        }
+    }
+
+    pub fn rollouts(&self) -> Rollouts<'_> {
+        let (context, lapses) = (&*self.context, &self.machine_faults.lapses);
+        Rollouts {
+            context,
+            controller_changes: &self.controller_changes,
+            deploys: &self.deploys,
+            lapses,
+        }
+    }
+
+    /// The changes of Kubernetes nodes and controllers that a crashed runner would leave, for the journal.
+    pub async fn restores(&self, member: &Member, requested: &Condition) -> Vec<target::Restore> {
+        let restore = |what| {
+            let cluster = match what {
+                What::Machine(_) => self.pinned.clone(),
+                _ => self.pinned.with_namespace(&member.origin.site.namespace),
+            };
+            let (run, runner) = (self.context.options.run.clone(), std::process::id());
+            target::Restore::from(Restore { cluster, run, runner, what })
+        };
+        let mut all = vec![];
+        // `place` reports this error when it applies the condition.
+        for (machine, request) in
+            self.machine_requests(member, &requested.machine).await.unwrap_or_default()
+        {
+            all.extend(request.command.map(|pair| target::Restore::Command(pair.heal)));
+            all.push(restore(What::Machine(machine)));
+        }
+        if let (Some(_), Some(ControllerId { kind, name, .. })) =
+            (requested.controller.replicas, member.origin.controller.as_ref().cloned())
+        {
+            all.push(restore(What::Replicas { kind, name }));
+        }
+        all.extend(self.rollouts().version_change(member, &requested.version).await.map(restore));
+        all
+    }
+
+    /// The requests of a node, by Kubernetes node.
+    async fn machine_requests(
+        &self,
+        member: &Member,
+        requested: &Machine,
+    ) -> Result<BTreeMap<String, MachineRequest>, TargetError> {
+        if requested.is_healthy() {
+            return Ok(BTreeMap::new());
+        }
+        let faulted_machine = {
+            let mut state = member.state.lock().await;
+            member.refresh(&mut state);
+            state.pin_machine().ok_or_else(|| member.failed(NodeError::NotScheduled))?
+        };
+        let command = self.context.options.commands.pair(requested.power);
+        let command = command.map(|pair| pair.for_machine(&faulted_machine, &member.zone()));
+        if let Some(error) =
+            self.runner.fault_blocker(&faulted_machine, requested, command.is_some())
+        {
+            return Err(member.failed(error));
+        }
+        let zone_machines =
+            self.context.machine_zones.iter().filter(|(_, zone)| **zone == member.zone());
+        let others = zone_machines
+            .map(|(machine, _)| machine.clone())
+            .filter(|name| *name != faulted_machine);
+        let mut requests: BTreeMap<String, MachineRequest> = match requested.closed {
+            Closed::Zone => {
+                others.map(|name| (name, MachineRequest::new(requested, false, None))).collect()
+            }
+            Closed::Open | Closed::Machine => BTreeMap::new(),
+        };
+        requests.insert(faulted_machine, MachineRequest::new(requested, true, command));
+        if requested.closed == Closed::Zone && member.origin.tolerance == Tolerance::Cordon {
+            let taint = Taint {
+                key: LOST_ZONE_TAINT.into(),
+                value: String::new(),
+                effect: TaintEffect::NoSchedule,
+            };
+            requests
+                .values_mut()
+                .for_each(|request| _ = request.settings.taints.insert(taint.clone()));
+        }
+        Ok(requests)
+    }
+
+    /// Applies the combined requests of all nodes to the Kubernetes nodes and the controller. The next change retries a
+    /// failed step.
+    pub async fn apply_cluster_faults(
+        &self,
+        member: &Member,
+        requested: &Condition,
+    ) -> Result<(), TargetError> {
+        let requests = self.machine_requests(member, &requested.machine).await?;
+        let before = self.machine_faults.requests_of(&member.id).into_iter().map(|(name, _)| name);
+        let released: Vec<String> = before.filter(|name| !requests.contains_key(name)).collect();
+        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
+        let machines_changed = self.machine_faults.request(&api, run, &member.id, requests).await;
+        let previous = {
+            let mut state = member.state.lock().await;
+            state.machine = requested.machine.clone();
+            if state.machine.power != Power::On {
+                state.ready = false; // the cluster reports the effect later
+            }
+            state.released.extend(released);
+            if requested.machine.is_healthy() {
+                state.faulted_machine = None;
+            }
+            std::mem::replace(&mut state.controller, requested.controller.clone())
+        };
+        let version_changed = self.rollouts().request_version(member, &requested.version).await;
+        let controller_changed =
+            self.change_controller(member, &previous, &requested.controller).await;
+        member.state.lock().await.agents.lapses.extend(self.machine_faults.lapses.take());
+        member.join_errors(
+            [machines_changed, version_changed, controller_changed]
+                .map(|result| result.map_err(|error| member.failed(error))),
+        )
+    }
+
+    /// Looks for faults of Kubernetes nodes and of the controller that end early. Never returns.
+    pub async fn check_settings(self: Arc<Self>) {
+        let mut reported = BTreeSet::new();
+        loop {
+            sleep(CHECK_PERIOD).await;
+            self.machine_faults.check(&self.context.cluster.machines()).await;
+            for (id @ ControllerId { site, kind, name }, shared) in &self.controller_changes {
+                let mut members = self.context.members.values();
+                if let Some(member) = members.find(|one| one.origin.controller.as_ref() == Some(id))
+                {
+                    self.rollouts().reversion(member).await;
+                }
+                if !shared.changes().await.is_scaled() {
+                    continue;
+                }
+                let (read_at, cluster) = (Instant::now(), self.context.cluster.at(site));
+                if let Ok(current) = controller::read_status(&cluster, *kind, name).await {
+                    shared.changes().await.observe(read_at, name, &current);
+                }
+            }
+            let returned = self.context.members.values().filter_map(|m| self.pod_in_lost_zone(m));
+            for PodState { pod, machine, .. } in
+                returned.filter(|pod| reported.insert(pod.uid.clone()))
+            {
+                let lapse = format!(
+                    "the fault ended early: pod {pod} has started on {machine}, in the lost zone, \
+                     because it tolerates each taint or names its Kubernetes node; \
+                     {SWITCH_OFF_HELP}"
+                );
+                tracing::warn!("{lapse}");
+                self.machine_faults.lapses.add(lapse);
+            }
+        }
+    }
+
+    /// The replacement of a node's pod, if it runs in the zone that the node has lost.
+    fn pod_in_lost_zone(&self, member: &Member) -> Option<PodState> {
+        let state = member.state.try_lock().ok()?;
+        let pod = member.current.borrow().clone();
+        let requests = self.machine_faults.requests_of(&member.id);
+        let is_closed =
+            requests.iter().any(|(name, request)| *name == pod.machine && request.settings.closed);
+        let is_lost =
+            state.machine.closed == Closed::Zone && state.life == Life::Killed && is_closed;
+        (is_lost && pod.container.running && pod.uid != state.affected_pod.uid).then_some(pod)
+    }
+
+    /// Scales or restarts the controller.
+    async fn change_controller(
+        &self,
+        member: &Member,
+        previous: &Controller,
+        requested: &Controller,
+    ) -> Result<(), ChangeError> {
+        let found = member.origin.controller.as_ref();
+        let found = found.and_then(|key| self.controller_changes.get_key_value(key));
+        let Some((&ControllerId { kind, ref name, .. }, shared)) = found else { return Ok(()) };
+        if requested.is_healthy() && shared.request_of(&member.id).is_none() {
+            return Ok(());
+        }
+        match shared.turn(shared.request(&member.id, requested.clone())).await {
+            Turn::Done(outcome) => outcome?,
+            Turn::Acquired(mut guard) => {
+                let (requests, changes) = guard.requests();
+                let all = requests.into_iter().fold(Controller::default(), Controller::join);
+                let (cluster, run) = (&self.context.cluster_of(member), &self.context.options.run);
+                let outcome = changes
+                    .apply(cluster, kind, name, run, &all, &self.machine_faults.lapses)
+                    .await;
+                guard.finish(outcome)?;
+            }
+        }
+        if let Some(to) = requested.replicas.filter(|_| previous.replicas != requested.replicas) {
+            self.wait_for_scale_down(member, name, to).await?;
+        }
+        if previous.rollout && !requested.rollout {
+            let nodes = u32::try_from(self.context.siblings(member).count()).unwrap_or(u32::MAX);
+            let time_limit = (self.context.options.ready_timeout
+                + self.context.pod_termination_timeout())
+            .saturating_mul(nodes);
+            controller::wait_for_rollout(&self.context.cluster_of(member), kind, name, time_limit)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until at most `replicas` nodes of this member's controller have a pod.
+    async fn wait_for_scale_down(
+        &self,
+        member: &Member,
+        name: &str,
+        replicas: u32,
+    ) -> Result<(), ChangeError> {
+        let pod_count =
+            || self.context.siblings(member).filter(|m| !m.current.borrow().uid.is_empty()).count();
+        let replicas = usize::try_from(replicas).unwrap_or(usize::MAX);
+        let excess = u32::try_from(pod_count().saturating_sub(replicas)).unwrap_or(u32::MAX);
+        let deadline =
+            Instant::now() + self.context.pod_termination_timeout().saturating_mul(excess);
+        while pod_count() > replicas {
+            if Instant::now() >= deadline {
+                return Err(ChangeError::ScaleDownTimeout {
+                    name: name.into(),
+                    replicas,
+                    pods: pod_count(),
+                });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
+    }
+
+    /// Reverts all changes of Kubernetes nodes and the controller. Returns only messages about Kubernetes nodes that
+    /// are not ready. For other failures there are journal entries, which are retried and reported later.
+    pub async fn revert_cluster_faults(&self) -> Vec<String> {
+        let healthy = Condition::default();
+        let reverts =
+            self.context.members.values().map(|member| self.apply_cluster_faults(member, &healthy));
+        for e in join_all(reverts).await.into_iter().filter_map(Result::err) {
+            tracing::warn!("{e}");
+        }
+        self.machine_faults.unready_machines().await
+    }
+
+    /// Measures the requested changes of a node's Kubernetes nodes and controller.
+    pub async fn prove_cluster_faults(
+        &self,
+        member: &Member,
+        state: &NodeState,
+    ) -> Vec<Measurement> {
+        let mut requests = self.machine_faults.requests_of(&member.id);
+        requests.retain(|(_, request)| *request != MachineRequest::default()); // not reverted yet
+        let (api, run) = (self.context.cluster.machines(), &self.context.options.run);
+        let faulted_machines: Vec<String> = requests.iter().map(|(name, _)| name.clone()).collect();
+        let mut findings = vec![];
+        for (name, request) in requests {
+            findings.push(match api.get(&name).await {
+                Err(e) => refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
+                Ok(node) => {
+                    // A fault that also ends the pod has an effect on every Kubernetes node.
+                    let preexisting = || match state.life {
+                        Life::Running => {
+                            ownership::preexisting_setting(&node, run, &request.settings)
+                        }
+                        _ => None,
+                    };
+                    match ownership::difference(&node, &request.settings).or_else(preexisting) {
+                        Some(difference) => refuted(format!("Kubernetes node {name} {difference}")),
+                        None => confirmed(format!(
+                            "Kubernetes node {name} is {}",
+                            request.settings.describe()
+                        )),
+                    }
+                }
+            });
+            if request.command.is_some() {
+                findings.push(match self.machine_faults.await_loss(&api, &name).await {
+                    Ok(after) => confirmed(format!(
+                        "Kubernetes node {name} is not ready, seen after {after:.1?}"
+                    )),
+                    Err(e) => refuted(e.to_string()),
+                });
+            }
+        }
+        for name in &state.released {
+            if self.machine_faults.is_requested(name) {
+                continue; // another node requests it
+            }
+            findings.push(match api.get(name).await {
+                Ok(node) if ownership::is_marked(&node) => {
+                    refuted(format!("Kubernetes node {name} still holds what firedrill changed"))
+                }
+                Ok(_) => confirmed(format!("Kubernetes node {name} is as it was")),
+                Err(e) if crate::api::cluster::is_missing(&e) => {
+                    confirmed(format!("Kubernetes node {name} is gone"))
+                }
+                Err(e) => refuted(format!("Kubernetes node {name}: {}", describe_error(&e))),
+            });
+        }
+        let is_replaced =
+            state.current.container.running && state.current.uid != state.affected_pod.uid;
+        if state.machine.closed != Closed::Open && state.life >= Life::Evicted && is_replaced {
+            let (pod, machine) = (&state.current.pod, &state.current.machine);
+            let is_any_zone_allowed = state.machine.closed == Closed::Machine;
+            findings.push(match self.context.machine_zones.get(machine) {
+                _ if faulted_machines.contains(machine) => {
+                    refuted(format!("pod {pod} runs on {machine} all the same"))
+                }
+                None if !is_any_zone_allowed => refuted(format!(
+                    "pod {pod} runs on {machine}, of which nobody knows whether it is of zone \
+                     {}: label the Kubernetes nodes ({})",
+                    member.zone(),
+                    self.context.options.pods.zone_label
+                )),
+                _ => confirmed(format!("pod {pod} took its place elsewhere, on {machine}")),
+            });
+        }
+        if state.machine.evicts() {
+            findings.push(prove_taint_eviction(member, state).await);
+        }
+        findings.extend(self.rollouts().prove_version(member).await);
+        // Report the controller only once, for its first node.
+        if self.context.siblings(member).next().is_some_and(|first| first.id == member.id) {
+            findings.extend(self.prove_controller(member, &state.controller).await);
+        }
+        findings
+    }
+
+    async fn prove_controller(
+        &self,
+        member: &Member,
+        requested: &Controller,
+    ) -> Option<Measurement> {
+        let ControllerId { kind, name, .. } =
+            member.origin.controller.as_ref().filter(|_| !requested.is_healthy())?.clone();
+        let current =
+            match controller::read_status(&self.context.cluster_of(member), kind, &name).await {
+                Ok(current) => current,
+                Err(e) => return Some(refuted(format!("{name}: {}", describe_error(&e)))),
+            };
+        let (replicas, updated, ready) = (current.replicas, current.updated, current.ready);
+        let requested_replicas = requested.replicas.map(|to| i32::try_from(to).unwrap_or(i32::MAX));
+        Some(match requested_replicas {
+            Some(to) if replicas != to => {
+                refuted(format!("{name} keeps {replicas} pods, not {to}"))
+            }
+            Some(to) => confirmed(format!("{name} keeps {to} pods, {ready} are ready")),
+            None if !current.is_observed => {
+                confirmed(format!("{name} is told to make its pods anew"))
+            }
+            None => {
+                confirmed(format!("{name} makes its pods anew: {updated} of {replicas} are new"))
+            }
+        })
+    }
+}
+
+/// Checks whether the node's pod was evicted by a taint.
+async fn prove_taint_eviction(member: &Member, state: &NodeState) -> Measurement {
+    let (pod, uid) = (&state.current.pod, &state.current.uid);
+    let mut current = member.current.subscribe();
+    let evicted = current.wait_for(|current| current.uid != *uid || current.terminating);
+    let is_evicted =
+        uid.is_empty() || tokio::time::timeout(TAINT_EVICTION_TIMEOUT, evicted).await.is_ok();
+    confirmed(match is_evicted {
+        true => "its pod is driven out".into(),
+        false => format!("pod {pod} stays, as if it tolerated the taint"),
+    })
+}

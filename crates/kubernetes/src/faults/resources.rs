@@ -1,0 +1,55 @@
+//! Faults on a node's CPU, memory, file systems and clocks. The agent among the node's processes injects them.
+//!
+//! Invariant: the requested faults outlive the agent and the process. A new agent gets them again.
+//!
+//! Stress runs in the agent's own container, because no container can see the control groups of its Kubernetes node. So
+//! it uses the resources of the pod as a whole.
+
+use crate::nodes::context::Context;
+use crate::nodes::member::{Member, NodeState};
+use firedrill_agent::control::judge::{Measurement, refuted};
+use firedrill_agent::node_process::Limits;
+use firedrill_target::TargetError;
+
+impl Member {
+    /// Injects the requested faults. Idempotent. Does nothing for a node without a running process.
+    pub(crate) async fn inject_process_faults(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+    ) -> Result<(), TargetError> {
+        let is_running = state.current.container.running && !state.current.terminating;
+        if !is_running || !state.process.faults.is_due(&state.agents.requested) {
+            return Ok(());
+        }
+        let agent = self.process_agent(context, state).await.map_err(|e| self.failed(e))?;
+        // This target never changes the container's limits.
+        let injected = state.process.faults.inject(
+            &agent,
+            &state.agents.requested,
+            Limits::new(),
+            &mut state.agents.lapses,
+        );
+        injected.await.map_err(|error| self.failed(error))
+    }
+
+    /// Measures the requested faults, and whether earlier ones are healed.
+    pub(crate) async fn prove_process_faults(&self, state: &NodeState) -> Vec<Measurement> {
+        let (requested_faults, injected_faults) = (&state.agents.requested, &state.process.faults);
+        if requested_faults.is_healthy() && injected_faults.is_idle()
+            || !state.current.container.running
+        {
+            return vec![];
+        }
+        let mut findings = match state.process.agent.as_ref() {
+            Some(agent) => injected_faults.prove(agent, None).await,
+            // The faults ended with the agent.
+            None if requested_faults.is_healthy() => vec![],
+            None => vec![refuted("nobody holds what is asked of it".into())],
+        };
+        if injected_faults.sent != *requested_faults {
+            findings.push(refuted("its agent was not told all that is asked".into()));
+        }
+        findings
+    }
+}

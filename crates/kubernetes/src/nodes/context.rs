@@ -1,0 +1,111 @@
+//! What all parts of a running target use: the cluster, the options, the nodes and their agents.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, FutureExt};
+use kube::Api;
+use tokio::sync::{mpsc, watch};
+use tokio_util::sync::CancellationToken;
+
+use crate::Options;
+use crate::api::cluster::Cluster;
+use crate::discovery::zones::MachineZones;
+use crate::nodes::added_pods::AddedPods;
+use crate::nodes::member::{Member, SETTLE_TIMEOUT};
+use crate::objects::Pod;
+use crate::objects::pod::DEFAULT_GRACE_PERIOD;
+use crate::objects::pod_identity::label;
+use crate::objects::site::Site;
+use firedrill_agent::control::{NetworkNode, Topology};
+use firedrill_agent::network::probe::Prober;
+use firedrill_core::runtime;
+use firedrill_record::inventory::NodeId;
+use firedrill_target::agents::Agents;
+use firedrill_target::{Notice, TargetError};
+
+/// Invariant: no task holds the lock of one member's state while it waits for the lock of another.
+#[derive(Debug)]
+pub(crate) struct Context {
+    /// The cluster, at the drill's own site.
+    pub cluster: Cluster,
+    pub options: Options,
+    pub members: BTreeMap<NodeId, Member>,
+    /// Pods that were added next to the nodes during the drill.
+    pub added_pods: AddedPods,
+    pub agents: Agents,
+    pub notices: mpsc::UnboundedSender<Notice>,
+    /// The zones of Kubernetes nodes.
+    pub machine_zones: MachineZones,
+    /// A label selector that matches the nodes' pods and their replacements.
+    pub label_selector: String,
+    /// Cancelled at the end of the shutdown: no more watches of the cluster.
+    pub watch_token: CancellationToken,
+    /// Whether the watch of the pods is interrupted, so that their known state may be outdated.
+    pub watch_interrupted: watch::Sender<bool>,
+}
+
+impl Context {
+    pub fn member(&self, id: &NodeId) -> Result<&Member, TargetError> {
+        firedrill_target::node(&self.members, id)
+    }
+
+    /// The cluster, at the site of a node.
+    pub fn cluster_of(&self, member: &Member) -> Cluster {
+        self.cluster.at(&member.origin.site)
+    }
+
+    pub fn pods_at(&self, site: &Site) -> Api<Pod> {
+        self.cluster.at(site).pods()
+    }
+
+    /// The nodes that have the same controller as this one.
+    pub fn siblings<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a Member> {
+        self.members.values().filter(|other| other.origin.controller == member.origin.controller)
+    }
+
+    /// The nodes of a zone.
+    pub fn zone_members(&self, zone: &str) -> impl Iterator<Item = &Member> {
+        self.members.values().filter(move |member| member.zone() == zone)
+    }
+
+    /// The zone of a pod, if it is known.
+    pub fn zone_of(&self, pod: &Pod, machine: &str) -> Option<String> {
+        let labelled = label(pod, &self.options.pods.zone_label);
+        labelled.or_else(|| self.machine_zones.get(machine).cloned())
+    }
+
+    /// How long a controller may take to end one pod: the longest grace period, and a margin.
+    pub fn pod_termination_timeout(&self) -> Duration {
+        let graces = self.members.values().map(|member| member.current.borrow().grace);
+        graces.fold(DEFAULT_GRACE_PERIOD, Duration::max) + SETTLE_TIMEOUT
+    }
+
+    /// Runs a task until the watches end.
+    pub fn spawn_watch(&self, watch: impl Future<Output = ()> + Send + 'static) {
+        runtime::spawn(self.watch_token.clone().run_until_cancelled_owned(watch));
+    }
+}
+
+impl Topology for Context {
+    fn nodes(&self) -> Vec<NodeId> {
+        self.members.keys().cloned().collect()
+    }
+
+    fn network_node<'a>(&'a self, id: &'a NodeId) -> BoxFuture<'a, Option<NetworkNode>> {
+        async move {
+            // Lock only one node at a time, to avoid deadlocks.
+            let state = self.members.get(id)?.state.lock().await;
+            Some(state.agents.network.node(state.location()))
+        }
+        .boxed()
+    }
+
+    fn ports(&self) -> &BTreeMap<String, u16> {
+        &self.options.ports.unambiguous
+    }
+
+    fn prober(&self) -> Option<&Prober> {
+        (!self.options.forwarded).then_some(&self.agents.prober)
+    }
+}

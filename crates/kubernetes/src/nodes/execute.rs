@@ -1,0 +1,56 @@
+//! Runs a command of the scenario in a node's container, as `kubectl exec` does.
+
+use std::time::Duration;
+
+use kube::Api;
+use kube::api::AttachParams;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::time::timeout;
+
+use crate::error::{ExecError, NodeError};
+use crate::objects::Pod;
+use crate::objects::pod::PodState;
+use firedrill_agent::command::{Output, TAIL_BYTES, quote};
+
+/// Fails unless the command exits with 0 within `limit`. The API cannot end it, so it may outlast the limit.
+pub(crate) async fn execute(
+    pods: &Api<Pod>,
+    pod: &PodState,
+    argv: &[String],
+    limit: Duration,
+) -> Result<Output, NodeError> {
+    if !pod.container.running {
+        return Err(NodeError::ContainerNotRunning(pod.container.reason.clone()));
+    }
+    let output: [Mutex<Vec<u8>>; 2] = Default::default();
+    let run = async {
+        let params = AttachParams::default().container(&pod.container.name);
+        let process = pods.exec(&pod.pod, argv.to_vec(), &params).await;
+        let mut process = process.map_err(|e| ExecError::Api(e.into()))?;
+        let status = process.take_status().ok_or(ExecError::NoStatus)?;
+        let (stdout, stderr) =
+            process.stdout().zip(process.stderr()).ok_or(ExecError::NoStreams)?;
+        tokio::join!(keep_end(stdout, &output[0]), keep_end(stderr, &output[1]));
+        status.await.ok_or(ExecError::NoStatus)
+    };
+    let result = timeout(limit, run).await.unwrap_or(Err(ExecError::Timeout(limit)));
+    let output = Output::of([&output[0].lock(), &output[1].lock()]);
+    let cause = match result {
+        Ok(status) if status.status.as_deref() == Some("Success") => return Ok(output),
+        Ok(status) => status.message.unwrap_or_default(),
+        Err(error) => error.to_string(),
+    };
+    Err(NodeError::CommandFailed { command: quote(argv), cause, output: output.text() })
+}
+
+/// Reads a stream, and keeps only the end of the output.
+async fn keep_end(mut stream: impl AsyncRead + Unpin, output: &Mutex<Vec<u8>>) {
+    let mut part = [0; 1024];
+    while let Ok(length @ 1..) = stream.read(&mut part).await {
+        let mut output = output.lock();
+        output.extend(&part[..length]);
+        let excess = output.len().saturating_sub(TAIL_BYTES);
+        output.drain(..excess);
+    }
+}

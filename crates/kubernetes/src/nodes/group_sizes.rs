@@ -1,0 +1,112 @@
+//! Counts the pods of groups, and tells a pod that was scaled away from one that died.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::error::ApiError;
+use crate::nodes::autoscalers::{self, Autoscalers};
+use crate::nodes::context::Context;
+use crate::nodes::pod_counts::{CountedPod, PodCounts};
+use crate::objects::Workload;
+use crate::objects::site::Site;
+use firedrill_core::runtime;
+use firedrill_record::history::NodeEventKind;
+use firedrill_record::history::scaling::{ALL_NODES, GroupSize, Obstacle};
+use firedrill_target::{Notice, TargetError};
+
+/// Sends the notices of a node. It was scaled away if its pod was deleted, and the controller wants no more pods
+/// than it had left then.
+pub(crate) fn notify(
+    context: &Arc<Context>,
+    site: &Site,
+    mut notices: Vec<Notice>,
+    removal: Option<(Workload, usize)>,
+) {
+    let shared = context.clone();
+    // The receiver may be gone at the end of the drill.
+    let send = move |notices: Vec<Notice>| {
+        notices.into_iter().for_each(|notice| _ = shared.notices.send(notice))
+    };
+    let death = notices.iter().position(|notice| matches!(notice.kind, NodeEventKind::Died(_)));
+    let Some((death, (workload, remaining))) = death.zip(removal) else { return send(notices) };
+    let cluster = context.cluster.at(site);
+    runtime::spawn(async move {
+        let replicas = autoscalers::replicas(&cluster, &workload).await.ok().flatten();
+        if replicas.is_some_and(|replicas| replicas as usize <= remaining) {
+            (notices[death].kind, notices[death].exit) =
+                (NodeEventKind::Ended("scaled down".into()), None);
+        }
+        send(notices);
+    });
+}
+
+pub(crate) async fn group_sizes(
+    context: &Context,
+    pod_counts: &PodCounts,
+    groups: &[String],
+) -> Result<Vec<GroupSize>, TargetError> {
+    pod_counts.is_listed.cancelled().await;
+    let mut sizes = vec![];
+    for group in groups {
+        sizes.push(
+            group_size(context, pod_counts, group)
+                .await
+                .map_err(|e| TargetError::platform(ApiError::from(e)))?,
+        );
+    }
+    match *context.watch_interrupted.borrow() {
+        true => Err(TargetError::platform(crate::error::PodsNotWatched)),
+        false => Ok(sizes),
+    }
+}
+
+async fn group_size(
+    context: &Context,
+    pod_counts: &PodCounts,
+    name: &String,
+) -> Result<GroupSize, kube::Error> {
+    let options = &context.options;
+    let is_group = options.pods.sources.iter().any(|source| source.group.as_ref() == Some(name));
+    let is_selected = |pod: &&CountedPod| match is_group {
+        true => pod.groups.contains(name),
+        false => {
+            name == ALL_NODES || pod.workload.as_ref().is_some_and(|workload| workload.1 == *name)
+        }
+    };
+    let pods: Vec<CountedPod> =
+        pod_counts.pods.lock().values().filter(is_selected).cloned().collect();
+    let active = || pods.iter().filter(|pod| pod.remaining.is_none());
+    let count = |is_counted: &dyn Fn(&CountedPod) -> bool| {
+        active().filter(|pod| is_counted(pod)).count() as u32
+    };
+    let mut size = GroupSize::default();
+    (size.created, size.scheduled, size.ready) =
+        (count(&|_| true), count(&|pod| pod.is_scheduled), count(&|pod| pod.is_ready));
+    size.terminating = pods.len() as u32 - size.created;
+    if !options.scaled_groups.contains(name) {
+        return Ok(size);
+    }
+    size.obstacles.extend(active().find_map(|pod| {
+        let obstacle = if pod.is_scheduled { Obstacle::NotStarting } else { Obstacle::NoRoom };
+        Some((obstacle, pod.pending_reason.clone()?))
+    }));
+    let workloads = pods.iter().map(|pod| ((&pod.site, &pod.workload), &pod.owner));
+    let mut desired = vec![];
+    for ((site, workload), owner) in BTreeMap::from_iter(workloads) {
+        let created = count(&|pod| pod.site == *site && pod.workload == *workload);
+        let Some((workload, owner)) = workload.as_ref().zip(owner.as_ref()) else {
+            desired.push(Some(created));
+            continue;
+        };
+        let cluster = context.cluster.at(site);
+        let autoscalers = Autoscalers::list(&cluster).await?;
+        let replicas = autoscalers::replicas(&cluster, workload).await?;
+        size.obstacles.extend(autoscalers.iter().flat_map(|all| all.obstacles(workload, replicas)));
+        if replicas > Some(created) {
+            size.obstacles.extend(autoscalers::creation_failure(&cluster, owner).await?);
+        }
+        desired.push(replicas);
+    }
+    size.desired = desired.into_iter().sum();
+    Ok(size)
+}

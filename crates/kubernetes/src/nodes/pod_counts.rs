@@ -1,0 +1,81 @@
+//! The pods that count towards the sizes of groups, including those that are no nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+
+use crate::objects::pod::{PodState, has_ended, pending_reason};
+use crate::objects::selection::{PodSelection, workload};
+use crate::objects::site::Site;
+use crate::objects::{Pod, Workload};
+
+/// The selected pods, by uid, as the watch reports them.
+#[derive(Debug, Default)]
+pub(crate) struct PodCounts {
+    pub pods: Mutex<BTreeMap<String, CountedPod>>,
+    /// Cancelled when the watch has listed all pods.
+    pub is_listed: CancellationToken,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct CountedPod {
+    pub site: Site,
+    pub groups: BTreeSet<String>,
+    pub workload: Option<Workload>,
+    /// The name of its ReplicaSet or StatefulSet.
+    pub owner: Option<String>,
+    pub is_scheduled: bool,
+    pub is_ready: bool,
+    /// How many pods its owner had left when it began to end. `None`: it does not end.
+    pub remaining: Option<usize>,
+    pub pending_reason: Option<String>,
+}
+
+impl PodCounts {
+    /// Records the state of a pod. Returns its controller and how many pods it has left, if the pod is ending.
+    pub fn update(
+        &self,
+        pods: &PodSelection,
+        pod: &Pod,
+        state: &PodState,
+    ) -> Option<(Workload, usize)> {
+        let (groups, mut all) = (pods.groups_of(pod), self.pods.lock());
+        let before = all.remove(&state.uid);
+        let mut owners = pod.metadata.owner_references.iter().flatten();
+        let owner =
+            owners.find(|owner| owner.controller == Some(true)).map(|owner| owner.name.clone());
+        let siblings = || {
+            let same =
+                all.values().filter(|other| other.site == state.site && other.owner == owner);
+            same.filter(|other| other.remaining.is_none()).count()
+        };
+        let remaining =
+            before.and_then(|before| before.remaining).or_else(|| state.terminating.then(siblings));
+        if (!has_ended(pod) || pod.metadata.deletion_timestamp.is_some())
+            && (pods.is_member(pod) || !groups.is_empty())
+        {
+            let (is_scheduled, is_ready) = (!state.machine.is_empty(), state.ready);
+            let (workload, pending_reason) = (workload(pod), pending_reason(pod));
+            all.insert(
+                state.uid.clone(),
+                CountedPod {
+                    site: state.site.clone(),
+                    groups,
+                    workload,
+                    owner,
+                    is_scheduled,
+                    is_ready,
+                    remaining,
+                    pending_reason,
+                },
+            );
+        }
+        workload(pod).zip(remaining).filter(|_| pod.metadata.deletion_timestamp.is_some())
+    }
+
+    /// Forgets the pods with these uids.
+    pub fn remove(&self, is_gone: impl Fn(&str) -> bool) {
+        self.pods.lock().retain(|uid, _| !is_gone(uid));
+    }
+}

@@ -1,0 +1,97 @@
+//! Converts a scenario into the selection of its pods, and into what it needs from the cluster.
+
+use crate::clients::entry_point::EntryRequest;
+use crate::objects::site::Site;
+use crate::planning::survey::Needs;
+use crate::{ClientAccess, PodSelection, PodSelector, PodSource, Ports};
+use firedrill_scenario::fault::Spec;
+use firedrill_scenario::{Kubernetes, LeaderQuery, PodClients, PodSet, Scenario};
+
+pub(super) fn pods(spec: &Kubernetes, ports: &Ports) -> PodSelection {
+    let source = |(group, set): (Option<&str>, PodSet)| {
+        let site = Site::new(spec.namespace_of(&set));
+        let selector = match (set.statefulset, set.deployment, set.daemonset, set.pods) {
+            (Some(name), ..) => PodSelector::StatefulSet(name.value),
+            (_, Some(name), ..) => PodSelector::Deployment(name.value),
+            (_, _, Some(name), _) => PodSelector::DaemonSet(name.value),
+            (.., Some(names)) => PodSelector::Names(names.value),
+            // Validation ensures that there is a selector in this case.
+            _ => PodSelector::Labels(set.selector.map(|at| at.value).unwrap_or_default()),
+        };
+        let group = group.map(String::from);
+        let ports = ports.of_pod(&group.iter().cloned().collect(), None);
+        let of_group = format!("{}/client", group.as_deref().unwrap_or_default());
+        let preferred = [&of_group, "client", spec.ready.port.as_str()].into_iter();
+        let preferred = preferred.filter_map(|name| ports.get(name));
+        let ports = preferred.chain(ports.values()).copied().collect();
+        PodSource {
+            site,
+            selector,
+            group,
+            container: set.container.or(spec.container.clone()),
+            ports,
+        }
+    };
+    PodSelection {
+        sources: spec.pod_sets().into_iter().map(source).collect(),
+        zone_label: spec.zone_label.clone(),
+        zones: spec.zones.clone(),
+    }
+}
+
+pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Needs {
+    let faults = scenario.all_faults().map(|(_, fault)| fault);
+    let controller_groups = faults.filter_map(|fault| fault.controller_group());
+    Needs {
+        clients: match spec.clients {
+            PodClients::Auto => ClientAccess::Auto,
+            PodClients::Direct => ClientAccess::Direct,
+            PodClients::PortForward => ClientAccess::Forward,
+        },
+        ports: ports.all().map(|(_, port)| port).collect(),
+        entry_point: entry_point(scenario, spec),
+        executes: scenario
+            .initialize
+            .iter()
+            .chain(&scenario.recovery_commands())
+            .any(|command| command.nodes.is_some()),
+        uses_relays: spec.service.is_some() && spec.agent_image.is_some(),
+        judges_scaling: scenario.has_check("scaling"),
+        controller_groups: controller_groups.map(|group| group.map(String::from)).collect(),
+        uses_zones: scenario.uses_zones(),
+        loses_zones: loses_zones(scenario),
+        leases: scenario
+            .groups
+            .iter()
+            .filter_map(|(name, group)| match group.leader.as_deref()? {
+                LeaderQuery::Lease(lease) => Some((name.clone(), lease.clone())),
+                _ => None,
+            })
+            .collect(),
+    }
+}
+
+/// Whether `redundancy` may have to judge nodes by their load, because the client cannot ask them.
+pub(super) fn judges_load(scenario: &Scenario) -> bool {
+    scenario.has_check("redundancy") && scenario.client().is_some_and(|one| one.http().is_some())
+}
+
+pub(super) fn loses_zones(scenario: &Scenario) -> bool {
+    scenario.all_faults().any(|(_, fault)| matches!(fault.value, Spec::DatacenterLoss(_)))
+}
+
+fn entry_point(scenario: &Scenario, spec: &Kubernetes) -> Option<EntryRequest> {
+    let text = spec.service.as_ref().or(spec.ingress.as_ref())?;
+    let client = scenario.client()?.http()?;
+    let (name, port) = text.split_once(':').map_or((text.as_str(), None), |(n, p)| (n, Some(p)));
+    let (site, name) = Site::new(&spec.namespace).resolve(name);
+    let host = client.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("host"));
+    Some(EntryRequest {
+        is_ingress: spec.ingress.is_some(),
+        site,
+        name: name.into(),
+        port: port.map(String::from),
+        host: host.map(|(_, value)| value.reveal().unwrap_or_default().into()),
+        is_https: client.node_access()?.is_https,
+    })
+}

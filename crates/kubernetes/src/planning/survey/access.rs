@@ -1,0 +1,247 @@
+//! The permissions of a drill in each of its namespaces, and whether the cluster admits its agents there. A namespace
+//! needs only those for the faults that can select its nodes.
+
+use std::collections::BTreeSet;
+
+use super::{FaultNeeds, Survey, container_note, terminating_pods_note};
+use crate::agents::admission::{self, AgentImage};
+use crate::agents::blockers::process_agent_blocker;
+use crate::agents::capabilities::{self, PROCESS_CAPABILITIES};
+use crate::api::access_review::missing_permissions;
+use crate::api::cluster::{self, Cluster};
+use crate::clients::entry_point::EntryPoint;
+use crate::clients::forward;
+use crate::drill::spared;
+use crate::error::{NodeError, SetupError};
+use crate::faults::service_traffic;
+use crate::faults::termination::SIGTERM_FIRST;
+use crate::nodes::autoscalers;
+use crate::objects::site::Site;
+use crate::permissions::{self, DrillFacts, Permission, merged, roles};
+use crate::relays;
+use crate::{needs_network_agent, needs_process_agent, needs_services, prefers_agent};
+use firedrill_core::condition::Condition;
+use firedrill_target::Refused;
+use firedrill_target::restore_kubernetes::Kind;
+
+const HIDDEN_ZONES_NOTE: &str = "the zones of the nodes are unknown, because this account may \
+    not list the Kubernetes nodes; the scenario does not use zones";
+
+impl Survey {
+    /// The faults that concern a site, each with its description. A link is measured from both ends, so a fault of the
+    /// network concerns all.
+    fn faults_at(&self, site: &Site, faults: &[FaultNeeds]) -> Vec<(String, Condition)> {
+        let concerns = |FaultNeeds { condition, nodes, .. }: &&FaultNeeds| {
+            self.found_at(site).any(|found| {
+                needs_network_agent(condition)
+                    || nodes.as_ref().is_none_or(|all| all.contains(&found.node))
+            })
+        };
+        faults
+            .iter()
+            .filter(concerns)
+            .map(|one| (one.description.clone(), one.condition.clone()))
+            .collect()
+    }
+
+    /// All permissions that a drill needs.
+    pub fn permissions(&self, faults: &[FaultNeeds]) -> Vec<Permission> {
+        self.permissions_for(faults, &|kind| kind == Kind::StatefulSet.name())
+    }
+
+    /// `keeps_name`: whether an owner of this kind replaces a pod under its name, so that permissions can name it.
+    fn permissions_for(
+        &self,
+        faults: &[FaultNeeds],
+        keeps_name: &dyn Fn(&str) -> bool,
+    ) -> Vec<Permission> {
+        let own = Site::new(&self.which.namespace);
+        let mut all = vec![];
+        let mut add = |site: &Site, mut more: Vec<Permission>| {
+            for permission in more.iter_mut().filter(|one| !one.cluster_wide && *site != own) {
+                permission.namespace = Some(site.namespace.clone());
+            }
+            all = merged(std::mem::take(&mut all), more);
+        };
+        let sites =
+            [&own].into_iter().chain(self.pods.sites().into_iter().filter(|site| **site != own));
+        let sites = Vec::from_iter(sites);
+        for site in &sites {
+            add(site, self.site_permissions(site, &self.faults_at(site, faults), keeps_name));
+        }
+        if let Some(entry) =
+            self.needs.entry_point.as_ref().filter(|entry| !sites.contains(&&entry.site))
+        {
+            add(&entry.site, entry.permissions());
+            if self.forwarded && !entry.is_ingress {
+                add(&entry.site, permissions::port_forward(self.release, &[]));
+            }
+        }
+        for (group, lease) in &self.needs.leases {
+            let Some(found) = self.found.iter().find(|found| found.origin.groups.contains(group))
+            else {
+                continue;
+            };
+            let (site, name) = found.origin.site.resolve(lease);
+            let purpose = format!("to find the leader of {group}");
+            let get = Permission::new("get", "coordination.k8s.io", "leases", &purpose);
+            add(&site, vec![Permission { names: vec![name.into()], ..get }]);
+        }
+        let is_cordoned = faults.iter().any(|fault| crate::cordons_zone(&fault.condition));
+        for permission in all.iter_mut().filter(|one| one.action() == "list nodes" && !one.optional)
+        {
+            // Without a use in the scenario, the zones are only shown.
+            let is_optional = !self.needs.uses_zones && !is_cordoned;
+            (permission.optional, permission.advised) = (is_optional, is_optional);
+        }
+        // Such an account could not create a cluster role either.
+        all.retain(|one| !(self.are_zones_hidden && one.cluster_wide && one.optional));
+        all
+    }
+
+    fn site_permissions(
+        &self,
+        site: &Site,
+        faults: &[(String, Condition)],
+        keeps_name: &dyn Fn(&str) -> bool,
+    ) -> Vec<Permission> {
+        let workloads = self.found_at(site).filter_map(|found| found.origin.workload.as_ref());
+        let has_relays = self.needs.uses_relays && site.namespace == self.which.namespace;
+        let entry_point = self.needs.entry_point.iter().filter(|entry| entry.site == *site);
+        let has_names =
+            workloads.clone().all(|(kind, _)| keeps_name(kind)) && !self.needs.judges_scaling;
+        let changed = self.changed_controllers.iter().filter(|id| id.site == *site);
+        let mut required = permissions::required_permissions(&DrillFacts {
+            selectors: self.pods.selectors_at(site),
+            changed_controllers: changed.map(|id| (id.kind, id.name.clone())).collect(),
+            executes: self.needs.executes && self.found_at(site).next().is_some(),
+            entry_point: entry_point.flat_map(|entry| entry.permissions()).collect(),
+            names: has_names
+                .then(|| self.found_at(site).map(|found| found.state.pod.clone()).collect()),
+            machines: self.machines,
+            forwarded: self.forwarded,
+            release: self.release,
+            faults,
+        });
+        if has_relays && self.forwarded {
+            required = merged(required, permissions::port_forward(self.release, &[]));
+        }
+        let mut advised =
+            if self.needs.judges_scaling { autoscalers::permissions(workloads) } else { vec![] };
+        advised.extend(relays::permissions().into_iter().filter(|_| has_relays));
+        advised.extend(
+            faults.iter().any(|(_, one)| needs_services(one)).then(service_traffic::permission),
+        );
+        advised.extend(spared::permissions().into_iter().filter(|_| self.needs.loses_zones));
+        merged(required, advised)
+    }
+
+    /// Checks the permissions. Returns messages about missing optional ones, and fails if others are missing. `role` is
+    /// the name of the suggested role, `image` the agents' image if the drill needs agents.
+    pub async fn check_permissions(
+        &self,
+        faults: &[FaultNeeds],
+        role: &str,
+        image: Option<&AgentImage>,
+    ) -> Result<Vec<String>, Refused> {
+        let (cluster, namespace) = (cluster::connect(&self.which).await?, &self.which.namespace);
+        // The roles of earlier releases name the pods of all owners except a Deployment.
+        let permissions = self.permissions_for(faults, &|kind| kind != Kind::Deployment.name());
+        let missing = missing_permissions(&cluster, &permissions).await?.into_iter();
+        let (missing_optional, missing): (Vec<_>, Vec<_>) = missing.partition(|one| one.optional);
+        if !missing.is_empty() {
+            let (roles, namespace) =
+                (roles(&self.permissions(faults), role, namespace), namespace.clone());
+            return Err(SetupError::MissingPermissions { missing, namespace, roles }.into());
+        }
+        let mut notes = permission_notes(&permissions, &missing_optional, namespace);
+        let is_noted = missing_optional.iter().any(|one| one.subresource == "ephemeralcontainers");
+        for site in self.pods.sites() {
+            let note =
+                self.check_agents(&cluster.at(site), &self.faults_at(site, faults), image).await?;
+            notes.extend(note.filter(|note| !is_noted && !notes.contains(note)));
+        }
+        if faults.iter().any(|fault| needs_process_agent(&fault.condition)) {
+            notes.extend(container_note(&self.found));
+        }
+        let clients = if self.forwarded { forward::FORWARDED_NOTE } else { forward::DIRECT_NOTE };
+        notes.push(clients.to_string());
+        notes.extend(self.entry_point.as_ref().map(EntryPoint::describe));
+        notes.extend(terminating_pods_note(&self.terminating_pods));
+        notes.extend(self.are_zones_hidden.then(|| HIDDEN_ZONES_NOTE.into()));
+        Ok(notes)
+    }
+
+    /// Fails if a namespace does not admit an agent that these faults need. Returns a note if no agent can kill
+    /// processes there, as far as this can be checked without starting one.
+    async fn check_agents(
+        &self,
+        cluster: &Cluster,
+        faults: &[(String, Condition)],
+        image: Option<&AgentImage>,
+    ) -> Result<Option<String>, SetupError> {
+        let (site, conditions) = (cluster.site(), faults.iter().map(|(_, condition)| condition));
+        let refusal = async |needs_network, capabilities| {
+            let pod = &self.found_at(&site).next()?.state;
+            admission::check_admission(
+                &cluster.pods(),
+                &site.namespace,
+                pod,
+                image?,
+                needs_network,
+                capabilities,
+            )
+            .await
+        };
+        let needs_network = conditions.clone().any(needs_network_agent);
+        let capabilities = conditions.clone().filter(|one| needs_process_agent(one));
+        let capabilities = capabilities.map(capabilities::needed_for).max_by_key(|all| all.len());
+        if let Some(refused) = refusal(needs_network, capabilities).await {
+            return Err(refused);
+        }
+        if !conditions.clone().any(prefers_agent) || capabilities.is_some_and(|all| !all.is_empty())
+        {
+            return Ok(None);
+        }
+        let blocker = self.found_at(&site).find_map(|found| process_agent_blocker(&found.state));
+        let reason = match (image, blocker) {
+            (None, _) => Some(NodeError::NoAgentImage.to_string()),
+            (_, Some(blocker)) => Some(blocker.to_string()),
+            _ => {
+                refusal(false, Some(PROCESS_CAPABILITIES)).await.map(|refused| refused.to_string())
+            }
+        };
+        Ok(reason.map(|reason| format!("kill: processes will be {SIGTERM_FIRST}: {reason}")))
+    }
+}
+
+/// A plan's messages about permissions. `own` is the drill's own namespace.
+fn permission_notes(
+    permissions: &[Permission],
+    missing_optional: &[Permission],
+    own: &str,
+) -> Vec<String> {
+    let actions = |cluster: bool, namespace: Option<&str>| {
+        let needed = permissions.iter().filter(|one| !one.optional && one.cluster_wide == cluster);
+        Vec::from_iter(
+            needed.filter(|one| one.namespace.as_deref() == namespace).map(Permission::action),
+        )
+        .join(", ")
+    };
+    let mut line = format!("needed in namespace {own}, and allowed: {}", actions(false, None));
+    for namespace in
+        BTreeSet::from_iter(permissions.iter().filter_map(|one| one.namespace.as_deref()))
+    {
+        line += &format!("; in namespace {namespace}: {}", actions(false, Some(namespace)));
+    }
+    if permissions.iter().any(|one| one.cluster_wide && !one.optional) {
+        line += &format!("; in the cluster: {}", actions(true, None));
+    }
+    let mut missing = vec![];
+    for text in missing_optional.iter().map(|one| format!("{} ({})", one.action(), one.purpose)) {
+        missing.extend((!missing.contains(&text)).then_some(text));
+    }
+    let without = (!missing.is_empty())
+        .then(|| format!("done without, for it is not allowed: {}", missing.join(", ")));
+    [line].into_iter().chain(without).collect()
+}

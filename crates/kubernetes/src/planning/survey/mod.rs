@@ -1,0 +1,429 @@
+//! Queries the cluster while planning: finds the nodes, and checks the permissions that a drill needs. Changes
+//! nothing, except that short-lived pods test how traffic can be shaped.
+
+mod access;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::stream::{self, StreamExt, TryStreamExt};
+use kube::api::ListParams;
+
+use crate::agents::admission::AgentImage;
+use crate::agents::blockers::{deletion_blocker, network_agent_blocker, process_agent_blocker};
+use crate::agents::mesh::mesh_sidecar;
+use crate::agents::shaping_probe;
+use crate::api::cluster::{self, Which};
+use crate::clients::entry_point::{EntryPoint, EntryRequest};
+use crate::clients::forward::{self, ClientAccess};
+use crate::discovery::discover::{self, Discovered, FoundNode, ZoneNeed};
+use crate::drill::spared::UsedPods;
+use crate::error::{NodeError, RolloutBlocker, SetupError, ShapingError};
+use crate::faults::cluster::SWITCH_OFF_HELP;
+use crate::objects::Node;
+use crate::objects::pod::Tolerance;
+use crate::objects::selection::{PodSelection, renames_pods};
+use crate::objects::site::{ControllerId, Site};
+use crate::{needs_network_agent, needs_process_agent, terminates_pod};
+use firedrill_agent::control::is_old_kernel;
+use firedrill_agent::network::protocol::Shaping;
+use firedrill_core::condition::{Condition, Peer, Power, Release, Version};
+use firedrill_record::history::spared::Spared;
+use firedrill_record::inventory::{Groups, Inventory, NodeId};
+use firedrill_record::shorten;
+use firedrill_target::{Refused, TargetError, ZoneLoss, managed};
+
+/// The maximum number of concurrent requests.
+const MAX_CONCURRENT_REQUESTS: usize = 16;
+
+/// The state of the nodes while planning.
+#[derive(Debug, Clone)]
+pub struct Survey {
+    which: Which,
+    pods: PodSelection,
+    found: Vec<FoundNode>,
+    needs: Needs,
+    /// The Service or Ingress that the workload uses.
+    pub(crate) entry_point: Option<EntryPoint>,
+    /// The controllers that faults scale or restart.
+    pub(crate) changed_controllers: BTreeSet<ControllerId>,
+    /// Those that an autoscaler owns, each with a note on that.
+    pub(crate) autoscaled: BTreeMap<ControllerId, String>,
+    /// The controllers whose rollout would not replace their pods.
+    rollout_blockers: BTreeMap<ControllerId, RolloutBlocker>,
+    /// Pods that match but are not nodes, because they have ended or are being deleted.
+    terminating_pods: Vec<String>,
+    /// The controllers that a GitOps tool or an operator manages, each with its name.
+    managers: BTreeMap<ControllerId, String>,
+    /// What else the nodes use, if a fault takes a zone down.
+    used: UsedPods,
+    /// Whether the zones come from the Kubernetes nodes, and whether they would if the account might read those.
+    machines: bool,
+    are_zones_hidden: bool,
+    release: u32,
+    /// Whether clients reach the nodes through the API server.
+    forwarded: bool,
+}
+
+/// What a scenario needs from the cluster, in addition to the conditions of its faults.
+#[derive(Debug, Clone, Default)]
+pub struct Needs {
+    pub(crate) clients: ClientAccess,
+    /// The numbers of all ports.
+    pub(crate) ports: Vec<u16>,
+    pub(crate) entry_point: Option<EntryRequest>,
+    /// Whether it runs commands in pods.
+    pub(crate) executes: bool,
+    /// Whether its clients reach a Service through relay pods, if they can.
+    pub(crate) uses_relays: bool,
+    /// Whether a check judges an autoscaler.
+    pub(crate) judges_scaling: bool,
+    /// The groups whose controllers it scales or restarts. `None` stands for all nodes.
+    pub(crate) controller_groups: Vec<Option<String>>,
+    /// Whether it depends on the zones of the nodes.
+    pub(crate) uses_zones: bool,
+    /// Whether a fault takes a whole zone down.
+    pub(crate) loses_zones: bool,
+    /// The Leases that name the leaders of groups, each with its group.
+    pub(crate) leases: Vec<(String, String)>,
+}
+
+/// What a fault may do.
+#[derive(Debug, Clone)]
+pub struct FaultNeeds {
+    /// Names the fault.
+    pub(crate) description: String,
+    pub(crate) condition: Condition,
+    /// The nodes that it can select. `None`: any.
+    pub(crate) nodes: Option<BTreeSet<NodeId>>,
+}
+
+/// Finds the nodes.
+pub async fn survey(which: &Which, pods: &PodSelection, needs: Needs) -> Result<Survey, Refused> {
+    let cluster = cluster::connect(which).await?;
+    let zone_need = if needs.uses_zones { ZoneNeed::OfNodes } else { ZoneNeed::None };
+    let Discovered {
+        nodes,
+        machines,
+        are_zones_hidden,
+        rollout_blockers,
+        managers,
+        terminating_pods,
+        ..
+    } = discover::find(&cluster, pods, zone_need).await?;
+    let used = match needs.loses_zones {
+        true => {
+            UsedPods::read(&cluster, pods, &machines.clone().unwrap_or_default(), &BTreeSet::new())
+                .await
+        }
+        false => UsedPods::default(),
+    };
+    let (entry_point, mut addresses) = match &needs.entry_point {
+        Some(request) => request.find(&cluster).await.map(|(found, all)| (Some(found), all))?,
+        None => (None, vec![]),
+    };
+    let hosts = nodes.iter().flat_map(|found| &found.state.addresses);
+    addresses.extend(hosts.flat_map(|a| needs.ports.iter().map(|p| SocketAddr::new(*a, *p))));
+    let forwarded = match needs.clients {
+        ClientAccess::Direct => false,
+        ClientAccess::Forward => true,
+        ClientAccess::Auto => !forward::any_responds(&addresses).await,
+    };
+    let is_changed = |found: &&FoundNode| {
+        let mut groups = needs.controller_groups.iter();
+        groups.any(|group| group.as_ref().is_none_or(|group| found.origin.groups.contains(group)))
+    };
+    let changed = nodes.iter().filter(is_changed).filter_map(|f| f.origin.controller.clone());
+    let changed: BTreeSet<_> = changed.collect();
+    Ok(Survey {
+        autoscaled: crate::nodes::autoscalers::notes(&cluster, &changed).await,
+        which: which.clone(),
+        pods: pods.clone(),
+        changed_controllers: changed,
+        found: nodes,
+        rollout_blockers,
+        terminating_pods,
+        managers,
+        used,
+        machines: machines.is_some(),
+        are_zones_hidden,
+        forwarded,
+        release: cluster.release,
+        needs,
+        entry_point,
+    })
+}
+
+impl Survey {
+    /// The nodes and their zones.
+    pub fn nodes(&self) -> impl Iterator<Item = (NodeId, String)> + '_ {
+        self.found.iter().map(|found| (found.node.clone(), found.zone.clone()))
+    }
+
+    /// The nodes, without endpoints.
+    pub(crate) fn inventory(&self) -> Inventory {
+        let aliases = discover::aliases(self.found.iter().map(|found| (&found.node, &found.state)));
+        managed::inventory(&Vec::from_iter(self.nodes())).with_aliases(aliases)
+    }
+
+    /// What the loss of a zone would leave running. `has_commands`: Kubernetes nodes can be switched off.
+    pub(crate) fn spared(&self, loss: ZoneLoss, has_commands: bool) -> Vec<Spared> {
+        let machine = |node: &NodeId| {
+            Some(self.found.iter().find(|found| found.node == *node)?.state.machine.clone())
+        };
+        self.used.spared(loss, has_commands, machine)
+    }
+
+    /// Why the cluster may undo this condition of a node. `has_commands`: Kubernetes nodes can be switched off.
+    pub(crate) fn warning(
+        &self,
+        node: &NodeId,
+        condition: &Condition,
+        has_commands: bool,
+    ) -> Option<String> {
+        let origin = &self.found.iter().find(|found| found.node == *node)?.origin;
+        let is_switched_off = has_commands && condition.machine.power == Power::Off;
+        if crate::cordons_zone(condition)
+            && origin.tolerance == Tolerance::Everything
+            && !is_switched_off
+        {
+            let (kind, name) = origin.workload.as_ref()?;
+            return Some(format!(
+                "the pods of {kind} {name} tolerate each taint, so they may start in the lost \
+                 zone, and the drill is then inconclusive; {SWITCH_OFF_HELP}"
+            ));
+        }
+        let (controller, manager) = self.managers.get_key_value(origin.controller.as_ref()?)?;
+        let is_deployed = !condition.version.is_original();
+        let fault =
+            if is_deployed { "deploy" } else { condition.controller.replicas.map(|_| "scale")? };
+        Some(format!(
+            "{manager} manages {controller}, and may undo `{fault}`; the drill is then \
+             inconclusive, so suspend its reconciliation for the drill"
+        ))
+    }
+
+    /// The members of the groups.
+    pub(crate) fn groups(&self) -> Groups {
+        let mut groups = Groups::new();
+        for found in &self.found {
+            for group in &found.origin.groups {
+                groups.entry(group.clone()).or_default().push(found.node.clone());
+            }
+        }
+        groups
+    }
+
+    /// The controller by which the scenario selects a node.
+    pub(crate) fn controller_of(&self, node: &NodeId) -> Option<&ControllerId> {
+        self.found.iter().find(|found| found.node == *node)?.origin.controller.as_ref()
+    }
+
+    /// Names both versions of each deploy of a node.
+    pub(crate) fn describe_versions(&self, node: &NodeId, version: &Version) -> Vec<String> {
+        let found = self.found.iter().find(|found| found.node == *node);
+        let Some((found, controller)) = found.zip(self.controller_of(node)) else {
+            return vec![];
+        };
+        let old = &found.state.version.image;
+        let describe = |release: &Release| {
+            let command = if release.command.is_some() { " and another command" } else { "" };
+            let new = release.label(release.image.as_ref().unwrap_or(old));
+            format!("{controller} goes from {old} to {new}{command}, and back")
+        };
+        version.releases().map(describe).collect()
+    }
+
+    /// Names a volume that the condition would delete with the node's pod.
+    pub(crate) fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let found = self.found.iter().find(|found| found.node == *node)?;
+        let name = found
+            .state
+            .ephemeral_volume
+            .as_ref()
+            .filter(|_| terminates_pod(condition) || !condition.version.is_original())?;
+        Some(format!("the ephemeral volume {name}"))
+    }
+
+    /// The name of the node's pod, or that of its owner if a replacement would get another name. It does not depend on
+    /// how the scenario selects the pod.
+    pub(crate) fn lock_name(&self, site: &Site, node: &NodeId) -> Option<String> {
+        let found = self.found_at(site).find(|found| found.node == *node)?;
+        let owner = found.origin.workload.as_ref().filter(|(kind, _)| renames_pods(kind));
+        let owner = owner.map(|(kind, name)| format!("{}s/{name}", kind.to_lowercase()));
+        owner.or_else(|| Some(found.state.pod.clone()))
+    }
+
+    /// Returns an error if a node's pod has been pending for `time_limit` because it cannot start.
+    pub fn pending_pod(&self, time_limit: Duration) -> Option<Refused> {
+        self.found.iter().find_map(|found| {
+            let (reason, age) = found.pending_reason.as_ref()?;
+            let (node, pod) = (found.node.clone(), found.state.pod.clone());
+            (*age >= time_limit)
+                .then(|| SetupError::PodPending { node, pod, reason: reason.clone() }.into())
+        })
+    }
+
+    /// Returns an error if a node's pod does not support its faults.
+    pub fn unsupported_fault(&self, upcoming: &BTreeMap<NodeId, Condition>) -> Option<Refused> {
+        // A link is measured from both ends, so every pod needs an agent.
+        let is_network_affected = upcoming.values().any(needs_network_agent);
+        self.found.iter().find_map(|found| {
+            let condition = upcoming.get(&found.node);
+            let host_network =
+                is_network_affected.then(|| network_agent_blocker(&found.state)).flatten();
+            let no_controller = condition
+                .filter(|c| terminates_pod(c))
+                .and_then(|_| deletion_blocker(&found.state));
+            // A pod that is selected by name cannot be found under a new one.
+            let renamed = condition.filter(|c| {
+                terminates_pod(c) && found.has_generated_name && found.origin.is_by_name
+            });
+            let renamed = renamed.map(|_| NodeError::ReplacementRenamed);
+            let cut = condition.filter(|c| self.forwarded && c.links.involves(&Peer::Clients));
+            let cut = cut.map(|_| NodeError::ClientsForwarded);
+            let rollout_blocker = condition
+                .and_then(|c| {
+                    let blocker = *self.rollout_blockers.get(found.origin.controller.as_ref()?)?;
+                    let is_restarted =
+                        c.controller.rollout && !matches!(blocker, RolloutBlocker::NoHistory);
+                    (is_restarted || !c.version.is_original()).then_some(blocker)
+                })
+                .map(NodeError::NoRollout);
+            let shared_processes = condition
+                .filter(|c| needs_process_agent(c))
+                .and_then(|_| process_agent_blocker(&found.state));
+            let mesh =
+                condition.filter(|c| !c.calls.is_empty()).and_then(|_| mesh_sidecar(&found.state));
+            let error = host_network
+                .or(mesh)
+                .or(no_controller)
+                .or(renamed)
+                .or(cut)
+                .or(rollout_blocker)
+                .or(shared_processes)?;
+            Some(TargetError::Node { node: found.node.clone(), why: error.to_string() }.into())
+        })
+    }
+
+    /// Whether clients reach the nodes through the API server. Decided once, because an address may respond now and
+    /// not later, which would change the drill.
+    pub fn forwarded(&self) -> bool {
+        self.forwarded
+    }
+
+    fn found_at<'a>(&'a self, site: &'a Site) -> impl Iterator<Item = &'a FoundNode> + Clone {
+        self.found.iter().filter(move |found| found.origin.site == *site)
+    }
+
+    /// The nodes on Kubernetes nodes whose kernels may not support all network faults, and those on another
+    /// architecture than firedrill's. Empty without permission to list the Kubernetes nodes.
+    pub async fn on_unusual_machines(&self) -> [BTreeSet<NodeId>; 2] {
+        let Ok(cluster) = cluster::connect(&self.which).await else { return Default::default() };
+        let machines = cluster.machines().list(&ListParams::default()).await;
+        unusual_machines(&machines.map(|listed| listed.items).unwrap_or_default()).map(|names| {
+            let found = self.found.iter().filter(|found| names.contains(&found.state.machine));
+            found.map(|found| found.node.clone()).collect()
+        })
+    }
+
+    /// Finds out how an agent can shape the traffic of each node, with a short-lived pod on the node's Kubernetes node.
+    /// A node's result is the reason if that is unknown.
+    pub async fn shaping(
+        &self,
+        nodes: &BTreeSet<NodeId>,
+        image: &AgentImage,
+    ) -> Result<BTreeMap<NodeId, Result<Shaping, String>>, Refused> {
+        let cluster = &cluster::connect(&self.which).await?;
+        let found = self.found.iter().filter(|found| nodes.contains(&found.node));
+        let found: Vec<_> = found
+            .map(|f| (&f.node, (&f.state.site, f.state.machine.as_str(), &f.state.sandbox)))
+            .collect();
+        let places: BTreeSet<_> = found.iter().map(|(_, place)| *place).collect();
+        let requests = stream::iter(places).map(|(site, machine, sandbox)| async move {
+            let result = match machine {
+                "" => Err(ShapingError::NotScheduled),
+                machine => shaping_probe::shaping(&cluster.at(site), machine, sandbox, image).await,
+            };
+            let result = match result {
+                Err(ShapingError::NoImage(reason)) => {
+                    let (machine, image) = (machine.into(), image.name.clone());
+                    return Err(SetupError::AgentImageMissing { machine, image, reason });
+                }
+                Err(ShapingError::Architecture) => {
+                    let (machine, image) = (machine.into(), image.name.clone());
+                    return Err(SetupError::AgentArchitecture { machine, image });
+                }
+                Err(e) => Err(e.to_string()),
+                Ok(shaping) => Ok(shaping),
+            };
+            Ok(((site, machine, sandbox), result))
+        });
+        let result: BTreeMap<_, _> =
+            requests.buffer_unordered(MAX_CONCURRENT_REQUESTS).try_collect().await?;
+        let node_result =
+            |(node, place): (&NodeId, _)| Some((node.clone(), result.get(&place)?.clone()));
+        Ok(found.into_iter().filter_map(node_result).collect())
+    }
+}
+
+/// The names of the Kubernetes nodes with an old kernel, and of those with another architecture.
+fn unusual_machines(machines: &[Node]) -> [BTreeSet<String>; 2] {
+    let own = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+    let [mut old, mut foreign] = <[BTreeSet<String>; 2]>::default();
+    for Node { metadata, status, .. } in machines {
+        let Some(info) = status.as_ref().and_then(|status| status.node_info.as_ref()) else {
+            continue;
+        };
+        let is_foreign = info.architecture.as_ref().is_some_and(|found| found != own);
+        old.extend(metadata.name.clone().filter(|_| is_old_kernel(&info.kernel_version)));
+        foreign.extend(metadata.name.clone().filter(|_| is_foreign));
+    }
+    [old, foreign]
+}
+
+/// A plan's message about the container that faults affect, if pods have several.
+fn container_note(found: &[FoundNode]) -> Option<String> {
+    let several = found.iter().filter(|found| !found.state.sidecars.is_empty());
+    let names: BTreeSet<&str> = several.map(|found| found.state.container.name.as_str()).collect();
+    let names = names.into_iter().collect::<Vec<_>>().join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "pods have several containers: faults of processes affect container {names}, and \
+             `kill` affects all; `container` selects another one"
+        )
+    })
+}
+
+/// A plan's message about matching pods that are not nodes.
+fn terminating_pods_note(terminating_pods: &[String]) -> Option<String> {
+    const MAX_NAMES: usize = 5;
+    let named = shorten::list(terminating_pods, MAX_NAMES);
+    (!terminating_pods.is_empty()).then(|| {
+        format!("not drilled, because these pods have ended or are being deleted: {named}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn unusual_machines_are_found() {
+        let machine = |name: &str, kernel: &str| {
+            let status = json!({"nodeInfo": {"kernelVersion": kernel, "architecture": (name == "n2").then_some("s390x")}});
+            serde_json::from_value(json!({"metadata": {"name": name}, "status": status})).unwrap()
+        };
+        let silent = serde_json::from_value(json!({"metadata": {"name": "n0"}})).unwrap();
+        let machines = vec![
+            silent,
+            machine("n1", "5.10.228-219.884.amzn2.x86_64"),
+            machine("n2", "6.1.0-50-amd64"),
+            machine("n3", "5.15.0-1078-azure"),
+        ];
+        assert_eq!(unusual_machines(&machines).map(Vec::from_iter), [vec!["n1", "n3"], vec!["n2"]]);
+    }
+}

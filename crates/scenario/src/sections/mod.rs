@@ -1,0 +1,20 @@
+//! The sections of a scenario other than its target and its workload.
+//!
+//! May use `error`, `values`, `yaml`, `system`, `workload` and `fault`.
+
+pub mod calendar;
+pub(crate) mod calls;
+pub(crate) mod check;
+pub(crate) mod explore;
+pub(crate) mod group;
+pub(crate) mod initialize;
+pub(crate) mod letter_case;
+pub(crate) mod limits;
+pub(crate) mod notify;
+pub(crate) mod probes;
+pub(crate) mod protection;
+pub(crate) mod secrets;
+pub(crate) mod steering;
+pub(crate) mod step;
+pub(crate) mod tls_probe;
+pub(crate) mod traces;

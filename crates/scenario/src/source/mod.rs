@@ -1,0 +1,9 @@
+//! Works on a scenario's text: overrides, copies without secrets, and errors with their lines.
+//!
+//! May use `error`, `yaml`, `system` and `workload`.
+
+pub(crate) mod diagnostic;
+pub(crate) mod overrides;
+pub(crate) mod recover;
+pub(crate) mod redact;
+pub(crate) mod rewrite;

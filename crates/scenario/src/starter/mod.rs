@@ -1,0 +1,121 @@
+//! The commented scenarios that `firedrill new` writes. Each runs without changes.
+//!
+//! May use `values`, `system` and `fault`.
+
+pub mod draft;
+
+use crate::TargetKind;
+
+/// The place of the system's file name in a starter.
+const SYSTEM: &str = "SYSTEM_FILE";
+
+/// A scenario to start from.
+#[derive(Debug, Clone, Copy)]
+pub struct Starter {
+    scenario: &'static str,
+    /// The file that describes the system that the scenario drills.
+    pub system: Option<System>,
+}
+
+/// The system of a starter: a Compose file or Kubernetes manifests.
+#[derive(Debug, Clone, Copy)]
+pub struct System {
+    /// The end of its file name, after the name of the scenario.
+    pub suffix: &'static str,
+    /// Its text.
+    pub text: &'static str,
+}
+
+impl Starter {
+    /// The text of the scenario. `system` is the name of the system's file.
+    pub fn scenario(&self, system: &str) -> String {
+        self.scenario.replace(SYSTEM, system)
+    }
+}
+
+/// Returns the starter for a target.
+pub fn starter(target: TargetKind) -> Starter {
+    let system = |suffix, text| Some(System { suffix, text });
+    match target {
+        TargetKind::Local => Starter { scenario: template(), system: None },
+        TargetKind::Docker => Starter {
+            scenario: include_str!("docker.yaml"),
+            system: system("-compose.yaml", include_str!("compose.yaml")),
+        },
+        TargetKind::Kubernetes => Starter {
+            scenario: include_str!("kubernetes.yaml"),
+            system: system(
+                "-pods.yaml",
+                include_str!("../../../../scenarios/kubernetes/manifests/web.yaml"),
+            ),
+        },
+    }
+}
+
+/// A scenario that runs without changes, using the embedded store.
+pub fn template() -> &'static str {
+    include_str!("local.yaml")
+}
+
+/// A language that has a package for client programs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Language {
+    /// Python 3.11 and later.
+    Python,
+    /// JavaScript or TypeScript on Node.js.
+    Node,
+}
+
+/// A client program to start from, with a server for it and the package that it imports.
+#[derive(Debug, Clone)]
+pub struct ClientStarter {
+    program: &'static str,
+    /// The extension of the names of the client and the server.
+    pub extension: &'static str,
+    /// The text of the client.
+    pub client: String,
+    /// The text of the server.
+    pub server: &'static str,
+    /// The files of the package, with their paths from the client's folder.
+    pub package: &'static [(&'static str, &'static str)],
+}
+
+macro_rules! shipped {
+    ($path:literal) => {
+        ($path, include_str!(concat!("../../../../scenarios/exec/", $path)))
+    };
+}
+
+impl ClientStarter {
+    /// Returns the starter for a language.
+    pub fn of(language: Language) -> ClientStarter {
+        match language {
+            Language::Python => ClientStarter {
+                program: "python3",
+                extension: "py",
+                client: shipped!("starter/client.py").1.into(),
+                server: shipped!("starter/server.py").1,
+                package: &[shipped!("firedrill_exec/__init__.py"), ("firedrill_exec/py.typed", "")],
+            },
+            Language::Node => ClientStarter {
+                program: "node",
+                extension: "cjs",
+                client: shipped!("starter/client.cjs").1.replace("\"../", "\"./"),
+                server: shipped!("starter/server.cjs").1,
+                package: &[
+                    shipped!("firedrill-exec/package.json"),
+                    shipped!("firedrill-exec/index.cjs"),
+                    shipped!("firedrill-exec/index.d.cts"),
+                ],
+            },
+        }
+    }
+
+    /// The text of the scenario, with the paths of the client and the server.
+    pub fn scenario(&self, client: &str, server: &str) -> String {
+        // A JSON string is valid in YAML.
+        let quote = |path: &str| serde_json::Value::from(path).to_string();
+        let text = include_str!("client.yaml").replace("PROGRAM", self.program);
+        text.replace("SERVER_FILE", &quote(server)).replace("CLIENT_FILE", &quote(client))
+    }
+}

@@ -1,0 +1,11 @@
+//! The values that several sections share, each with its syntax and its limits.
+//!
+//! May use `error`.
+
+pub(crate) mod argv;
+pub(crate) mod bounds;
+pub(crate) mod host;
+pub(crate) mod json;
+pub(crate) mod placeholders;
+pub(crate) mod status;
+pub(crate) mod tls;
