@@ -3,14 +3,13 @@
 .PHONY: help drill test test-local test-docker test-kubernetes test-long reference lint check bench dist docs schema
 
 CARGO ?= cargo
+export RUSTC_WRAPPER ?= $(CURDIR)/.ci/rustc
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# A single drill needs no optimised store.
 drill: ## run a drill: five nodes in three datacenters lose the leader's datacenter
-	CARGO_INCREMENTAL=0 $(CARGO) run --locked --package firedrill --no-default-features \
-		--config profile.dev.package.firedrill-store.opt-level=0 -- run scenarios/leader-datacenter-loss.yaml
+	$(CARGO) run --locked --package firedrill --no-default-features -- run scenarios/leader-datacenter-loss.yaml
 
 # The tiers of the tests: see docs/development.md. ARGS passes options or a filter to nextest.
 TEST = CARGO="$(CARGO)" .ci/test

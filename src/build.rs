@@ -1,10 +1,12 @@
-//! Gives the build its commit, and the text of `--version`. A build outside a Git repository has no commit.
+//! Gives the build its commit, and the text of `--version`. A build outside a Git repository has no commit. Nor has a
+//! debug build, because each commit would then rebuild this package and all its tests.
 #![allow(clippy::print_stdout)]
 
 use std::path::Path;
 use std::process::Command;
 
 fn git(arguments: &[&str]) -> Option<String> {
+    (std::env::var("PROFILE").ok()? == "release").then_some(())?;
     // A copy of the sources may lie inside the repository of another project.
     Path::new(".git").exists().then_some(())?;
     let output = Command::new("git").args(arguments).output().ok()?;

@@ -4,6 +4,7 @@
 //! The checks read lines, not syntax. Cargo enforces the layers, and clippy the rules that need a parser.
 #![allow(clippy::unwrap_used)]
 
+mod builds;
 mod import_cycles;
 mod sentences;
 

@@ -1,24 +1,10 @@
 //! Recognises a backlog: writes that a queue has accepted, and that still reach the data during the final reads.
 
 use std::collections::HashMap;
-use std::time::Duration;
 
 use super::operations::{latest_effect, reply};
+use firedrill_record::backlog::{QUIET_TIME, size};
 use firedrill_record::history::{Call, Key, Record, Reply, Stage, Step, Time};
-
-/// A backlog has drained when the final reads have gained nothing for this time.
-pub const QUIET_TIME: Duration = Duration::from_secs(2);
-
-/// The number of values that a read has found, or the total of a counter. `None`: such reads do not grow with writes.
-pub fn size(call: &Call, reply: &Reply) -> Option<i64> {
-    match (call, reply) {
-        (Call::Total { .. }, Reply::Value(total)) => Some(total.unwrap_or(0)),
-        (_, Reply::Values(values)) => Some(values.len() as i64),
-        (_, Reply::Messages(messages)) => Some(messages.len() as i64),
-        (_, Reply::Txn(lists)) => Some(lists.iter().flatten().map(Vec::len).sum::<usize>() as i64),
-        _ => None,
-    }
-}
 
 /// Whether a final read gained values less than [`QUIET_TIME`] before the last one.
 pub(super) fn is_draining(record: &Record) -> bool {

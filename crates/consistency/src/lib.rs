@@ -7,7 +7,7 @@
 //!   stricter. `bank`, [`convergence`] and [`lost_writes`] check data, too.
 //! - A [`Finding`] is the result of any check. The sentences of each check are in its `text.rs`.
 
-pub mod backlog;
+mod backlog;
 mod bank;
 mod budget;
 mod code;

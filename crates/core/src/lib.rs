@@ -22,5 +22,6 @@ pub mod runtime;
 pub mod secret;
 pub mod ssl_mode;
 pub mod status;
+pub mod store_bug;
 pub mod transcript;
 pub mod wait;

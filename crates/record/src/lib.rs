@@ -1,6 +1,7 @@
 //! What a drill records, and the types that all other crates share. A record has facts only, and no verdicts.
 
 pub mod abilities;
+pub mod backlog;
 pub mod catalogue;
 pub mod history;
 pub mod inventory;

@@ -16,7 +16,6 @@
 
 mod accept;
 mod backlog;
-mod bug;
 mod command;
 mod disk;
 mod election_timer;
@@ -39,7 +38,7 @@ mod replica;
 mod service;
 mod speculative;
 
-pub use bug::Bug;
+pub use firedrill_core::store_bug::Bug;
 pub use error::{Corruption, DiskError, OptionsError, StoreError};
 pub use node::serve;
 pub use options::{Address, Options};

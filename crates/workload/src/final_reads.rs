@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use super::client::Driver;
 use super::session::{Session, Sessions};
 use super::{Clock, Sink};
-use firedrill_consistency::backlog;
+use firedrill_record::backlog;
 use firedrill_core::wait::Reason;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::{Call, Outcome, Process, Reply, Stage, Time};

@@ -26,7 +26,6 @@ fn each_mistake_in_a_mapping_has_one_error() {
         ("{value}", "{base64({value})", "`{base64(` has no end"),
         (", values: '$.m[*]'", "", "`elements` needs `values`"),
         ("'$.m[*]'", "m", "expected a JSONPath"),
-        #[cfg(feature = "http")]
         ("$.m[*]", "$.m[", "invalid JSONPath"),
         ("'$.m[*]'", "$.m, next: {token: $.end}", "either `query` or `json`"),
         ("'$.m[*]'", "$.m, next: {token: $.end, json: from}", "no JSON object"),

@@ -13,7 +13,7 @@ use crate::error::place::{At, Place};
 use crate::values::placeholders::{Part, Template, Variable};
 use firedrill_record::inventory::Groups;
 use firedrill_record::quantity::Span;
-use firedrill_store::Bug;
+use firedrill_core::store_bug::Bug;
 
 /// The zone of local nodes whose group names none.
 const DEFAULT_ZONE: &str = "dc1";

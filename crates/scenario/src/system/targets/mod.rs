@@ -19,7 +19,7 @@ use firedrill_core::secret::{Reference, Secret};
 use firedrill_record::abilities::Abilities;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_record::quantity::Span;
-use firedrill_store::Bug;
+use firedrill_core::store_bug::Bug;
 pub use groups::{ContainerGroup, LabelSelector, LocalGroup};
 pub use pod_groups::{PodGroup, PodSet};
 

@@ -1,4 +1,4 @@
-//! Bugs that a drill can switch on. Each one reproduces how real replicated systems lose or corrupt data.
+//! The switchable bugs of the demo store. Each one reproduces how real replicated systems lose or corrupt data.
 //!
 //! Invariant: a bug changes the logic of the store. It does not fake answers or depend on chance.
 

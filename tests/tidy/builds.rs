@@ -1,0 +1,29 @@
+//! Finds packages that `make test` would compile again after `make drill`, because their features differ.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+/// The packages with optional targets and clients.
+const WITH_OPTIONAL_PARTS: [&str; 6] = [
+    "firedrill", "firedrill-agent", "firedrill-local", "firedrill-runner", "firedrill-target", "firedrill-workload",
+];
+
+/// The packages of a build, each with its features.
+fn packages(options: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .current_dir(firedrill_testkit::repository())
+        .args(["tree", "--locked", "--color=never", "--prefix=none", "--format={p} {f}"])
+        .args(options)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+#[test]
+fn drill_and_tests_use_the_same_features() {
+    let drill = packages(&["--package=firedrill", "--no-default-features", "--edges=no-dev"]);
+    let tests = packages(&["--workspace"]);
+    let names = drill.difference(&tests).filter_map(|line| line.split(' ').next());
+    assert_eq!(Vec::from_iter(names), WITH_OPTIONAL_PARTS, "list their features in Cargo.toml");
+}
