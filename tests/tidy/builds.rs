@@ -5,7 +5,12 @@ use std::process::Command;
 
 /// The packages with optional targets and clients.
 const WITH_OPTIONAL_PARTS: [&str; 6] = [
-    "firedrill", "firedrill-agent", "firedrill-local", "firedrill-runner", "firedrill-target", "firedrill-workload",
+    "firedrill",
+    "firedrill-agent",
+    "firedrill-local",
+    "firedrill-runner",
+    "firedrill-target",
+    "firedrill-workload",
 ];
 
 /// The packages of a build, each with its features.

@@ -17,4 +17,3 @@ pub fn size(call: &Call, reply: &Reply) -> Option<i64> {
         _ => None,
     }
 }
-

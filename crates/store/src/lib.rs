@@ -38,7 +38,7 @@ mod replica;
 mod service;
 mod speculative;
 
-pub use firedrill_core::store_bug::Bug;
 pub use error::{Corruption, DiskError, OptionsError, StoreError};
+pub use firedrill_core::store_bug::Bug;
 pub use node::serve;
 pub use options::{Address, Options};

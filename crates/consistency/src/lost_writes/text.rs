@@ -49,8 +49,9 @@ pub fn waited(record: &Record, are_missing: bool) -> String {
     let healed =
         record.faults.iter().filter_map(|fault| Some(fault.healed.as_ref()?.effective)).max();
     let end = if are_missing { last_read } else { last_gain };
-    let end = end
-        .filter(|end| first_read.is_some_and(|first| end.since(first) > 2 * firedrill_record::backlog::QUIET_TIME));
+    let end = end.filter(|end| {
+        first_read.is_some_and(|first| end.since(first) > 2 * firedrill_record::backlog::QUIET_TIME)
+    });
     let Some(seconds) = end.zip(healed).map(|(end, healed)| end.since(healed).as_secs_f64()) else {
         return String::new();
     };

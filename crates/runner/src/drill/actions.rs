@@ -4,7 +4,7 @@
 
 use super::admission::Admission;
 use super::context::Context;
-use super::timeline::Timeline;
+use super::timeline::{Ending, Timeline};
 use crate::error::Rejection;
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
@@ -26,15 +26,12 @@ impl Actions<'_> {
         let require = |holds: bool, why| holds.then_some(()).ok_or(Rejection::Plan(why));
         match kind {
             ActionKind::Hold => {
-                require(timeline.held_since.is_none(), "the plan is already held")?;
-                require(
-                    timeline.end_of_plan.is_none() && !timeline.is_finishing,
-                    "the plan has ended",
-                )?;
-                (timeline.held_since, timeline.is_steered) = (Some(now), true);
+                require(!timeline.is_plan_held(), "the plan is already held")?;
+                require(!timeline.has_plan_ended(), "the plan has ended")?;
+                timeline.hold(now);
             }
             ActionKind::Continue => {
-                require(timeline.held_since.is_some(), "the plan is not held")?;
+                require(timeline.is_plan_held(), "the plan is not held")?;
                 timeline.resume(now);
             }
             ActionKind::Skip { fault } => {
@@ -44,32 +41,33 @@ impl Actions<'_> {
             ActionKind::InjectNow { fault } => self.inject_now(timeline, fault, now)?,
             ActionKind::Heal { fault } => {
                 if !timeline.active().any(|active| active.id == fault)
-                    || timeline.released.contains(&fault)
+                    || !timeline.release(fault, now)
                 {
                     return Err(Rejection::Fault { id: fault, state: "is not active" });
                 }
-                timeline.release(fault, now);
             }
             ActionKind::Expired { fault } => {
                 let is_over = timeline
-                    .spans
-                    .get(&fault)
+                    .span(fault)
                     .is_some_and(|span| !span.is_planned() && span.healed.is_some());
-                if !is_over || !timeline.released.insert(fault) {
+                if !is_over || !timeline.release(fault, now) {
                     return Err(Rejection::Fault { id: fault, state: "has not expired" });
                 }
             }
             ActionKind::Finish => {
-                require(timeline.is_open_ended, "this drill ends with its plan; stop it instead")?;
+                require(
+                    timeline.ending() == Ending::Open,
+                    "this drill ends with its plan; stop it instead",
+                )?;
                 self.finish(timeline, by, now);
             }
             ActionKind::Hypothesis { fault, .. } => {
-                if timeline.spans.get(&fault).is_none_or(|span| span.injected.is_none()) {
+                if timeline.span(fault).is_none_or(|span| span.injected.is_none()) {
                     return Err(Rejection::Fault { id: fault, state: "has not been injected" });
                 }
             }
             ActionKind::Fixed => {
-                let has_fault = timeline.spans.values().any(|span| span.injected.is_some());
+                let has_fault = timeline.all_spans().iter().any(|span| span.injected.is_some());
                 require(has_fault, "there was no fault to fix yet")?;
             }
             ActionKind::Noticed | ActionKind::Note { .. } => {}
@@ -82,7 +80,7 @@ impl Actions<'_> {
     /// Starts a planned fault before its time, or without the condition of its step. The other faults keep their times.
     fn inject_now(&self, timeline: &mut Timeline, id: u32, now: Time) -> Result<(), Rejection> {
         let fault = queued(timeline, id)?.clone();
-        if timeline.requested.contains_key(&id) {
+        if timeline.is_requested(id) {
             return Err(Rejection::Fault { id, state: "is already requested" });
         } else if timeline.turn(&fault).is_none() {
             return Err(Rejection::Fault { id, state: "follows a fault that is not healed yet" });
@@ -91,11 +89,7 @@ impl Actions<'_> {
         self.admission
             .excess(timeline, &fault, now)
             .map_or(Ok(()), |error| Err(NotAdmitted::Plan(error)))?;
-        for fault in timeline.pending.iter_mut().filter(|fault| fault.id == id) {
-            (fault.gate, fault.after) = (None, None);
-        }
-        timeline.requested.insert(id, due);
-        timeline.is_steered = true;
+        timeline.request(id, due);
         Ok(())
     }
 
@@ -105,21 +99,17 @@ impl Actions<'_> {
             timeline.skip(fault);
             self.context.record_action(Some(by), ActionKind::Skip { fault });
         }
-        let active = timeline.active().map(|fault| fault.id);
-        for fault in active.filter(|id| !timeline.released.contains(id)).collect::<Vec<_>>() {
-            timeline.release(fault, now);
-            self.context.record_action(Some(by), ActionKind::Heal { fault });
+        for fault in Vec::from_iter(timeline.active().map(|fault| fault.id)) {
+            if timeline.release(fault, now) {
+                self.context.record_action(Some(by), ActionKind::Heal { fault });
+            }
         }
-        (timeline.is_open_ended, timeline.is_finishing) = (false, true);
-        timeline.end = timeline.last_change().map_or(now, |at| at + timeline.recover);
+        timeline.finish(now);
     }
 }
 
 fn queued(timeline: &Timeline, id: u32) -> Result<&PlannedFault, Rejection> {
-    let state = if timeline.spans.contains_key(&id) {
-        "has started, or was skipped"
-    } else {
-        "does not exist"
-    };
+    let state =
+        if timeline.span(id).is_some() { "has started, or was skipped" } else { "does not exist" };
     timeline.queued().find(|fault| fault.id == id).ok_or(Rejection::Fault { id, state })
 }

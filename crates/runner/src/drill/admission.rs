@@ -80,13 +80,12 @@ impl Admission<'_> {
     ) -> Result<u32, Rejection> {
         let now = self.context.now();
         let due = self.earliest_start(timeline, now)?;
-        let (id, at) = (timeline.faults.len() as u32, timeline.elapsed(now) + due.since(now));
+        let (id, at) = (timeline.count(), timeline.elapsed(now) + due.since(now));
         let prepared = self.prepared.ok_or(Rejection::PlanEnded)?;
         let others = match demand {
             None => timeline.remaining(now),
             Some(_) => {
-                let requested =
-                    timeline.queued().filter(|f| timeline.requested.contains_key(&f.id));
+                let requested = timeline.queued().filter(|f| timeline.is_requested(f.id));
                 let all = timeline.active().chain(requested.filter(|fault| fault.after.is_none()));
                 all.map(|other| PlannedFault { at, length, ..other.clone() }).collect()
             }
@@ -94,7 +93,7 @@ impl Admission<'_> {
         for fault in plan_fault(prepared, &others, &Unplanned { spec, id, at, length })? {
             self.context.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
             if let Some(Demand { name, by, expect }) = &demand {
-                timeline.is_steered = true;
+                timeline.mark_steered();
                 self.context.record_action(
                     Some(by),
                     ActionKind::Inject { fault: fault.id, name: name.clone() },
@@ -112,11 +111,11 @@ impl Admission<'_> {
     /// When a fault may start that is requested now.
     pub fn earliest_start(&self, timeline: &Timeline, now: Time) -> Result<Time, Rejection> {
         // The figures exclude the time after the plan, so they would miss this fault's outage.
-        if timeline.end_of_plan.is_some() || timeline.is_finishing {
+        if timeline.has_plan_ended() {
             return Err(Rejection::PlanEnded);
         }
-        if !timeline.has_injected {
-            return Ok(now.max(timeline.counts_from + self.readiness.measured_window()));
+        if !timeline.has_injected() {
+            return Ok(now.max(timeline.counts_from() + self.readiness.measured_window()));
         }
         self.readiness
             .objection(timeline.last_change(), now)

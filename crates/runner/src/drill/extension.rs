@@ -35,7 +35,7 @@ impl Extension<'_> {
         let left = self.readiness.time_to_recover(&timeline.all_spans(), self.context.now());
         let left =
             left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
-        let left = left.filter(|_| timeline.end_of_plan.is_none());
+        let left = left.filter(|_| timeline.end_of_plan().is_none());
         if let Some(left) = left.filter(|_| !std::mem::replace(&mut self.is_announced, true)) {
             self.context.emit(EventKind::NotRecoveredYet { remaining: left });
         }
@@ -45,12 +45,12 @@ impl Extension<'_> {
     /// Whether the checks of probes, alerts, scaling or shares lack samples.
     fn waits_for_samples(&self, timeline: &mut Timeline) -> bool {
         let (faults, curve) = (timeline.all_spans(), self.readiness.rate.curve());
-        let end = timeline.end_of_plan.unwrap_or(self.context.now());
+        let end = timeline.end_of_plan().unwrap_or(self.context.now());
         let left = (self.probes.time_to_observe(&faults, end))
             .max(self.sizes.time_to_scale(&faults, curve.as_ref()))
             .max(self.traffic.time_to_rejoin(&faults, curve.as_ref()))
             .max(self.probes.time_to_probe_tls(timeline.last_change()));
-        if let Some(left) = left.filter(|_| timeline.end_of_plan.replace(end).is_none()) {
+        if let Some(left) = left.filter(|_| timeline.end_plan(end)) {
             let (probe, value) = (END_OF_PLAN.into(), SampleValue::Holds);
             self.context.emit(EventKind::Sample(Sample { probe, at: end, returned: end, value }));
             self.context.emit(EventKind::Observing { remaining: left });

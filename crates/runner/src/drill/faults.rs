@@ -11,7 +11,7 @@ use super::groups::Systems;
 use super::load::Source;
 use super::pace::LoadRate;
 use super::probing::Probes;
-use super::protection::{Restores, Search};
+use super::protection::{Reads, Restores, Search};
 use super::reconcile::Reconciler;
 use super::subscribers::Audience;
 use super::timeline::Timeline;
@@ -20,7 +20,7 @@ use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::Change;
 use firedrill_record::inventory::Inventory;
-use firedrill_scenario::fault::{Effect, Leaders, Spec};
+use firedrill_scenario::fault::{Effect, Leaders, Procedure, Spec};
 use firedrill_scenario::plan::PlannedFault;
 
 /// How long to look for the leader before giving up on a fault that targets it.
@@ -50,6 +50,7 @@ pub(super) struct Faults<'a> {
     pub deploys: Deploys<'a>,
     pub disks: DiskFaults<'a>,
     pub restores: Restores<'a>,
+    pub reads: &'a Reads<'a>,
     /// It carries out a `surge`.
     pub rate: &'a LoadRate<'a>,
     pub observers: Observers<'a>,
@@ -98,19 +99,21 @@ impl Faults<'_> {
         }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
-        let change = match fault.by_runner.map(|spec| *spec) {
-            Some(Spec::Surge(surge)) => {
+        let change = match Procedure::of(fault.by_runner.as_deref()) {
+            Procedure::Conditions => reconciler.inject(id, effect.clone()).await,
+            Procedure::Surge(surge) => {
                 let change = reconciler.inject(id, effect.clone()).await;
                 self.rate.begin_surge(id, surge.factor, fault.length, change).await
             }
-            Some(Spec::Deploy(spec)) => {
-                Box::pin(self.deploys.inject(id, spec, effect.clone())).await
+            Procedure::Deploy(spec) => {
+                Box::pin(self.deploys.inject(id, spec.clone(), effect.clone())).await
             }
-            Some(spec) if !spec.drive().is_healthy() => {
-                Box::pin(self.disks.inject((id, fault.draw), &spec, effect.clone())).await
+            Procedure::Disk(spec) => {
+                Box::pin(self.disks.inject((id, fault.draw), spec, effect.clone())).await
             }
-            Some(spec) => Box::pin(self.restores.inject(id, spec, effect.clone())).await,
-            None => reconciler.inject(id, effect.clone()).await,
+            Procedure::Restore(spec) => {
+                Box::pin(self.restores.inject(id, spec.clone(), effect.clone())).await
+            }
         };
         CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect)), change }
     }
@@ -131,16 +134,29 @@ impl Faults<'_> {
         fault.bind(&inventory, &leaders).map_err(|error| error.to_string())
     }
 
-    pub async fn heal(&self, id: u32) -> CompletedChange {
+    pub async fn heal(&self, fault: PlannedFault) -> CompletedChange {
+        let id = fault.id;
         self.context.emit(EventKind::Healing { id });
-        let healed = Box::pin(self.disks.heal(id)).await;
-        let change = match healed.or(Box::pin(self.deploys.heal(id)).await) {
-            Some(change) => change,
-            None => Box::pin(self.restores.heal(id)).await,
+        let change = match Procedure::of(fault.by_runner.as_deref()) {
+            Procedure::Conditions => None,
+            Procedure::Surge(_) => Some(self.rate.end_surge(id, self.lift(id).await).await),
+            Procedure::Deploy(_) => Box::pin(self.deploys.heal(id)).await,
+            Procedure::Disk(_) => Box::pin(self.disks.heal(id)).await,
+            Procedure::Restore(_) => Some(Box::pin(self.restores.heal(id)).await),
         };
-        let change = self.rate.end_surge(id, change).await;
+        let change = match change {
+            Some(change) => change,
+            None => self.lift(id).await,
+        };
         self.observers.probes.all().for_each(|probe| probe.mark_fault(false));
         CompletedChange { id, kind: Kind::Heal, change }
+    }
+
+    /// Removes the conditions of a fault.
+    async fn lift(&self, id: u32) -> Change {
+        let change = Box::pin(self.reconciler.heal(id)).await;
+        self.reads.healed.notify_one();
+        change
     }
 
     /// Records the nodes that have failed some time after a fault restarted or replaced them. Call it after the load.
@@ -152,38 +168,29 @@ impl Faults<'_> {
     /// Records a completed change, and schedules the heal after an injection.
     pub fn complete(&self, timeline: &mut Timeline, done: CompletedChange) {
         let CompletedChange { id, kind, change } = done;
-        let Some(span) = timeline.spans.get_mut(&id) else { return };
         match kind {
             Kind::Heal => {
-                let healed_at = change.effective;
-                span.healed = Some(change);
+                let Some(span) = timeline.end_heal(id, change) else { return };
                 self.observers.audience.test_restored(&span.nodes);
-                self.context.emit(EventKind::Healed(Box::new(span.clone())));
-                timeline.extend_recovery(id, healed_at);
-                timeline.finished.insert(id);
+                self.context.emit(EventKind::Healed(Box::new(span)));
             }
             Kind::Injection(effect) => {
+                let (lead, has_failed) = (self.rate.heal_lead(id), self.deploys.has_stopped(id));
+                let Some(span) = timeline.end_injection(id, change, &effect, lead, has_failed)
+                else {
+                    return;
+                };
                 self.observers.probes.samples.request_all();
-                timeline.failed.extend(self.deploys.has_stopped(id).then_some(id));
-                let is_released = timeline.released.contains(&id) || timeline.failed.contains(&id);
-                let length = if is_released { Duration::ZERO } else { span.planned_for };
-                let length = length.saturating_sub(self.rate.heal_lead(id));
-                timeline.heals.insert((change.effective + length, id));
-                (span.what, span.nodes) = (effect.what, effect.victims);
-                span.injected = Some(change);
                 self.observers.traffic.record_scope(id, &effect.conditions);
                 self.observers.calls.record_rule(id, &effect.conditions);
-                let (fault, conditions) = (Box::new(span.clone()), Some(effect.conditions));
+                let (fault, conditions) = (Box::new(span), Some(effect.conditions));
                 self.context.emit(EventKind::Injected { fault, conditions });
             }
             Kind::Unbound => {
-                span.injected = Some(change);
-                self.context
-                    .emit(EventKind::Injected { fault: Box::new(span.clone()), conditions: None });
-                timeline.finished.insert(id);
+                let Some(span) = timeline.abandon_injection(id, change) else { return };
+                self.context.emit(EventKind::Injected { fault: Box::new(span), conditions: None });
             }
         }
-        timeline.release_dependents(id);
     }
 }
 

@@ -4,7 +4,7 @@
 use super::admission::Admission;
 use super::context::Context;
 use super::readiness::Readiness;
-use super::timeline::{TICK, Timeline};
+use super::timeline::{Blocked, TICK, Timeline};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_judge::spec::{Spec, When};
@@ -20,13 +20,11 @@ pub(super) struct Gates<'a> {
 }
 
 impl Gates<'_> {
-    /// Whether the fault at this position of the pending ones may start. If not, it is due again after a tick. `Err`:
-    /// its wait has timed out.
-    pub fn pass(&self, timeline: &mut Timeline, position: usize) -> Result<bool, Abort> {
-        let (fault, now) = (timeline.pending[position].clone(), self.context.now());
-        let id = fault.id;
-        let earlier = timeline.blocked.clone().filter(|(blocked, ..)| *blocked == id);
-        let mut waited = earlier.as_ref().map(|(.., waited)| *waited).unwrap_or_default();
+    /// Whether a fault that is due may start. If not, it is due again after a tick. `Err`: its wait has timed out.
+    pub fn pass(&self, timeline: &mut Timeline, fault: &PlannedFault) -> Result<bool, Abort> {
+        let (id, now) = (fault.id, self.context.now());
+        let earlier = timeline.blocked(id).map(|blocked| blocked.waited);
+        let mut waited = earlier.unwrap_or_default();
         let is_before =
             |other: &&PlannedFault| timeline.is_planned(other.id) && other.end() <= fault.at;
         let before = timeline.active().find(is_before).map(|other| other.id);
@@ -43,32 +41,27 @@ impl Gates<'_> {
                     if let Some(objection) = why {
                         return Err(Abort::WaitedTooLong { id, waited, objection });
                     }
-                    timeline.pending[position].gate = None;
+                    timeline.open_gate(id);
                 }
                 waited += TICK;
                 why
             }
             (None, _) => None,
         };
-        let may_start = timeline.is_steered && timeline.turn(&fault).is_some_and(|at| at <= now);
+        let may_start = timeline.is_steered() && timeline.turn(fault).is_some_and(|at| at <= now);
         let excess = || {
             self.admission
-                .excess(timeline, &fault, now)
+                .excess(timeline, fault, now)
                 .map(|_| "the blast radius has no room for it".into())
         };
         let Some(why) = why.or_else(|| may_start.then(excess)?) else {
-            timeline.blocked.take_if(|(blocked, ..)| *blocked == id);
+            timeline.unblock(id);
             return Ok(true);
         };
-        if let Some(due) = timeline.requested.get_mut(&id) {
-            *due = now + TICK;
-            return Ok(false);
-        }
-        if earlier.is_none() {
+        if earlier.is_none() && !timeline.is_requested(id) {
             self.context.emit(EventKind::Postponed { id, why: why.clone() });
         }
-        timeline.delay_plan(now.since(timeline.origin + fault.at) + TICK);
-        timeline.blocked = Some((id, why, waited));
+        timeline.block(Blocked { id, why, waited }, now);
         Ok(false)
     }
 

@@ -26,9 +26,10 @@ impl<'a> Preflight<'a> {
 
     /// Whether people or a wait have decided the time of this first fault, and the last answer is old.
     pub fn is_due(&self, timeline: &Timeline, id: u32, now: Time) -> bool {
-        let has_gate = timeline.faults.iter().any(|fault| fault.id <= id && fault.gate.is_some());
+        let has_gate =
+            timeline.planned().iter().any(|fault| fault.id <= id && fault.gate.is_some());
         self.options.is_some()
-            && (timeline.is_steered || has_gate || !timeline.waited.is_zero())
+            && (timeline.is_steered() || has_gate || !timeline.waited().is_zero())
             && now.since(self.allowed_at) > AGE_MAX
     }
 

@@ -3,8 +3,6 @@
 //!
 //! Changes may overlap. While one waits for a node to restart, the next fault is injected on time.
 
-use std::time::Duration;
-
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -20,8 +18,8 @@ use super::live_checker::Alarm;
 use super::preflight::Preflight;
 use super::stalls::Stalls;
 use super::status;
-use super::steady_state::SteadyGate;
-use super::timeline::{TICK, Timeline};
+use super::steady_state::{SteadyGate, Wait};
+use super::timeline::{Ending, TICK, Timeline};
 use crate::control::{Commands, Injection, Request, Steering};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
@@ -39,6 +37,7 @@ pub(super) struct Schedule<'a> {
     pub changes: FuturesUnordered<BoxFuture<'a, CompletedChange>>,
     pub admission: &'a Admission<'a>,
     pub steady: &'a SteadyGate<'a>,
+    pub wait: Wait,
     pub preflight: Preflight<'a>,
     pub stalls: Stalls<'a>,
     pub extension: Extension<'a>,
@@ -56,10 +55,11 @@ impl Schedule<'_> {
     /// Runs the plan, and heals all faults before it returns. `Err`: why it ended early.
     pub async fn run(mut self, commands: &mut Commands, alarm: &Alarm) -> Result<(), Abort> {
         let (context, faults) = (self.context, self.faults);
-        self.timeline.is_open_ended = commands.steering == Steering::OpenEnded;
+        if commands.steering == Steering::OpenEnded {
+            self.timeline.keep_open();
+        }
         if let Some(scenario) = self.admission.prepared.map(|prepared| &prepared.scenario) {
-            self.timeline.max_hold = scenario.max_hold.0;
-            self.timeline.recover = scenario.recover.0;
+            self.timeline.set_limits(scenario.max_hold.0, scenario.recover.0);
         }
         let result = self.follow_plan(commands, alarm).await;
         faults.deploys.ending.cancel();
@@ -73,7 +73,9 @@ impl Schedule<'_> {
                 faults.complete(self.timeline, done);
             }
             for id in faults.reconciler.active_faults() {
-                faults.complete(self.timeline, faults.heal(id).await);
+                if let Some(fault) = self.timeline.begin_heal(id) {
+                    faults.complete(self.timeline, faults.heal(fault).await);
+                }
             }
         };
         tokio::select! {
@@ -89,7 +91,7 @@ impl Schedule<'_> {
         let mut requested = FuturesUnordered::new();
         let mut tick = tokio::time::interval(TICK);
         tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut ticks, load_start) = (0u32, self.timeline.origin);
+        let (mut ticks, load_start) = (0u32, self.timeline.origin());
         loop {
             self.stalls.notice();
             let next = self.timeline.next();
@@ -97,7 +99,7 @@ impl Schedule<'_> {
             {
                 return Ok(());
             }
-            let wake = next.unwrap_or(self.timeline.end.max(context.now() + TICK));
+            let wake = next.unwrap_or(self.timeline.end().max(context.now() + TICK));
             tokio::select! {
                 biased;
                 () = context.stop.soft.cancelled() => return Err(Abort::Interrupted),
@@ -118,7 +120,7 @@ impl Schedule<'_> {
                     }
                 }
                 Some(injection) = commands.injections.recv(), if requested.is_empty() => {
-                    requested.push(admission.prepare(injection, self.timeline.faults.len() as u32));
+                    requested.push(admission.prepare(injection, self.timeline.count()));
                 }
                 Some((injection, prepared)) = requested.next(), if !requested.is_empty() => {
                     let Injection { fault, length, demand, reply } = injection;
@@ -135,7 +137,7 @@ impl Schedule<'_> {
                     if ticks.is_multiple_of(TICKS_PER_PROGRESS) {
                         context.emit(readiness.progress(now.since(load_start)));
                     }
-                    readiness.check_guards(self.timeline.counts_from, now)?;
+                    readiness.check_guards(self.timeline.counts_from(), now)?;
                     self.health.check()?;
                     if commands.steering != Steering::None && ticks % TICKS_PER_PROGRESS == 1 {
                         let status = status::describe(self.timeline, readiness, context.now());
@@ -149,13 +151,13 @@ impl Schedule<'_> {
     /// Whether the load may end, given that no change is due or in progress.
     fn has_ended(&mut self) -> bool {
         let timeline = &mut *self.timeline;
-        let is_open = timeline.is_open_ended || timeline.held_since.is_some();
-        if is_open || self.context.now() < timeline.end || self.extension.is_needed(timeline) {
+        let is_open = timeline.ending() == Ending::Open || timeline.is_plan_held();
+        if is_open || self.context.now() < timeline.end() || self.extension.is_needed(timeline) {
             return false;
         }
         // A game day without any fault is not a baseline, and must not pass.
         let is_game_day = self.admission.prepared.is_some_and(|p| !p.scenario.on_demand.is_empty());
-        if is_game_day && timeline.faults.is_empty() && !timeline.is_finishing {
+        if is_game_day && timeline.count() == 0 && timeline.ending() != Ending::Finishing {
             self.context.record_action(None, ActionKind::Finish);
         }
         true
@@ -168,55 +170,53 @@ impl Schedule<'_> {
         self.stalls.notice();
         let now = context.now();
         // It comes before the heals, so that a stall does not heal a fault that the next one was to overlap.
-        if let Some((due, position)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
-            self.stalls.delay_fault(timeline, timeline.pending[position].id, due);
+        if let Some((due, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
+            let id = fault.id;
+            self.stalls.delay_fault(timeline, id, due);
         }
-        let due: Vec<_> = timeline.heal_times().filter(|(at, _)| *at <= now).collect();
-        for (_, id) in due {
-            timeline.heals.retain(|(_, other)| *other != id);
+        for (_, id) in timeline.heal_times().into_iter().filter(|(at, _)| *at <= now) {
+            let Some(fault) = timeline.begin_heal(id) else { continue };
             if timeline.is_held(id) {
                 context.record_action(None, ActionKind::HoldExpired { fault: id });
             }
-            self.changes.push(Box::pin(faults.heal(id)));
+            self.changes.push(Box::pin(faults.heal(fault)));
         }
-        while let Some((_, position)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
-            if !(Gates { context, readiness, admission }).pass(timeline, position)? {
+        while let Some((_, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
+            let fault = &fault.clone();
+            if !(Gates { context, readiness, admission }).pass(timeline, fault)? {
                 continue;
             }
-            let fault = &timeline.pending[position];
             let (id, is_due) = (fault.id, timeline.turn(fault).is_some_and(|at| at <= now));
             if timeline.waits_for_unplanned(fault) {
                 timeline.shift(TICK);
                 break;
             }
-            let is_first = !timeline.has_injected;
+            let is_first = !timeline.has_injected();
             if is_first && self.preflight.is_due(timeline, id, now) {
                 return Ok(Needs::Preflight);
             }
-            if is_first && !steady.check(timeline, id)? {
-                readiness.rate.check_delay(timeline.planned(), timeline.origin)?;
+            if is_first && !steady.check(timeline, &mut self.wait, id)? {
+                readiness.rate.check_delay(timeline.planned(), timeline.origin())?;
                 if readiness.rate.has_risen(now) {
-                    timeline.unsteady = false;
+                    self.wait.needs_restart = false;
                     break;
                 }
-                timeline.counts_from = timeline.origin;
+                timeline.count_from_origin();
                 context
-                    .emit(EventKind::LoadMoved(LoadSpan { began: timeline.origin, ended: None }));
+                    .emit(EventKind::LoadMoved(LoadSpan { began: timeline.origin(), ended: None }));
                 break;
             }
             if !is_first
                 && is_due
                 && let Some(why) = readiness.objection(timeline.last_change(), now)
             {
-                steady.postpone(timeline, id, why)?;
+                steady.postpone(timeline, &mut self.wait, id, why)?;
                 break;
             }
-            let Some(fault) = timeline.pending.remove(position) else { break };
-            if is_due {
-                (timeline.waited, timeline.has_injected) = (Duration::ZERO, true);
+            if !is_due {
+                timeline.reschedule(id);
+            } else if let Some(fault) = timeline.begin_injection(id) {
                 self.changes.push(Box::pin(faults.inject(fault)));
-            } else {
-                timeline.reschedule(fault);
             }
         }
         Ok(Needs::Nothing)

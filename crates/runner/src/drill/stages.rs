@@ -255,6 +255,7 @@ impl Drill {
             deploys: Deploys::new(&clients.commands, reconciler, traffic, audience),
             disks,
             restores: Restores::new(reconciler, backups, reads, &self.safety.providers),
+            reads,
             rate,
             observers: Observers { source, audience, probes, traffic, calls, search },
         };
@@ -271,7 +272,7 @@ impl Drill {
             };
             let result = self.follow_plan(&mut timeline, faults, steady, extension, commands).await;
             end.cancel();
-            let began = timeline.counts_from;
+            let began = timeline.counts_from();
             readiness.record_guards(context, began);
             context.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(context.now()) }));
             *healed = timeline.last_heal();
@@ -312,7 +313,7 @@ impl Drill {
         let preflight = Preflight::new(context, options.protection.as_ref());
         let monitor = readiness.has_clients.then_some(readiness.monitor);
         let (stalls, changes) =
-            (Stalls::new(context, monitor, timeline.origin), Default::default());
+            (Stalls::new(context, monitor, timeline.origin()), Default::default());
         let schedule = Schedule {
             context,
             timeline,
@@ -320,6 +321,7 @@ impl Drill {
             changes,
             admission,
             steady,
+            wait: Default::default(),
             preflight,
             stalls,
             extension,

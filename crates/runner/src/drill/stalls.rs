@@ -49,7 +49,7 @@ impl<'a> Stalls<'a> {
     /// Lets a planned fault that is due wait, if there was a stall. That moves all later injections and heals equally.
     pub fn delay_fault(&mut self, timeline: &mut Timeline, id: u32, due: Time) {
         let now = self.context.now();
-        let monitor = self.monitor.filter(|_| !timeline.requested.contains_key(&id));
+        let monitor = self.monitor.filter(|_| !timeline.is_requested(id));
         let stall_end = monitor.and_then(|monitor| self.stall_end.max(monitor.last_missed_start()));
         let since =
             self.waiting.filter(|(waiting, _)| *waiting == id).map_or(now, |(_, since)| since);

@@ -23,16 +23,31 @@ pub(super) struct SteadyGate<'a> {
     pub nodes: &'a NodeStates,
 }
 
+/// What the gate remembers between two checks.
+#[derive(Default)]
+pub(super) struct Wait {
+    /// The fault whose wait was announced last.
+    announced: Option<u32>,
+    /// Whether the plan's time starts again when the steady state holds.
+    pub needs_restart: bool,
+}
+
 impl SteadyGate<'_> {
     /// Postpones a fault and all later ones by a tick. `Err`: the fault has waited too long. It waits at least until
     /// the `recovery` checks of earlier faults are decided.
-    pub fn postpone(&self, timeline: &mut Timeline, id: u32, why: String) -> Result<(), Abort> {
-        if timeline.waited >= self.readiness.longest_wait()
+    pub fn postpone(
+        &self,
+        timeline: &mut Timeline,
+        state: &mut Wait,
+        id: u32,
+        why: String,
+    ) -> Result<(), Abort> {
+        if timeline.waited() >= self.readiness.longest_wait()
             && self.readiness.time_to_recover(&timeline.all_spans(), self.context.now()).is_none()
         {
-            return Err(Abort::WaitedTooLong { id, waited: timeline.waited, objection: why });
+            return Err(Abort::WaitedTooLong { id, waited: timeline.waited(), objection: why });
         }
-        if timeline.postponed.replace(id) != Some(id) {
+        if state.announced.replace(id) != Some(id) {
             self.context.emit(EventKind::Postponed { id, why });
         }
         timeline.postpone(TICK);
@@ -42,7 +57,7 @@ impl SteadyGate<'_> {
     /// Whether the first fault may be injected. If there is no steady state yet, or a guard objects, all faults are
     /// postponed. Afterwards the plan's time starts again, as if the load had just begun. `Err`: the maximum waiting
     /// time has passed.
-    pub fn check(&self, timeline: &mut Timeline, id: u32) -> Result<bool, Abort> {
+    pub fn check(&self, timeline: &mut Timeline, state: &mut Wait, id: u32) -> Result<bool, Abort> {
         let (now, wait) = (self.context.now(), self.readiness.options.steady.wait);
         let mut steady = self.readiness.steady_load(now);
         let silent = self.audience.without_messages();
@@ -53,22 +68,22 @@ impl SteadyGate<'_> {
         let load_held = steady.held;
         steady.held &= missed.is_none();
         let dead = self.nodes.dead.lock().clone();
-        if !steady.held && dead.is_empty() && timeline.waited < wait {
-            if timeline.waited.is_zero() {
+        if !steady.held && dead.is_empty() && timeline.waited() < wait {
+            if timeline.waited().is_zero() {
                 self.context.emit(EventKind::NotSteadyYet { steady, missed, wait });
             }
             timeline.postpone(TICK);
-            timeline.unsteady = true;
+            state.needs_restart = true;
             return Ok(false);
         }
         if steady.held
             && dead.is_empty()
             && let Some(why) = self.readiness.guard_objection(now)
         {
-            timeline.unsteady = true;
-            return self.postpone(timeline, id, why).map(|()| false);
+            state.needs_restart = true;
+            return self.postpone(timeline, state, id, why).map(|()| false);
         }
-        if steady.held && std::mem::take(&mut timeline.unsteady) {
+        if steady.held && std::mem::take(&mut state.needs_restart) {
             timeline.restart(now, self.readiness.options.steady.window);
             return Ok(false);
         }
@@ -95,6 +110,7 @@ impl SteadyGate<'_> {
     pub async fn try_out(&self, plan: &Plan, health: Health<'_>) -> Result<(), Abort> {
         let started_at = self.context.now();
         let mut timeline = Timeline::new(plan, started_at);
+        let mut state = Wait::default();
         loop {
             sleep(TICK).await;
             self.readiness.check_guards(started_at, self.context.now())?;
@@ -104,9 +120,9 @@ impl SteadyGate<'_> {
             }
             let has_mistake = self.has_mistake();
             if has_mistake {
-                timeline.waited = self.readiness.options.steady.wait;
+                timeline.postpone(self.readiness.options.steady.wait);
             }
-            match self.check(&mut timeline, 0) {
+            match self.check(&mut timeline, &mut state, 0) {
                 Ok(false) => {}
                 Err(Abort::NotSteady { why, .. }) if has_mistake => {
                     return Err(Abort::NotSteady { why, is_overdue: false });

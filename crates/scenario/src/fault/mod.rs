@@ -29,6 +29,7 @@ mod machine;
 mod nodes;
 mod packets;
 mod partition;
+mod procedure;
 mod process;
 mod resources;
 pub(crate) mod restore;
@@ -57,6 +58,7 @@ pub use machine::{RolloutRestart, Scale, TaintFault};
 pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
 pub use partition::{Partition, Shape};
+pub use procedure::Procedure;
 pub use process::{Eviction, NodeRestart, Process, Restart, RollingRestart};
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,

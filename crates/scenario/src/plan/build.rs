@@ -9,7 +9,7 @@ use super::groups;
 use super::possible::{all_leaders, sample_effects};
 use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec, UnsupportedReason};
 use crate::error::PlanError;
-use crate::fault::{At, Effect, FaultError, Leaders, Place, SeededRng, Spec};
+use crate::fault::{At, Effect, FaultError, Leaders, Place, Procedure, SeededRng, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
@@ -392,10 +392,8 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
-            by_runner: (spec.is_restore()
-                || matches!(spec.value, Spec::Surge(_) | Spec::Deploy(_))
-                || !spec.drive().is_healthy())
-            .then(|| spec.value.clone().into()),
+            by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)
+                .then(|| spec.value.clone().into()),
         };
         let possible_effects = self.possible_effects(spec, &planned);
         let effects = match possible_effects.and_then(|all| self.check_support(&all).map(|()| all))

@@ -35,7 +35,7 @@ pub(in crate::drill) struct Reads<'a> {
     /// `None`: nothing needs these reads.
     pub ledger: Option<Arc<Ledger>>,
     /// Notified after each heal.
-    pub(super) healed: Notify,
+    pub healed: Notify,
 }
 
 impl<'a> Reads<'a> {

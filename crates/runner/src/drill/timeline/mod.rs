@@ -1,118 +1,112 @@
 //! The remaining part of a plan during the drill: when faults are due, which ones wait, and when the load ends.
+//!
+//! Invariant: each fault has one `State`, which only its transitions change.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+mod state;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{Change, FaultSpan, Time};
+use firedrill_scenario::fault::Effect;
 use firedrill_scenario::plan::{Binding, Plan, PlannedFault};
+use state::{State, Transition};
 
 /// How often the guards are checked, and by how much a fault that may not start is postponed.
 pub(super) const TICK: Duration = Duration::from_millis(100);
 
-/// The remaining part of the plan.
-pub(super) struct Timeline {
-    /// The start of the plan's time. This is when the load began, plus the time that faults have waited.
-    pub origin: Time,
-    /// The time from which the load counts: only the wait before the first fault moves it.
-    pub counts_from: Time,
-    /// How long the next fault has waited for the system to get ready.
-    pub waited: Duration,
-    /// The fault whose wait was announced last.
-    pub postponed: Option<u32>,
-    /// Whether the steady state did not hold at the last check.
-    pub unsteady: bool,
-    pub end: Time,
-    /// All faults by their IDs, including the unplanned ones.
-    pub faults: Vec<PlannedFault>,
-    /// The number of faults in the plan. Higher IDs are those of unplanned faults.
-    planned: usize,
-    /// Whether any injection has started.
-    pub has_injected: bool,
-    /// The faults that are healed, or that could not be injected.
-    pub finished: BTreeSet<u32>,
-    pub pending: VecDeque<PlannedFault>,
-    /// Faults that are due, but wait for another fault to heal.
-    pub waiting: Vec<PlannedFault>,
-    pub heals: BTreeSet<(Time, u32)>,
-    pub spans: BTreeMap<u32, FaultSpan>,
-    /// Planned duration of the load after the last heal.
-    pub rest: Duration,
-    /// When the load would have ended, if it continues only for probes.
-    pub end_of_plan: Option<Time>,
-    /// When the faults are due that do not follow the plan's time: unplanned ones, and those that a person started.
-    pub requested: BTreeMap<u32, Time>,
-    /// Since when the plan is held. `origin`, `end` and `heals` move when it continues.
-    pub held_since: Option<Time>,
-    /// The faults whose heals a person has requested.
-    pub released: BTreeSet<u32>,
-    /// The deploys that have failed, and are rolled back at once.
-    pub failed: BTreeSet<u32>,
-    /// How much a hold may lengthen a fault.
-    pub max_hold: Duration,
-    /// The time that the system gets after a fault on demand.
-    pub recover: Duration,
-    /// Whether people have changed times, so that the plan no longer guarantees the blast radius.
-    pub is_steered: bool,
-    /// Whether the load continues until a person ends it.
-    pub is_open_ended: bool,
-    /// Whether a person has ended it.
-    pub is_finishing: bool,
-    /// The planned fault that waits, why, and for how long it has waited at its gate.
-    pub blocked: Option<(u32, String, Duration)>,
+/// A fault of the drill.
+struct Entry {
+    /// While it is queued, its time, its predecessor and its gate change.
+    fault: PlannedFault,
+    state: State,
+    span: FaultSpan,
+    /// When it is due, if it does not follow the plan's time: it is unplanned, or a person has started it.
+    requested: Option<Time>,
 }
 
+impl Entry {
+    fn new(fault: PlannedFault, requested: Option<Time>) -> Entry {
+        Entry { span: planned_span(&fault), fault, state: State::Pending, requested }
+    }
+
+    fn injected_at(&self) -> Option<Time> {
+        Some(self.span.injected.as_ref()?.effective)
+    }
+}
+
+/// What ends the load.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Ending {
+    WithPlan,
+    /// It continues until a person ends it.
+    Open,
+    /// A person has ended it.
+    Finishing,
+}
+
+/// A planned fault that may not start.
+#[derive(Clone)]
+pub(super) struct Blocked {
+    pub id: u32,
+    pub why: String,
+    /// How long it has waited at its gate.
+    pub waited: Duration,
+}
+
+/// The remaining part of the plan.
+pub(super) struct Timeline {
+    /// The faults of the plan, with their planned times. Higher IDs are those of unplanned faults.
+    planned: Vec<PlannedFault>,
+    entries: BTreeMap<u32, Entry>,
+    origin: Time,
+    counts_from: Time,
+    waited: Duration,
+    blocked: Option<Blocked>,
+    /// Since when the plan is held. `origin`, `end` and the heals move when it continues.
+    held_since: Option<Time>,
+    is_steered: bool,
+    end: Time,
+    ending: Ending,
+    end_of_plan: Option<Time>,
+    /// Planned duration of the load after the last heal.
+    rest: Duration,
+    /// How much a hold may lengthen a fault.
+    max_hold: Duration,
+    /// The time that the system gets after a fault on demand.
+    recover: Duration,
+}
+
+/// The plan's time, and the end of the load.
 impl Timeline {
     pub fn new(plan: &Plan, origin: Time) -> Timeline {
         let last = plan.faults.iter().map(PlannedFault::end).max().unwrap_or_default();
         Timeline {
+            planned: plan.faults.clone(),
+            entries: plan.faults.iter().map(|f| (f.id, Entry::new(f.clone(), None))).collect(),
             origin,
             counts_from: origin,
             waited: Duration::ZERO,
-            postponed: None,
-            unsteady: false,
-            end: origin + plan.load,
-            faults: plan.faults.clone(),
-            planned: plan.faults.len(),
-            has_injected: false,
-            finished: BTreeSet::new(),
-            pending: plan.faults.iter().cloned().collect(),
-            waiting: vec![],
-            heals: BTreeSet::new(),
-            rest: plan.load.saturating_sub(last),
-            end_of_plan: None,
-            requested: BTreeMap::new(),
+            blocked: None,
             held_since: None,
-            released: BTreeSet::new(),
-            failed: BTreeSet::new(),
+            is_steered: false,
+            end: origin + plan.load,
+            ending: Ending::WithPlan,
+            end_of_plan: None,
+            rest: plan.load.saturating_sub(last),
             max_hold: Duration::ZERO,
             recover: Duration::ZERO,
-            is_steered: false,
-            is_open_ended: false,
-            is_finishing: false,
-            blocked: None,
-            spans: plan.faults.iter().map(|f| (f.id, planned_span(f))).collect(),
         }
     }
 
-    /// When the last injection or heal took effect.
-    pub fn last_change(&self) -> Option<Time> {
-        let changes = self.spans.values().flat_map(|span| [&span.injected, &span.healed]);
-        changes.flatten().map(|change| change.effective).max()
+    /// Takes the scenario's fields of these names.
+    pub fn set_limits(&mut self, max_hold: Duration, recover: Duration) {
+        (self.max_hold, self.recover) = (max_hold, recover);
     }
 
-    /// The records of all faults, in the order of their IDs.
-    pub fn all_spans(&self) -> Vec<&FaultSpan> {
-        self.spans.values().collect()
-    }
-
-    /// When the last heal took effect.
-    pub fn last_heal(&self) -> Option<Time> {
-        self.spans.values().filter_map(|span| Some(span.healed.as_ref()?.effective)).max()
-    }
-
-    pub fn next(&self) -> Option<Time> {
-        let injection = self.next_fault().map(|(at, _)| at);
-        injection.into_iter().chain(self.heal_times().map(|(at, _)| at)).min()
+    /// The start of the plan's time. This is when the load began, plus the time that faults have waited.
+    pub fn origin(&self) -> Time {
+        self.origin
     }
 
     /// The plan's time.
@@ -120,91 +114,19 @@ impl Timeline {
         self.held_since.unwrap_or(now).since(self.origin)
     }
 
-    /// The faults of the plan, with their planned times.
-    pub fn planned(&self) -> &[PlannedFault] {
-        &self.faults[..self.planned]
+    /// The time from which the load counts: only the wait before the first fault moves it.
+    pub fn counts_from(&self) -> Time {
+        self.counts_from
     }
 
-    pub fn is_planned(&self, id: u32) -> bool {
-        (id as usize) < self.planned
+    /// Excludes the load before the origin.
+    pub fn count_from_origin(&mut self) {
+        self.counts_from = self.origin;
     }
 
-    fn due(&self, fault: &PlannedFault) -> Time {
-        self.requested.get(&fault.id).copied().unwrap_or(self.origin + fault.at)
-    }
-
-    /// When the next fault is due, and its position in `pending`.
-    pub fn next_fault(&self) -> Option<(Time, usize)> {
-        let may_start = |id| self.held_since.is_none() || self.requested.contains_key(id);
-        let all = self.pending.iter().enumerate().filter(|(_, fault)| may_start(&fault.id));
-        all.map(|(at, fault)| (self.due(fault), at)).min()
-    }
-
-    /// Whether a hold keeps this fault active.
-    pub fn is_held(&self, id: u32) -> bool {
-        self.held_since.is_some() && self.is_planned(id) && !self.released.contains(&id)
-    }
-
-    fn injected_at(&self, id: u32) -> Option<Time> {
-        Some(self.spans.get(&id)?.injected.as_ref()?.effective)
-    }
-
-    /// The latest time of a fault's heal.
-    fn heal_limit(&self, id: u32) -> Time {
-        let length = self.spans.get(&id).map(|span| span.planned_for).unwrap_or_default();
-        self.injected_at(id).unwrap_or_default() + length + self.max_hold
-    }
-
-    /// When the active faults are healed, unless people act.
-    pub fn heal_times(&self) -> impl Iterator<Item = (Time, u32)> {
-        let time = |&(at, id)| (if self.is_held(id) { self.heal_limit(id) } else { at }, id);
-        self.heals.iter().map(time)
-    }
-
-    /// Ends a hold, and moves the rest of the plan by its length.
-    pub fn resume(&mut self, now: Time) {
-        let Some(since) = self.held_since else { return };
-        let moved = |&(at, id): &(Time, u32)| {
-            let held_for = now.since(since.max(self.injected_at(id).unwrap_or(since)));
-            (if self.is_held(id) { (at + held_for).min(self.heal_limit(id)) } else { at }, id)
-        };
-        self.heals = self.heals.iter().map(moved).collect();
-        self.held_since = None;
-        self.delay_plan(now.since(since));
-    }
-
-    /// Heals a fault now, or as soon as it is injected.
-    pub fn release(&mut self, id: u32, now: Time) {
-        self.released.insert(id);
-        self.heals = self
-            .heals
-            .iter()
-            .map(|&(at, other)| (if other == id { now } else { at }, other))
-            .collect();
-    }
-
-    /// The faults that have not started.
-    pub fn queued(&self) -> impl Iterator<Item = &PlannedFault> {
-        self.pending.iter().chain(&self.waiting)
-    }
-
-    /// The faults that have started, and are not completely healed.
-    pub fn active(&self) -> impl Iterator<Item = &PlannedFault> {
-        let queued: BTreeSet<u32> = self.queued().map(|fault| fault.id).collect();
-        self.faults
-            .iter()
-            .filter(move |f| !self.finished.contains(&f.id) && !queued.contains(&f.id))
-    }
-
-    /// Leaves out a fault that has not started. Those that follow it then follow its predecessor.
-    pub fn skip(&mut self, id: u32) {
-        let before = self.queued().find(|fault| fault.id == id).and_then(|fault| fault.after);
-        self.pending.retain(|fault| fault.id != id);
-        self.waiting.retain(|fault| fault.id != id);
-        self.finished.insert(id);
-        let queued = self.pending.iter_mut().chain(&mut self.waiting);
-        queued.filter(|fault| fault.after == Some(id)).for_each(|fault| fault.after = before);
-        std::mem::take(&mut self.waiting).into_iter().for_each(|fault| self.reschedule(fault));
+    /// How long the next fault has waited for the system to get ready.
+    pub fn waited(&self) -> Duration {
+        self.waited
     }
 
     /// Starts the plan's time again, as if the load had just begun. Requested faults are due after `window`.
@@ -212,52 +134,7 @@ impl Timeline {
         self.waited += self.elapsed(now);
         self.delay_plan(now.since(self.origin));
         self.held_since = self.held_since.map(|_| now);
-        self.requested.values_mut().for_each(|due| *due = now + window);
-    }
-
-    /// When the fault may be injected, if it follows another one. `None`: the other one is not healed yet.
-    pub fn turn(&self, fault: &PlannedFault) -> Option<Time> {
-        let planned = self.due(fault);
-        let Some(before) = fault.after.and_then(|id| self.spans.get(&id)) else {
-            return Some(planned);
-        };
-        let pause = fault.at.saturating_sub(before.planned_at + before.planned_for);
-        before.healed.as_ref().map(|healed| planned.max(healed.effective + pause))
-    }
-
-    /// Schedules the faults that were waiting for fault `id` to heal.
-    pub fn release_dependents(&mut self, id: u32) {
-        let all = std::mem::take(&mut self.waiting);
-        let (due, waiting) = all.into_iter().partition(|fault| fault.after == Some(id));
-        self.waiting = waiting;
-        for fault in due {
-            self.reschedule(fault);
-        }
-    }
-
-    /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
-    /// system gets the full recovery time again. Shortens it if the last fault was a deploy that failed.
-    pub fn extend_recovery(&mut self, id: u32, healed: Time) {
-        let is_demanded = self.is_steered && !self.is_planned(id);
-        let rest = if is_demanded || self.is_finishing { self.recover } else { self.rest };
-        let healed = self.held_since.map_or(healed, |since| since.min(healed));
-        let is_last = self.failed.contains(&id) && self.queued().next().is_none();
-        if is_last || self.end.since(healed) < rest.mul_f64(0.9) {
-            self.end = healed + rest;
-        }
-    }
-
-    pub fn reschedule(&mut self, mut fault: PlannedFault) {
-        match self.turn(&fault) {
-            None => self.waiting.push(fault),
-            Some(at) => {
-                // The fault no longer depends on another one.
-                (fault.at, fault.after) = (at.since(self.origin), None);
-                self.requested.entry(fault.id).and_modify(|due| *due = at);
-                let place = self.pending.partition_point(|other| other.at <= fault.at);
-                self.pending.insert(place, fault);
-            }
-        }
+        self.requested_times().for_each(|due| *due = now + window);
     }
 
     /// Moves all faults that have not started, and the end, because the system is not ready.
@@ -268,7 +145,7 @@ impl Timeline {
 
     /// Moves all faults that have not started, and the end.
     pub fn shift(&mut self, by: Duration) {
-        self.requested.values_mut().for_each(|due| *due = *due + by);
+        self.requested_times().for_each(|due| *due = *due + by);
         if self.held_since.is_none() {
             self.delay_plan(by);
         }
@@ -277,69 +154,385 @@ impl Timeline {
     /// Moves the planned faults that have not started, and the heals of planned faults after `due`. So faults overlap
     /// as planned.
     pub fn move_rest(&mut self, due: Time, by: Duration) {
-        let is_moved = |at, id| at > due && self.is_planned(id) && !self.released.contains(&id);
-        self.heals = self
-            .heals
-            .iter()
-            .map(|&(at, id)| (if is_moved(at, id) { at + by } else { at }, id))
-            .collect();
+        self.move_heals(|_, _, at| if at > due { at + by } else { at });
         self.delay_plan(by);
     }
 
+    /// Moves the heals that follow the plan.
+    fn move_heals(&mut self, new_time: impl Fn(&Timeline, &Entry, Time) -> Time) {
+        let heals = self.heals().filter(|(entry, _)| self.follows_plan(entry.fault.id));
+        for (id, at) in Vec::from_iter(heals.map(|(e, at)| (e.fault.id, new_time(self, e, at)))) {
+            self.apply(id, Transition::MoveHeal(at));
+        }
+    }
+
     /// Moves the planned faults that have not started, and the end.
-    pub fn delay_plan(&mut self, by: Duration) {
+    fn delay_plan(&mut self, by: Duration) {
         self.origin = self.origin + by;
         self.end = self.end + by;
+    }
+
+    fn requested_times(&mut self) -> impl Iterator<Item = &mut Time> {
+        self.entries.values_mut().filter_map(|entry| entry.requested.as_mut())
+    }
+
+    pub fn end(&self) -> Time {
+        self.end
+    }
+
+    pub fn ending(&self) -> Ending {
+        self.ending
+    }
+
+    /// When the load would have ended, if it continues only for probes.
+    pub fn end_of_plan(&self) -> Option<Time> {
+        self.end_of_plan
+    }
+
+    /// Notes that the load continues only for probes. Returns whether that is new.
+    pub fn end_plan(&mut self, at: Time) -> bool {
+        self.end_of_plan.replace(at).is_none()
+    }
+
+    /// Whether it is too late for further faults.
+    pub fn has_plan_ended(&self) -> bool {
+        self.end_of_plan.is_some() || self.ending == Ending::Finishing
+    }
+
+    /// Extends the load after a late heal. If the delay would cost more than 10 % of the planned recovery time, the
+    /// system gets the full recovery time again. Shortens it if the last fault was a deploy that failed.
+    fn extend_recovery(&mut self, id: u32, healed: Time) {
+        let is_demanded = self.is_steered && !self.is_planned(id);
+        let is_finishing = self.ending == Ending::Finishing;
+        let rest = if is_demanded || is_finishing { self.recover } else { self.rest };
+        let healed = self.held_since.map_or(healed, |since| since.min(healed));
+        let is_last = self.early_end(id).has_failed && self.queued().next().is_none();
+        if is_last || self.end.since(healed) < rest.mul_f64(0.9) {
+            self.end = healed + rest;
+        }
+    }
+}
+
+/// The faults, and when they are due.
+impl Timeline {
+    /// The faults of the plan, with their planned times.
+    pub fn planned(&self) -> &[PlannedFault] {
+        &self.planned
+    }
+
+    pub fn is_planned(&self, id: u32) -> bool {
+        (id as usize) < self.planned.len()
+    }
+
+    /// The number of faults, including the unplanned ones. It is also the next ID.
+    pub fn count(&self) -> u32 {
+        self.entries.len() as u32
+    }
+
+    fn select(&self, is_wanted: fn(State) -> bool) -> impl Iterator<Item = &PlannedFault> {
+        self.entries.values().filter(move |entry| is_wanted(entry.state)).map(|entry| &entry.fault)
+    }
+
+    /// The faults that have not started.
+    pub fn queued(&self) -> impl Iterator<Item = &PlannedFault> {
+        self.select(State::is_queued)
+    }
+
+    /// Those of them that do not wait for a heal.
+    pub fn pending(&self) -> impl Iterator<Item = &PlannedFault> {
+        self.select(|state| state == State::Pending)
+    }
+
+    /// The faults that have started, and are not completely healed.
+    pub fn active(&self) -> impl Iterator<Item = &PlannedFault> {
+        self.select(State::is_active)
+    }
+
+    /// Whether any injection has started.
+    pub fn has_injected(&self) -> bool {
+        self.entries.values().any(|entry| entry.state.is_active() || entry.span.injected.is_some())
+    }
+
+    pub fn span(&self, id: u32) -> Option<&FaultSpan> {
+        Some(&self.entries.get(&id)?.span)
+    }
+
+    /// The records of all faults, in the order of their IDs.
+    pub fn all_spans(&self) -> Vec<&FaultSpan> {
+        self.entries.values().map(|entry| &entry.span).collect()
+    }
+
+    /// When the last injection or heal took effect.
+    pub fn last_change(&self) -> Option<Time> {
+        self.entries.values().filter_map(Entry::injected_at).max().max(self.last_heal())
+    }
+
+    /// When the last heal took effect.
+    pub fn last_heal(&self) -> Option<Time> {
+        self.entries.values().filter_map(|entry| Some(entry.span.healed.as_ref()?.effective)).max()
+    }
+
+    /// When the next injection or heal is due.
+    pub fn next(&self) -> Option<Time> {
+        let injection = self.next_fault().map(|(at, _)| at);
+        injection.into_iter().chain(self.heal_times().first().map(|(at, _)| *at)).min()
+    }
+
+    /// The next fault, and when it is due.
+    pub fn next_fault(&self) -> Option<(Time, &PlannedFault)> {
+        let all = self.pending().filter(|f| self.held_since.is_none() || self.is_requested(f.id));
+        all.map(|fault| (self.due(fault), fault)).min_by_key(|(due, fault)| (*due, fault.at))
+    }
+
+    fn due(&self, fault: &PlannedFault) -> Time {
+        let requested = self.entries.get(&fault.id).and_then(|entry| entry.requested);
+        requested.unwrap_or(self.origin + fault.at)
+    }
+
+    /// When the fault may be injected, if it follows another one. `None`: the other one is not healed yet.
+    pub fn turn(&self, fault: &PlannedFault) -> Option<Time> {
+        let planned = self.due(fault);
+        let Some(before) = fault.after.and_then(|id| self.span(id)) else {
+            return Some(planned);
+        };
+        let pause = fault.at.saturating_sub(before.planned_at + before.planned_for);
+        before.healed.as_ref().map(|healed| planned.max(healed.effective + pause))
+    }
+
+    fn heals(&self) -> impl Iterator<Item = (&Entry, Time)> {
+        self.entries.values().filter_map(|entry| match entry.state {
+            State::Active(at, _) => Some((entry, at)),
+            _ => None,
+        })
+    }
+
+    /// The latest time of a fault's heal.
+    fn heal_limit(&self, entry: &Entry) -> Time {
+        entry.injected_at().unwrap_or_default() + entry.span.planned_for + self.max_hold
+    }
+
+    /// When the active faults are healed, unless people act. The earliest heal is first.
+    pub fn heal_times(&self) -> Vec<(Time, u32)> {
+        let mut times = Vec::from_iter(self.heals().map(|(entry, at)| {
+            let id = entry.fault.id;
+            (if self.is_held(id) { self.heal_limit(entry) } else { at }, id)
+        }));
+        times.sort_unstable();
+        times
     }
 
     /// The faults that are active or still to come, with the times in the plan that are expected now.
     pub fn remaining(&self, now: Time) -> Vec<PlannedFault> {
         let now = now.since(self.origin);
-        let expected = |fault: &PlannedFault| {
-            let mut queued = self.pending.iter().chain(&self.waiting);
-            if let Some(queued) = queued.find(|queued| queued.id == fault.id) {
-                return PlannedFault { at: queued.at.max(now), ..queued.clone() };
+        let expected = |entry @ Entry { fault, state, .. }: &Entry| {
+            if state.is_queued() {
+                return Some(PlannedFault { at: fault.at.max(now), ..fault.clone() });
             }
-            let injected = self.spans.get(&fault.id).and_then(|span| span.injected.as_ref());
-            let start = injected.map_or(now, |change| change.effective.since(self.origin));
+            let start = entry.injected_at().map_or(now, |at| at.since(self.origin));
             // A fault whose heal is late or in progress is still active.
             let length = (start + fault.length).saturating_sub(now).max(Duration::from_nanos(1));
-            PlannedFault { at: now, length, ..fault.clone() }
+            state.is_active().then(|| PlannedFault { at: now, length, ..fault.clone() })
         };
-        self.faults
-            .iter()
-            .filter(|fault| !self.finished.contains(&fault.id))
-            .map(expected)
-            .collect()
-    }
-
-    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. A person may
-    /// heal it earlier, so in a steered drill only its heal extends the load.
-    pub fn add_unplanned(&mut self, fault: PlannedFault, due: Time) {
-        if self.faults.is_empty() {
-            self.rest = self.recover;
-        }
-        if !self.is_steered {
-            self.end = self.end.max(due + fault.length + self.rest);
-        }
-        self.requested.insert(fault.id, due);
-        self.spans.insert(fault.id, planned_span(&fault));
-        self.faults.push(fault.clone());
-        let place = self.pending.partition_point(|other| other.at <= fault.at);
-        self.pending.insert(place, fault);
+        self.entries.values().filter_map(expected).collect()
     }
 
     /// Whether an unplanned fault should have ended before this one, but has not. The blast radius was not checked for
     /// both together.
     pub fn waits_for_unplanned(&self, fault: &PlannedFault) -> bool {
-        let is_queued = |id| self.pending.iter().chain(&self.waiting).any(|other| other.id == id);
-        let mut unplanned = self.faults.iter().skip(self.planned);
         !self.is_steered
-            && unplanned.any(|other| {
-                other.end() <= fault.at
-                    && !self.finished.contains(&other.id)
-                    && !is_queued(other.id)
-            })
+            && self.active().any(|other| !self.is_planned(other.id) && other.end() <= fault.at)
+    }
+
+    /// Why this fault has not started, although it is due.
+    pub fn blocked(&self, id: u32) -> Option<&Blocked> {
+        self.blocked.as_ref().filter(|blocked| blocked.id == id)
+    }
+
+    fn early_end(&self, id: u32) -> state::EarlyEnd {
+        self.entries.get(&id).map(|entry| entry.state.early_end()).unwrap_or_default()
+    }
+}
+
+/// The transitions of faults. Each returns `None`, and changes nothing, if the fault's state does not allow it.
+impl Timeline {
+    fn apply(&mut self, id: u32, transition: Transition) -> Option<&mut Entry> {
+        let entry = self.entries.get_mut(&id)?;
+        entry.state = entry.state.after(transition)?;
+        Some(entry)
+    }
+
+    /// Schedules an admitted fault, and extends the load so that the system has time to recover from it. A person may
+    /// heal it earlier, so in a steered drill only its heal extends the load.
+    pub fn add_unplanned(&mut self, fault: PlannedFault, due: Time) {
+        if self.entries.is_empty() {
+            self.rest = self.recover;
+        }
+        if !self.is_steered {
+            self.end = self.end.max(due + fault.length + self.rest);
+        }
+        self.entries.insert(fault.id, Entry::new(fault, Some(due)));
+    }
+
+    /// Moves a fault to its [`Timeline::turn`], or lets it wait for the heal that it follows.
+    pub fn reschedule(&mut self, id: u32) -> Option<()> {
+        let (turn, origin) = (self.turn(&self.entries.get(&id)?.fault), self.origin);
+        let Some(at) = turn else { return self.apply(id, Transition::Wait).map(drop) };
+        let entry = self.apply(id, Transition::Schedule)?;
+        // The fault no longer depends on another one.
+        (entry.fault.at, entry.fault.after) = (at.since(origin), None);
+        entry.requested = entry.requested.map(|_| at);
+        Some(())
+    }
+
+    fn reschedule_waiting(&mut self) {
+        for id in Vec::from_iter(self.select(|state| state == State::Waiting).map(|f| f.id)) {
+            self.reschedule(id);
+        }
+    }
+
+    /// Makes a fault due again after a tick. The rest of the plan waits with a planned one.
+    pub fn block(&mut self, blocked: Blocked, now: Time) {
+        match self.entries.get_mut(&blocked.id) {
+            Some(Entry { requested: Some(due), .. }) => *due = now + TICK,
+            Some(entry) => {
+                let due = self.origin + entry.fault.at;
+                self.delay_plan(now.since(due) + TICK);
+                self.blocked = Some(blocked);
+            }
+            None => {}
+        }
+    }
+
+    pub fn unblock(&mut self, id: u32) {
+        self.blocked.take_if(|blocked| blocked.id == id);
+    }
+
+    /// Notes that the condition of a fault's step is met.
+    pub fn open_gate(&mut self, id: u32) {
+        self.entries.entry(id).and_modify(|entry| entry.fault.gate = None);
+    }
+
+    pub fn begin_injection(&mut self, id: u32) -> Option<PlannedFault> {
+        let entry = self.apply(id, Transition::Inject)?;
+        // Later faults compare their times with its planned end.
+        entry.fault.at = entry.span.planned_at;
+        let fault = entry.fault.clone();
+        self.waited = Duration::ZERO;
+        Some(fault)
+    }
+
+    /// Finishes a fault whose nodes could not be determined.
+    pub fn abandon_injection(&mut self, id: u32, change: Change) -> Option<FaultSpan> {
+        let span = &mut self.apply(id, Transition::Unbound)?.span;
+        span.injected = Some(change);
+        Some(span.clone())
+    }
+
+    /// Schedules the heal, `lead` before the fault's end. `has_failed`: it is a deploy that is rolled back at once.
+    pub fn end_injection(
+        &mut self,
+        id: u32,
+        change: Change,
+        effect: &Effect,
+        lead: Duration,
+        has_failed: bool,
+    ) -> Option<FaultSpan> {
+        let ends_now = has_failed || self.early_end(id).is_released;
+        let length = if ends_now { Duration::ZERO } else { self.span(id)?.planned_for };
+        let heal_at = change.effective + length.saturating_sub(lead);
+        let span = &mut self.apply(id, Transition::Injected { heal_at, has_failed })?.span;
+        (span.what, span.nodes) = (effect.what.clone(), effect.victims.clone());
+        span.injected = Some(change);
+        Some(span.clone())
+    }
+
+    pub fn begin_heal(&mut self, id: u32) -> Option<PlannedFault> {
+        Some(self.apply(id, Transition::Heal)?.fault.clone())
+    }
+
+    /// Also schedules the faults that were waiting for this heal.
+    pub fn end_heal(&mut self, id: u32, change: Change) -> Option<FaultSpan> {
+        let healed_at = change.effective;
+        self.apply(id, Transition::Healed)?.span.healed = Some(change);
+        self.extend_recovery(id, healed_at);
+        self.reschedule_waiting();
+        self.span(id).cloned()
+    }
+}
+
+/// The actions of people.
+impl Timeline {
+    /// Whether people have changed times, so that the plan no longer guarantees the blast radius.
+    pub fn is_steered(&self) -> bool {
+        self.is_steered
+    }
+
+    pub fn mark_steered(&mut self) {
+        self.is_steered = true;
+    }
+
+    pub fn hold(&mut self, now: Time) {
+        (self.held_since, self.is_steered) = (Some(now), true);
+    }
+
+    pub fn is_plan_held(&self) -> bool {
+        self.held_since.is_some()
+    }
+
+    /// Whether a hold keeps this fault active.
+    pub fn is_held(&self, id: u32) -> bool {
+        self.is_plan_held() && self.follows_plan(id)
+    }
+
+    fn follows_plan(&self, id: u32) -> bool {
+        self.is_planned(id) && !self.early_end(id).is_released
+    }
+
+    /// Ends a hold, and moves the rest of the plan by its length.
+    pub fn resume(&mut self, now: Time) {
+        let Some(since) = self.held_since.take() else { return };
+        self.move_heals(|timeline, entry, at| {
+            let held_for = now.since(since.max(entry.injected_at().unwrap_or(since)));
+            (at + held_for).min(timeline.heal_limit(entry))
+        });
+        self.delay_plan(now.since(since));
+    }
+
+    /// Starts a queued fault at this time, without the condition of its step.
+    pub fn request(&mut self, id: u32, due: Time) {
+        if let Some(entry) = self.apply(id, Transition::Schedule) {
+            (entry.fault.gate, entry.fault.after, entry.requested) = (None, None, Some(due));
+            self.is_steered = true;
+        }
+    }
+
+    /// Whether the fault does not follow the plan's time.
+    pub fn is_requested(&self, id: u32) -> bool {
+        self.entries.get(&id).is_some_and(|entry| entry.requested.is_some())
+    }
+
+    /// Heals a fault now, or as soon as it is injected. Returns whether this is the first such request.
+    pub fn release(&mut self, id: u32, now: Time) -> bool {
+        self.apply(id, Transition::Release(now)).is_some()
+    }
+
+    /// Leaves out a fault that has not started. Those that follow it then follow its predecessor.
+    pub fn skip(&mut self, id: u32) {
+        let Some(before) = self.apply(id, Transition::Skip).map(|e| e.fault.after) else { return };
+        let faults = self.entries.values_mut().map(|entry| &mut entry.fault);
+        faults.filter(|fault| fault.after == Some(id)).for_each(|fault| fault.after = before);
+        self.reschedule_waiting();
+    }
+
+    /// Lets the load continue until [`Timeline::finish`].
+    pub fn keep_open(&mut self) {
+        self.ending = Ending::Open;
+    }
+
+    /// Ends the load when the system has had its time to recover.
+    pub fn finish(&mut self, now: Time) {
+        self.ending = Ending::Finishing;
+        self.end = self.last_change().map_or(now, |at| at + self.recover);
     }
 }
 

@@ -1,7 +1,6 @@
 //! Tests of the times of faults, heals and the end.
 
 use super::*;
-use firedrill_record::history::Change;
 
 fn second(at: u64) -> Time {
     Time(at * 1_000_000_000)
@@ -13,7 +12,7 @@ fn changed(at: u64) -> Change {
 }
 
 /// Two faults of 2 s each, with 3 s between the end of the first and the start of the second.
-fn timeline() -> Timeline {
+fn queued() -> Timeline {
     let plan = r#"{"scenario": "s", "seed": 1, "target": "local", "inventory": [], "load": {"secs": 20, "nanos": 0},
             "faults": [
                 {"id": 0, "fault": "kill", "line": 1, "at": {"secs": 5, "nanos": 0}, "length": {"secs": 2, "nanos": 0},
@@ -22,30 +21,42 @@ fn timeline() -> Timeline {
                     "effect": {"known": {"what": "", "victims": [], "conditions": {}}}, "after": 0}
             ]}"#;
     let plan: Plan = serde_json::from_str(plan).unwrap();
-    let mut timeline = Timeline::new(&plan, second(100));
-    timeline.pending.pop_front();
+    Timeline::new(&plan, second(100))
+}
+
+/// The first fault is injected at this time.
+fn timeline(injected: u64) -> Timeline {
+    let mut timeline = queued();
+    let effect = Effect { what: String::new(), victims: vec![], conditions: BTreeMap::new() };
+    timeline.begin_injection(0).unwrap();
+    timeline.end_injection(0, changed(injected), &effect, Duration::ZERO, false).unwrap();
     timeline
+}
+
+fn heal(timeline: &mut Timeline, at: u64) {
+    timeline.begin_heal(0).unwrap();
+    timeline.end_heal(0, changed(at)).unwrap();
+}
+
+fn next_turn(timeline: &Timeline) -> Option<Time> {
+    timeline.turn(timeline.next_fault().unwrap().1)
 }
 
 #[test]
 fn dependent_fault_waits_for_heal_and_planned_pause() {
-    let mut timeline = timeline();
-    let fault = timeline.pending.pop_front().unwrap();
-    assert_eq!(timeline.turn(&fault), None);
-    timeline.reschedule(fault);
-    assert!(timeline.next().is_none() && timeline.waiting.len() == 1);
-    timeline.spans.get_mut(&0).unwrap().healed = Some(changed(130));
-    timeline.release_dependents(0);
-    assert_eq!((timeline.next(), timeline.waiting.len()), (Some(second(133)), 0));
+    let mut timeline = timeline(105);
+    assert_eq!(next_turn(&timeline), None);
+    timeline.reschedule(1);
+    assert!(timeline.next_fault().is_none() && timeline.queued().count() == 1);
+    heal(&mut timeline, 130);
+    assert_eq!(timeline.next(), Some(second(133)));
     // Once rescheduled, the fault is not postponed again.
-    let fault = timeline.pending.pop_front().unwrap();
-    assert_eq!(timeline.turn(&fault), Some(second(133)));
+    assert_eq!(next_turn(&timeline), Some(second(133)));
 }
 
 #[test]
 fn fault_with_a_late_heal_counts_as_active() {
-    let mut timeline = timeline();
-    timeline.spans.get_mut(&0).unwrap().injected = Some(changed(106));
+    let mut timeline = timeline(106);
     let times = |timeline: &Timeline, now| -> Vec<(u128, u128)> {
         let faults = timeline.remaining(second(now));
         faults.iter().map(|fault| (fault.at.as_nanos(), fault.end().as_nanos())).collect()
@@ -53,21 +64,22 @@ fn fault_with_a_late_heal_counts_as_active() {
     let s = 1_000_000_000;
     assert_eq!(times(&timeline, 107), [(7 * s, 8 * s), (10 * s, 12 * s)]);
     assert_eq!(times(&timeline, 111), [(11 * s, 11 * s + 1), (11 * s, 13 * s)]);
-    timeline.finished.insert(0);
+    heal(&mut timeline, 111);
     assert_eq!(times(&timeline, 111), [(11 * s, 13 * s)]);
 }
 
 #[test]
 fn unplanned_fault_holds_later_ones_back_and_extends_the_load() {
-    let mut timeline = timeline();
+    let mut timeline = timeline(105);
     let unplanned =
-        |id, at| PlannedFault { id, at: Duration::from_secs(at), ..timeline.faults[0].clone() };
+        |id, at| PlannedFault { id, at: Duration::from_secs(at), ..timeline.planned[0].clone() };
     let (early, late) = (unplanned(2, 7), unplanned(3, 19));
     timeline.add_unplanned(early, second(107));
-    assert_eq!((timeline.pending.pop_front().unwrap().id, timeline.end), (2, second(120)));
-    assert!(timeline.waits_for_unplanned(&timeline.pending[0]));
-    timeline.finished.insert(2);
-    assert!(!timeline.waits_for_unplanned(&timeline.pending[0]));
+    assert_eq!((timeline.next_fault().unwrap().1.id, timeline.end), (2, second(120)));
+    timeline.begin_injection(2);
+    assert!(timeline.waits_for_unplanned(&timeline.planned[1]));
+    timeline.abandon_injection(2, changed(107));
+    assert!(!timeline.waits_for_unplanned(&timeline.planned[1]));
     timeline.add_unplanned(late, second(119));
     assert_eq!(timeline.end, second(129));
 }
@@ -75,9 +87,8 @@ fn unplanned_fault_holds_later_ones_back_and_extends_the_load() {
 #[test]
 fn hold_moves_the_plan_but_keeps_no_fault_beyond_its_limit() {
     let held = |until: u64| {
-        let mut timeline = timeline();
-        timeline.spans.get_mut(&0).unwrap().injected = Some(changed(105));
-        timeline.heals.insert((second(107), 0));
+        let mut timeline = timeline(105);
+
         (timeline.max_hold, timeline.held_since) = (Duration::from_secs(60), Some(second(106)));
         assert_eq!((timeline.next(), timeline.next_fault()), (Some(second(167)), None));
         timeline.resume(second(until));
@@ -89,26 +100,25 @@ fn hold_moves_the_plan_but_keeps_no_fault_beyond_its_limit() {
 
 #[test]
 fn requested_fault_starts_during_a_hold() {
-    let mut timeline = timeline();
-    (timeline.held_since, timeline.is_steered) = (Some(second(106)), true);
-    timeline.add_unplanned(PlannedFault { id: 2, ..timeline.faults[0].clone() }, second(150));
+    let mut timeline = queued();
+    timeline.hold(second(106));
+    timeline.add_unplanned(PlannedFault { id: 2, ..timeline.planned[0].clone() }, second(150));
     assert_eq!((timeline.next(), timeline.end), (Some(second(150)), second(120)));
 }
 
 #[test]
 fn skipped_fault_releases_its_successor() {
-    let mut timeline = timeline();
-    timeline.pending.push_front(timeline.faults[0].clone());
+    let mut timeline = queued();
     timeline.skip(0);
-    assert_eq!(timeline.turn(&timeline.pending[0]), Some(second(110)));
+    assert_eq!(next_turn(&timeline), Some(second(110)));
     assert_eq!(timeline.active().count(), 0);
 }
 
 #[test]
 fn late_heal_extends_recovery_time() {
     let ends = |healed: u64| {
-        let mut timeline = timeline();
-        timeline.extend_recovery(0, second(healed));
+        let mut timeline = timeline(105);
+        heal(&mut timeline, healed);
         timeline.end
     };
     assert_eq!([ends(112), ends(114), ends(140)], [second(120), second(122), second(148)]);

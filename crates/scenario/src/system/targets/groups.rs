@@ -11,9 +11,9 @@ use serde::{Deserialize, Deserializer};
 use super::{EnvValue, LOCAL_NODES_MAX, Local, Ready};
 use crate::error::place::{At, Place};
 use crate::values::placeholders::{Part, Template, Variable};
+use firedrill_core::store_bug::Bug;
 use firedrill_record::inventory::Groups;
 use firedrill_record::quantity::Span;
-use firedrill_core::store_bug::Bug;
 
 /// The zone of local nodes whose group names none.
 const DEFAULT_ZONE: &str = "dc1";

@@ -16,10 +16,10 @@ use crate::system::node_commands::NodeCommands;
 use crate::values::bounds;
 use crate::values::placeholders::{Part, Template, Variable};
 use firedrill_core::secret::{Reference, Secret};
+use firedrill_core::store_bug::Bug;
 use firedrill_record::abilities::Abilities;
 use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_record::quantity::Span;
-use firedrill_core::store_bug::Bug;
 pub use groups::{ContainerGroup, LabelSelector, LocalGroup};
 pub use pod_groups::{PodGroup, PodSet};
 

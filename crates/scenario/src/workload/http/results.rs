@@ -30,7 +30,7 @@ impl Selector {
         match text {
             "body" => Ok(Selector::Body),
             _ if !text.starts_with('$') => Err(OperationError::InvalidSelector(text.into())),
-                        _ if jsonpath_rust::parser::parse_json_path(text).is_err() => {
+            _ if jsonpath_rust::parser::parse_json_path(text).is_err() => {
                 Err(OperationError::InvalidJsonPath(text.into()))
             }
             _ => Ok(Selector::Json(text.into())),
