@@ -1,12 +1,42 @@
 // Version 2 of firedrill's exec protocol (docs/exec-client.md). index.d.cts documents the exports.
 "use strict";
 
+const fs = require("node:fs");
 const { createInterface } = require("node:readline");
 
 /** @typedef {import("./index.cjs").Client} AnyClient */
 /** @typedef {(fields: object) => void} Send */
 
 const READS = ["read", "total", "elements", "read-log", "balances"];
+
+/**
+ * Reserves the standard output for the protocol. What else is written to it goes to firedrill's log.
+ * @returns {(line: string) => unknown}
+ */
+function takeOutput() {
+  const write = process.stdout.write.bind(process.stdout);
+  process.stdout.write = process.stderr.write.bind(process.stderr);
+  // Loggers such as pino write to descriptor 1. Node.js has no dup2, but a new file gets the lowest free number.
+  const reopen = (/** @type {number} */ number) => fs.openSync(`/proc/self/fd/${number}`, "a");
+  try {
+    fs.closeSync(reopen(2));
+    const output = reopen(1);
+    fs.closeSync(1);
+    reopen(2);
+    return (line) => fs.writeFileSync(output, line);
+  } catch {
+    return write; // a socket cannot be opened again
+  }
+}
+
+// A client may log before it calls `serve`. Of the programs that firedrill starts, clients read from a pipe.
+const earlyOutput = process.env.FIREDRILL_RUN && fs.fstatSync(0).isFIFO() ? takeOutput() : undefined;
+
+/** Converts what database drivers return. @param {string} _name @param {unknown} value */
+function toJson(_name, value) {
+  if (typeof value === "bigint") return Number.isSafeInteger(Number(value)) ? Number(value) : String(value);
+  return value instanceof Set ? [...value] : value;
+}
 
 class Failed extends Error {
   name = "Failed";
@@ -101,8 +131,7 @@ async function answer(client, request, signal) {
 
 /** @param {new (hello: any) => AnyClient} clientClass */
 async function serve(clientClass) {
-  const write = process.stdout.write.bind(process.stdout);
-  process.stdout.write = process.stderr.write.bind(process.stderr);
+  const write = earlyOutput ?? takeOutput();
   /** @type {Map<number, () => void>} */
   const cancellations = new Map();
   const logged = new Set();
@@ -111,7 +140,7 @@ async function serve(clientClass) {
   async function respond(client, request) {
     let isAnswered = false; // a library may call back after its subscription has ended
     /** @type {Send} */
-    const send = (fields) => void (isAnswered || write(JSON.stringify({ id: request.id, ...fields }) + "\n"));
+    const send = (fields) => void (isAnswered || write(JSON.stringify({ id: request.id, ...fields }, toJson) + "\n"));
     const left = request.deadline_ms === undefined ? 29_000 : request.deadline_ms - Date.now();
     try {
       if (left <= 0 && "process" in request) throw new Failed("the call timed out before the client could start it");

@@ -1,19 +1,47 @@
 """Version 2 of firedrill's exec protocol (docs/exec-client.md), for Python 3.11. Subclass Client, and call serve."""
 
 import asyncio
+import functools
 import json
 import os
 import socket
+import stat
 import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, SupportsFloat, TextIO
 
 Json = Any
 READS = {"read", "total", "elements", "read-log", "balances"}
+
+
+@functools.cache
+def take_output() -> TextIO:
+    """Reserves the standard output for the protocol. What else is written to it goes to firedrill's log."""
+    output = os.fdopen(os.dup(1), "w")
+    os.dup2(2, 1)
+    sys.stdout = sys.stderr
+    return output
+
+
+# A client may log before it calls `serve`. Of the programs that firedrill starts, clients read from a pipe.
+if "FIREDRILL_RUN" in os.environ and stat.S_ISFIFO(os.fstat(0).st_mode):
+    take_output()
+
+
+def to_json(value: object) -> Json:
+    """Converts what database drivers return, such as a Decimal, bytes, a set or a UUID."""
+    if isinstance(value, (bytes, bytearray, memoryview)):
+        return bytes(value).decode(errors="replace")
+    if isinstance(value, Iterable):
+        return list(value)
+    if isinstance(value, SupportsFloat):
+        number: Any = value
+        return int(number) if number == int(number) else float(number)
+    return str(value)
 
 
 class Failed(Exception):
@@ -93,16 +121,26 @@ class Client:
         return host.strip("[]"), int(number)
 
     def resolve_nodes(self) -> None:
-        """Resolves a node's name, with any port, to its current `client` address, and refuses all other names."""
-        resolve = socket.getaddrinfo
+        """Resolves a node's name, with any port, to its current `client` address, and refuses all other hosts."""
+        resolve, connect = socket.getaddrinfo, socket.socket.connect
+        # anyio, and so httpx, asks with bytes and ignores the port of the answer. It gets a reserved address instead.
+        aliases = {f"240.0.{index // 256}.{index % 256}": node for index, node in enumerate(self.endpoints, 1)}
 
-        def resolve_node(host: str, _port: object, *arguments: int, **options: int) -> Any:
-            if not (address := self.endpoints.get(host, {}).get("client")):
-                raise socket.gaierror(socket.EAI_NONAME, f"{host} is not a node with an address")
-            host, _, port = address.rpartition(":")
-            return resolve(host.strip("[]"), port, *arguments, **options)
+        def resolve_node(host: str | bytes, port: Any, *arguments: int, **options: int) -> Any:
+            name = host.decode() if isinstance(host, bytes) else host
+            addresses = (one for ports in self.endpoints.values() for one in ports.values())
+            if "client" in self.endpoints.get(name, {}):
+                alias = next((one for one, node in aliases.items() if node.encode() == host), None)
+                name, port = self.address(name)
+                name = alias if alias and ":" not in name else name
+            elif {f"{name}:{port}", f"[{name}]:{port}"}.isdisjoint(addresses):
+                raise socket.gaierror(socket.EAI_NONAME, f"{name} is not a node with an address")
+            return resolve(name, port, *arguments, **options)
 
-        socket.getaddrinfo = resolve_node  # type: ignore[assignment]
+        def connect_to_node(sock: socket.socket, address: Any) -> None:
+            connect(sock, self.address(aliases[address[0]]) if address[0] in aliases else address)
+
+        socket.getaddrinfo, socket.socket.connect = resolve_node, connect_to_node  # type: ignore[assignment,method-assign]
 
 
 async def standing(client: Any, node: str) -> Json:
@@ -152,8 +190,8 @@ async def answer(client: Any, request: Json, send: Callable[[Json], None]) -> Js
 
 
 async def serve(client_class: type[Client]) -> None:
-    """Answers firedrill's requests until it closes the input. `print` then writes to firedrill's log."""
-    output, sys.stdout, lines = sys.stdout, sys.stderr, asyncio.StreamReader(limit=2**24)
+    """Answers firedrill's requests until it closes the input."""
+    output, lines = take_output(), asyncio.StreamReader(limit=2**24)
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
     client = client_class(json.loads(await lines.readline())["hello"])
     await client.start()
@@ -167,7 +205,7 @@ async def serve(client_class: type[Client]) -> None:
         def send(fields: Json) -> None:
             with lock:
                 if not is_answered:  # a library may call back after its subscription has ended
-                    output.write(json.dumps({"id": request["id"], **fields}) + "\n")
+                    output.write(json.dumps({"id": request["id"], **fields}, default=to_json) + "\n")
                     output.flush()
 
         seconds = request["deadline_ms"] / 1000 - time.time() if "deadline_ms" in request else 29
