@@ -1,6 +1,7 @@
 //! Describes the pods of controllers and of Services, for `firedrill new --from`. Reads no Secret.
 
-use kube::api::ListParams;
+use kube::ResourceExt;
+use kube::api::{DynamicObject, ListParams};
 use serde_json::{Value, json};
 
 use crate::api::cluster::{self, Cluster, Which};
@@ -29,8 +30,11 @@ pub async fn components(
         let services = cluster.dynamic_api("v1", "Service", "services");
         let services = services.list(&ListParams::default()).await.map(|all| all.items);
         let services = services.unwrap_or_default().into_iter();
-        let services: Vec<_> =
+        let mut services: Vec<_> =
             services.filter_map(|mut s| Some((s.metadata.name?, s.data["spec"].take()))).collect();
+        for (name, service) in &mut services {
+            infer_selector(&cluster, name, service).await;
+        }
         let (selection, spec) = match kind {
             Some(kind) => {
                 let controller = cluster.controllers(*kind).get(name).await;
@@ -64,22 +68,78 @@ async fn pods_of_service(
     name: &str,
 ) -> Result<((&'static str, String), Value), SetupError> {
     let service = cluster.dynamic_api("v1", "Service", "services").get(name).await;
-    let service = service.map_err(failed(Lookup::EntryPoint("Service", name.into())))?;
-    let labels = selected_labels(&service.data["spec"]);
-    let labels =
-        labels.filter(|label| !is_role(*label, &LEADER_ROLES) && !is_role(*label, &FOLLOWER_ROLES));
-    let selector = Vec::from_iter(labels.map(|(key, value)| format!("{key}={value}"))).join(",");
+    let mut service =
+        service.map_err(failed(Lookup::EntryPoint("Service", name.into())))?.data["spec"].take();
+    infer_selector(cluster, name, &mut service).await;
+    let (roles, labels): (Vec<_>, Vec<_>) = selected_labels(&service)
+        .partition(|label| is_role(*label, &LEADER_ROLES) || is_role(*label, &FOLLOWER_ROLES));
+    let mut selector =
+        Vec::from_iter(labels.iter().map(|(key, value)| format!("{key}={value}"))).join(",");
     let pods = cluster
         .dynamic_api("v1", "Pod", "pods")
         .list(&ListParams::default().labels(&selector))
         .await;
-    let pods = pods.map_err(failed(Lookup::Pods))?.items;
+    let mut pods = pods.map_err(failed(Lookup::Pods))?.items;
+    if let Some((key, value)) = roles
+        .first()
+        .filter(|_| !selector.is_empty())
+        .and_then(|(role, _)| member_label(&pods, role))
+    {
+        pods.retain(|pod| pod.labels().get(&key) == Some(&value));
+        selector += &format!(",{key}={value}");
+    }
     let Some(pod) = pods.first().filter(|_| !selector.is_empty()) else {
         let (namespace, selector) = (cluster.namespace.clone(), PodSelector::Labels(selector));
         return Err(SetupError::NoPods { namespace, selector });
     };
     let template = json!({"metadata": pod.metadata, "spec": pod.data["spec"]});
     Ok((("selector", selector), json!({"replicas": pods.len(), "template": template})))
+}
+
+/// Gives a Service without a selector the labels of a pod among its endpoints. Patroni writes those itself.
+async fn infer_selector(cluster: &Cluster, name: &str, service: &mut Value) -> Option<()> {
+    selected_labels(service).next().is_none().then_some(())?;
+    let own = ListParams::default().labels(&format!("kubernetes.io/service-name={name}"));
+    let slices = cluster
+        .dynamic_api("discovery.k8s.io/v1", "EndpointSlice", "endpointslices")
+        .list(&own)
+        .await
+        .ok()?;
+    let address =
+        slices.iter().find_map(|slice| slice.data["endpoints"][0]["addresses"][0].as_str())?;
+    let there =
+        ListParams::default().fields(&format!("status.podIP={address},status.phase=Running"));
+    let pod = cluster.dynamic_api("v1", "Pod", "pods").list(&there).await.ok()?.items.pop()?;
+    // A pod in the network of its host only shares the address.
+    (pod.data["spec"]["hostNetwork"] != true).then_some(())?;
+    service["selector"] = lasting_labels(&pod).map(|(key, value)| (key, value.as_str())).collect();
+    Some(())
+}
+
+/// The labels that the replicas and the successors of a pod have, too.
+fn lasting_labels(pod: &DynamicObject) -> impl Iterator<Item = (&String, &String)> {
+    pod.labels().iter().filter(|(key, value)| {
+        let parts = ["hash", "index", "revision", "generation", "version", "chart", "topology"];
+        !parts.iter().any(|part| key.contains(part)) && **value != pod.name_any()
+    })
+}
+
+/// A label that tells the pods with a `role` from those that only belong to them, such as poolers and backup jobs. The
+/// role itself would not do, because a new member gets it only when it is ready.
+fn member_label(pods: &[DynamicObject], role: &str) -> Option<(String, String)> {
+    let has = |pod: &DynamicObject, (key, value): (&String, &String)| {
+        pod.labels().get(key) == Some(value)
+    };
+    let members = || pods.iter().filter(|pod| pod.labels().contains_key(role));
+    let shared = lasting_labels(members().next()?).filter(|&(key, value)| {
+        !is_role((key, value), &LEADER_ROLES)
+            && !is_role((key, value), &FOLLOWER_ROLES)
+            && members().all(|pod| has(pod, (key, value)))
+            && !pods.iter().all(|pod| has(pod, (key, value)))
+    });
+    shared
+        .min_by_key(|(key, _)| !key.to_lowercase().ends_with("role"))
+        .map(|(key, value)| (key.clone(), value.clone()))
 }
 
 fn selected_labels(service: &Value) -> impl Iterator<Item = (&str, &str)> {
@@ -162,5 +222,24 @@ fn component(name: &str, spec: &Value, services: &[(String, Value)]) -> Componen
         aliases: Vec::from_iter(text(&spec["serviceName"])),
         mounts: items(container, "volumeMounts").filter_map(|m| text(&m["mountPath"])).collect(),
         ..Component::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn poolers_are_no_members() {
+        let pods = [
+            json!({"cluster": "db", "name": "pod", "podRole": "instance", "role": "primary"}),
+            json!({"cluster": "db", "podRole": "instance"}),
+            json!({"cluster": "db", "podRole": "pooler"}),
+        ]
+        .map(|labels| {
+            serde_json::from_value(json!({"metadata": {"name": "pod", "labels": labels}})).unwrap()
+        });
+        assert_eq!(member_label(&pods, "role"), Some(("podRole".into(), "instance".into())));
+        assert_eq!(member_label(&pods[..2], "role"), None);
     }
 }

@@ -7,13 +7,21 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crate::agents::mesh::AMBIENT_PROBES;
 use crate::nodes::member::{Member, NodeState};
 use firedrill_core::condition::{Link, Links, Peer};
 
 /// The addresses from which a pod's kubelet may connect. Which one it uses depends on the network plugin.
 pub(crate) fn machine_addresses(state: &NodeState) -> BTreeSet<IpAddr> {
     let gateways = state.agents.network.alive().and_then(|agent| agent.hello.gateways.as_ref());
-    state.current.machine_addresses.iter().chain(gateways.into_iter().flatten()).copied().collect()
+    state
+        .current
+        .machine_addresses
+        .iter()
+        .chain(gateways.into_iter().flatten())
+        .copied()
+        .chain(AMBIENT_PROBES)
+        .collect()
 }
 
 fn cuts_clients(links: &Links) -> bool {

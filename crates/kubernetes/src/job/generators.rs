@@ -68,10 +68,12 @@ fn spec(drill: &Value, name: &str, runner: &str, pods: &GeneratorPods) -> Value 
         "maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": otherwise,
         "labelSelector": {"matchLabels": {JOB_LABEL: name}},
     }]);
-    let labels = json!({RUN_LABEL: drill["template"]["metadata"]["labels"][RUN_LABEL]});
+    let metadata = &drill["template"]["metadata"];
+    let labels = json!({RUN_LABEL: metadata["labels"][RUN_LABEL]});
+    let metadata = json!({"labels": labels, "annotations": metadata["annotations"]});
     json!({
         "completionMode": "Indexed", "completions": pods.count, "parallelism": pods.count,
         "backoffLimit": 0, "activeDeadlineSeconds": drill["activeDeadlineSeconds"],
-        "template": {"metadata": {"labels": labels}, "spec": pod},
+        "template": {"metadata": metadata, "spec": pod},
     })
 }

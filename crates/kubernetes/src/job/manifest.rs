@@ -161,7 +161,11 @@ spec:
     spec:
       backoffLimit: 0
       template:
-        metadata: {{labels: {{{RUN_LABEL}: {name}}}}}
+        metadata:
+          labels: {{{RUN_LABEL}: {name}}}
+          annotations: # a sidecar of another kind would keep the Job running
+            sidecar.istio.io/nativeSidecar: 'true'
+            config.alpha.linkerd.io/proxy-enable-native-sidecar: 'true'
         spec:
           serviceAccountName: {name}
           restartPolicy: Never
