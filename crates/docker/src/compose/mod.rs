@@ -239,9 +239,9 @@ impl Compose {
         Ok(self.isolated().await?.changes)
     }
 
-    /// Whether a service can write to a folder of the host, where its data outlives the drill.
-    pub async fn writes_to_host(&self) -> Result<bool, Error> {
-        Ok(self.isolated().await?.writes_to_host)
+    /// A service that can write to a folder of the host, where its data outlives the drill, and that folder.
+    pub async fn host_folder(&self) -> Result<Option<(String, PathBuf)>, Error> {
+        Ok(self.isolated().await?.host_folder)
     }
 
     /// Returns notes for the user before the project starts: the folders that it writes to, and differences from the

@@ -87,13 +87,17 @@ impl Docker {
                         .await
                 })
             };
-            if options.drives.is_empty() {
-                up(&["--detach"]).await?;
+            let started = if options.drives.is_empty() {
+                up(&["--detach"]).await
             } else {
                 up(&["--no-start"]).await?;
                 self.drives.attach((&api, &image), options, (compose, project)).await?;
-                up(&["--detach", "--no-recreate"]).await?;
+                up(&["--detach", "--no-recreate"]).await
+            };
+            if started.is_err() {
+                logs::save_unstarted(&api, options).await;
             }
+            started?;
         }
         let found = discover::find(&api, &options.selector, &options.zones).await?;
         managed::as_planned(&options.nodes, found.iter().map(|f| (&f.node, &f.zone)))?;

@@ -2,11 +2,14 @@
 
 use std::io;
 
+use bollard::Docker as Api;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
+use crate::Options;
+use crate::discovery::discover;
 use crate::error::describe;
 use crate::nodes::member::Member;
 use crate::nodes::running::RunningTarget;
@@ -28,6 +31,22 @@ pub(crate) async fn save(target: &RunningTarget) {
     join_all(saved).await;
 }
 
+/// Saves the logs of a project that Compose could not start.
+pub(crate) async fn save_unstarted(api: &Api, options: &Options) {
+    let Some(folder) = node_log::folder(&options.folder) else { return };
+    let deadline = Instant::now() + READ_TIMEOUT;
+    for found in discover::find(api, &options.selector, &options.zones).await.unwrap_or_default() {
+        let saved = async {
+            let mut log = NodeLog::create(&folder, found.node.as_str())?;
+            let broken = read(api, &found.state.container, 0, &mut log, deadline).await?;
+            log.end(broken.as_deref())
+        };
+        if let Err(e) = saved.await {
+            tracing::warn!("cannot save the log of {}: {e}", found.node);
+        }
+    }
+}
+
 /// Saves the log of a container that is about to be removed. That of the node's next one follows in the same file.
 pub(crate) async fn keep(target: &RunningTarget, member: &Member) {
     let log = append(target, member, Instant::now() + READ_TIMEOUT).await;
@@ -44,7 +63,9 @@ async fn append(
     let earlier = member.log.lock().take();
     let appended = async {
         let mut log = earlier.map_or_else(|| NodeLog::create(&folder, member.id.as_str()), Ok)?;
-        let broken = read(target, &member.container(), &mut log, deadline).await?;
+        let broken =
+            read(&target.context.api, &member.container(), target.started_at, &mut log, deadline)
+                .await?;
         io::Result::Ok((log, broken))
     };
     let warn =
@@ -53,8 +74,9 @@ async fn append(
 }
 
 async fn read(
-    target: &RunningTarget,
+    api: &Api,
     container: &str,
+    since: i32,
     log: &mut NodeLog,
     deadline: Instant,
 ) -> io::Result<Option<String>> {
@@ -62,11 +84,11 @@ async fn read(
         .stdout(true)
         .stderr(true)
         .timestamps(true)
-        .since(target.started_at)
+        .since(since)
         .tail(&LINES.to_string())
         .build();
     // The engine sends each line as a chunk of its own.
-    let mut chunks = target.context.api.logs(container, Some(options)).ready_chunks(CHUNKS_MAX);
+    let mut chunks = api.logs(container, Some(options)).ready_chunks(CHUNKS_MAX);
     loop {
         match timeout_at(deadline, chunks.next()).await {
             Ok(Some(chunks)) => {

@@ -35,8 +35,8 @@ pub(crate) struct Isolated {
     pub notes: Vec<String>,
     /// The ports and addresses that differ from those in the file.
     pub changes: AddressChanges,
-    /// Whether a service can write to a folder of the host.
-    pub writes_to_host: bool,
+    /// A service that can write to a folder of the host, and that folder.
+    pub host_folder: Option<(String, PathBuf)>,
 }
 
 /// Rewrites a model. `local`: the engine runs on this machine, so the folders that it mounts can be inspected. Fails
@@ -54,7 +54,7 @@ pub(crate) fn isolate(
         AddressChanges { host, used, pinned: pinned.clone(), ..AddressChanges::default() };
     let (notes, folders) = Default::default();
     let mut rewriter =
-        Rewriter { used_resources, local, notes, folders, changes, writes_to_host: false };
+        Rewriter { used_resources, local, notes, folders, changes, host_folder: None };
     let Some(root) = model.as_object_mut() else { return Err(ProjectError::NotAMapping) };
     root.remove("name");
     let mut services = take_mapping(root, "services");
@@ -89,7 +89,7 @@ pub(crate) fn isolate(
     root.insert("services".into(), services.into());
     root.insert("volumes".into(), volumes.into());
     root.insert("networks".into(), networks.into());
-    let Rewriter { mut notes, mut changes, writes_to_host, .. } = rewriter;
+    let Rewriter { mut notes, mut changes, host_folder, .. } = rewriter;
     changes.container_names = containers.into_keys().collect();
     for name in &names {
         configuration::check_ports(name, &model, &mut changes)?;
@@ -100,7 +100,7 @@ pub(crate) fn isolate(
     changes.subnets.append(&mut dropped.subnets);
     notes.sort();
     notes.dedup();
-    Ok(Isolated { model, notes, changes, writes_to_host })
+    Ok(Isolated { model, notes, changes, host_folder })
 }
 
 fn take_mapping(root: &mut Map<String, Value>, key: &str) -> Map<String, Value> {
@@ -241,7 +241,7 @@ struct Rewriter<'a> {
     notes: Vec<String>,
     /// Host folders that do not exist, with the volumes that replace them.
     folders: BTreeMap<PathBuf, String>,
-    writes_to_host: bool,
+    host_folder: Option<(String, PathBuf)>,
     changes: AddressChanges,
 }
 
@@ -325,7 +325,9 @@ impl Rewriter<'_> {
                 project: writer.project.clone(),
             });
         }
-        self.writes_to_host |= folder != Folder::None;
+        if folder != Folder::None {
+            self.host_folder.get_or_insert((service.into(), path.into()));
+        }
         if !matches!(folder, Folder::Empty | Folder::None) {
             self.notes.push(format!(
                 "service {service} writes to {}, which contains data",

@@ -130,9 +130,11 @@ fn file_that_a_running_container_writes_is_refused() {
     std::fs::write(&file, "rows").unwrap();
     let model = |path: &Path| json!({"services": {"db": {"volumes": [format!("{}:/data", path.display())]}}});
     assert!(isolated(model(&file), &writer(&file)).unwrap_err().to_string().contains("im-db-1"));
-    let writes_to_host =
-        |path| isolated(model(path), &UsedResources::default()).unwrap().writes_to_host;
-    assert!(writes_to_host(folder.path()) && !writes_to_host(&file));
+    let host_folder = |path| isolated(model(path), &UsedResources::default()).unwrap().host_folder;
+    assert_eq!(
+        [folder.path(), &file].map(host_folder),
+        [Some(("db".into(), folder.path().into())), None]
+    );
 }
 
 #[test]

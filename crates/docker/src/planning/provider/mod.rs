@@ -48,16 +48,7 @@ impl Provider for DockerProvider {
             return Err(TargetError::NotBuilt(request.scenario.target.kind()).into());
         };
         let (scenario, file, binary) = (request.scenario, request.file, request.binary);
-        let inspection = block_on(|| inspect(scenario, spec, file, binary))??;
-        if inspection.keeps_data && (scenario.has_disaster() || scenario.has_disk_faults()) {
-            let why = "firedrill destroys only data that this run created, and a service can \
-             write to a folder of the host";
-            return Err(Refused::for_want(
-                why,
-                "use a volume instead, or mount the folder with `:ro`",
-            ));
-        }
-        Ok(inspection)
+        block_on(|| inspect(scenario, spec, file, binary))?
     }
 
     fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
@@ -119,7 +110,21 @@ async fn inspect(
     if let Some(compose) = &compose {
         engine_machine::check_backups(spec.engine.as_deref(), binary, (scenario, compose)).await?;
         notes.extend(compose.notes().await?);
-        keeps_data = compose.writes_to_host().await?;
+        let folder = compose.host_folder().await?;
+        keeps_data = folder.is_some();
+        if let Some((service, folder)) =
+            folder.filter(|_| scenario.has_disaster() || scenario.has_disk_faults())
+        {
+            let why = format!(
+                "firedrill destroys only data that this run created, and service {service} can \
+                 write to a folder of the host, {}",
+                folder.display()
+            );
+            return Err(Refused::for_want(
+                why,
+                "use a volume instead, or mount the folder with `:ro`",
+            ));
+        }
     }
     let groups = groups::members(spec, &nodes)?;
     let names =
