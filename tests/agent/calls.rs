@@ -61,6 +61,7 @@ impl Bench {
         );
         let host = self.addresses.get(2).map(|address| ("a.test".into(), address.port()));
         let route = |host, addresses: &[SocketAddr]| Route {
+            is_received: false,
             name: "a".into(),
             host,
             addresses: addresses.iter().copied().collect(),

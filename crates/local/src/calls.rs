@@ -11,6 +11,7 @@ use firedrill_record::inventory::NodeId;
 impl RunningTarget {
     pub(super) fn set_calls(&self, node: &NodeId, calls: &Calls, options: &Options) {
         let route = |to: &Dependency| Route {
+            is_received: false,
             name: to.name.clone(),
             host: None,
             addresses: self.fronts_of(to, options),

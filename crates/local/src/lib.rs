@@ -321,14 +321,16 @@ impl RunningTarget {
 
     /// Sets the links of a node. Without power, it has none, so that no peer learns of its end.
     fn connect(&self, node: &NodeId, condition: &Condition) {
-        let (this, mut links) = (Peer::Node(node.clone()), condition.links.clone());
+        let this = Peer::Node(node.clone());
         if condition.drive.is_off {
-            links = Links::cut(self.peers().filter(|peer| *peer != this));
-            self.without_power.lock().insert(this);
+            self.set_links(node, &Links::cut(self.peers().filter(|peer| *peer != this)));
+            if self.without_power.lock().insert(this.clone()) {
+                self.switchboard.cut_power(&this);
+            }
         } else {
             self.without_power.lock().remove(&this);
+            self.set_links(node, &condition.links);
         }
-        self.set_links(node, &links);
     }
 
     /// Whether no fault keeps a node from becoming ready.

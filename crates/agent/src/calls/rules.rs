@@ -28,6 +28,9 @@ pub struct Route {
     pub host: Option<(String, u16)>,
     /// Its known addresses.
     pub addresses: BTreeSet<SocketAddr>,
+    /// Whether the dependency's own agents record the calls that miss this proxy.
+    #[serde(default)]
+    pub is_received: bool,
 }
 
 impl Route {
@@ -174,7 +177,8 @@ mod tests {
         let [known, new, other_port] =
             ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.1:81"].map(|a| a.parse().unwrap());
         let host = Some(("sms.test".into(), 80));
-        let route = Route { name: "sms".into(), host, addresses: [known].into() };
+        let route =
+            Route { name: "sms".into(), host, addresses: [known].into(), is_received: false };
         assert!(route.matches(new, Some("SMS.test.:80")) && route.matches(known, None));
         assert!(route.matches(known, Some("10.0.0.1")) && route.matches(known, Some("[::1]:80")));
         assert!(!route.matches(known, Some("mail.test")) && !route.matches(new, None));

@@ -23,6 +23,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         shaping: Shaping::Nothing("this agent injects no faults".into()),
         counts_traffic: false,
         intercepts: false,
+        receives: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

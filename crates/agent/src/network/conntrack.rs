@@ -36,7 +36,7 @@ fn destination(connection: Attributes) -> Option<SocketAddr> {
 }
 
 /// How many TCP connections the namespace has ever opened.
-fn opened_connections() -> Option<u64> {
+pub(super) fn opened_connections() -> Option<u64> {
     let text = fs::read_to_string("/proc/net/snmp").ok()?;
     let mut lines =
         text.lines().filter(|line| line.starts_with("Tcp:")).map(|line| line.split(' '));

@@ -2,6 +2,9 @@
 //!
 //! The kernel redirects only new connections, so those that are open at the start are reset. After the heal, new
 //! connections take their normal way, and those in the proxy stay there until they end.
+//!
+//! A container calls as soon as it starts, before it has an agent. So a dependency that is a node has a proxy, too
+//! ([`Reception`]). It takes only the connections that come from a caller, but not from that caller's proxy.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,9 +17,9 @@ use socket2::{Domain, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::sleep;
 
-use super::conntrack::may_have_called;
-use super::netfilter::Netfilter;
+use super::conntrack::{may_have_called, opened_connections};
 use super::netfilter::traffic::{PROBE_MARK, PROXY_MARK};
+use super::netfilter::{Netfilter, PROXY_HOP_LIMIT};
 use super::reset;
 use crate::calls::{Batch, Interceptor, Route, Rules};
 use crate::error::NetworkError;
@@ -49,19 +52,26 @@ impl Interception {
 
     /// Replaces the rules. Idempotent.
     pub(super) fn set(&mut self, rules: Rules, filter: &mut Netfilter) -> Result<(), NetworkError> {
-        let mut is_late = false;
-        if self.listeners.is_empty() {
-            let is_known = |to| rules.routes.iter().any(|route| route.may_have(to));
-            is_late = may_have_called(is_known);
-            if rules.routes.iter().flat_map(|route| route.ports()).any(is_redirected) {
-                return Err(NetworkError::RedirectedByMesh);
-            }
-            self.listen().map_err(NetworkError::Intercept)?;
-        }
         let routes = rules.routes.clone();
+        let unseen = Vec::from_iter(routes.iter().filter(|route| !route.is_received).cloned());
+        let has_called = || {
+            !unseen.is_empty()
+                && may_have_called(|to| {
+                    to.ip() != UNUSED_ADDRESS && unseen.iter().any(|route| route.may_have(to))
+                })
+        };
+        let (mut is_late, mut opened) = (false, None);
+        if self.listeners.is_empty() {
+            let before = opened_connections();
+            is_late = has_called();
+            opened = before.zip(Some(refuse_mesh(&routes)?)).map(|(before, own)| before + own);
+            self.listeners = listen(&self.interceptor, Ipv4Addr::LOCALHOST, Ipv6Addr::LOCALHOST)?;
+        }
         self.interceptor.set(rules);
         filter.intercept(&routes, &self.listeners).map_err(NetworkError::Intercept)?;
-        self.reset_others(&routes, filter).map_err(NetworkError::ResetConnections)?;
+        // A call may also have passed since the first look.
+        is_late |= opened.is_some() && opened != opened_connections() && has_called();
+        self.reset_others(&unseen, filter).map_err(NetworkError::ResetConnections)?;
         if is_late {
             self.interceptor.note_gap();
         }
@@ -71,22 +81,6 @@ impl Interception {
     /// See [`Interceptor::take`].
     pub(super) fn take(&self, is_last: bool) -> Batch {
         self.interceptor.take(is_last)
-    }
-
-    fn listen(&mut self) -> io::Result<()> {
-        let bind = |address: IpAddr| {
-            let socket = new_socket(address)?;
-            socket.bind((address, 0).into())?;
-            socket.listen(BACKLOG)
-        };
-        // A namespace without IPv6 has no such calls either.
-        for listener in
-            [bind(Ipv4Addr::LOCALHOST.into())?].into_iter().chain(bind(Ipv6Addr::LOCALHOST.into()))
-        {
-            self.listeners.push(listener.local_addr()?);
-            runtime::spawn(accept(listener, self.interceptor.clone()));
-        }
-        Ok(())
     }
 
     /// Resets the node's connections to these dependencies that do not pass the proxy.
@@ -130,6 +124,77 @@ impl Interception {
     }
 }
 
+/// The proxy in front of a node that is a dependency. It only records.
+#[derive(Debug, Default)]
+pub(super) struct Reception {
+    interceptor: Arc<Interceptor>,
+    listeners: Vec<SocketAddr>,
+    callers: BTreeSet<IpAddr>,
+}
+
+impl Reception {
+    /// Replaces the rules. Idempotent.
+    pub(super) fn set(
+        &mut self,
+        rules: Rules,
+        callers: BTreeSet<IpAddr>,
+        filter: &mut Netfilter,
+    ) -> Result<(), NetworkError> {
+        if self.listeners.is_empty() {
+            refuse_mesh(&rules.routes)?;
+            // The kernel redirects to the address of the interface.
+            self.listeners =
+                listen(&self.interceptor, Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED)?;
+        }
+        if self.callers != callers || self.interceptor.rules() != rules {
+            filter
+                .receive(&rules.routes, &callers, &self.listeners)
+                .map_err(NetworkError::Intercept)?;
+            self.interceptor.set(rules);
+            self.callers = callers;
+        }
+        Ok(())
+    }
+
+    /// See [`Interceptor::take`].
+    pub(super) fn take(&self, is_last: bool) -> Batch {
+        self.interceptor.take(is_last)
+    }
+}
+
+/// Serves redirected connections at these addresses, and returns them with their ports.
+fn listen(
+    interceptor: &Arc<Interceptor>,
+    v4: Ipv4Addr,
+    v6: Ipv6Addr,
+) -> Result<Vec<SocketAddr>, NetworkError> {
+    let serve = |address: IpAddr| {
+        let socket = new_socket(address)?;
+        if address.is_ipv6() {
+            SockRef::from(&socket).set_only_v6(true)?;
+        }
+        socket.bind((address, 0).into())?;
+        let address = socket.local_addr()?;
+        runtime::spawn(accept(socket.listen(BACKLOG)?, interceptor.clone()));
+        io::Result::Ok(address)
+    };
+    // A namespace without IPv6 has no such calls either.
+    Ok([serve(v4.into()).map_err(NetworkError::Intercept)?]
+        .into_iter()
+        .chain(serve(v6.into()))
+        .collect())
+}
+
+/// Fails if a mesh redirects the ports of these routes. Returns how many connections it has tried.
+fn refuse_mesh(routes: &[Route]) -> Result<u64, NetworkError> {
+    let ports = || routes.iter().flat_map(Route::ports);
+    if ports().any(is_redirected) {
+        Err(NetworkError::RedirectedByMesh)
+    } else {
+        Ok(ports().count() as u64)
+    }
+}
+
 fn new_socket(address: IpAddr) -> io::Result<TcpSocket> {
     if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }
 }
@@ -158,6 +223,10 @@ async fn accept(listener: TcpListener, interceptor: Arc<Interceptor>) {
         let connect = async move {
             let socket = new_socket(address.ip())?;
             SockRef::from(&socket).set_mark(PROXY_MARK)?;
+            match address.is_ipv4() {
+                true => SockRef::from(&socket).set_ttl_v4(PROXY_HOP_LIMIT)?,
+                false => SockRef::from(&socket).set_unicast_hops_v6(PROXY_HOP_LIMIT)?,
+            }
             socket.connect(address).await
         };
         let interceptor = interceptor.clone();

@@ -42,6 +42,9 @@ pub struct Hello {
     /// Whether it knows [`Order::Intercept`].
     #[serde(default)]
     pub intercepts: bool,
+    /// Whether it knows [`Order::Receive`].
+    #[serde(default)]
+    pub receives: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -123,6 +126,16 @@ pub enum Order {
     Intercept(Rules),
     /// Requests the facts about these calls since the previous such order.
     TakeCalls {
+        /// Whether to include the calls that have not ended.
+        is_last: bool,
+    },
+    /// Records the calls that this node gets from callers without a proxy, and requests the facts since the previous such
+    /// order.
+    Receive {
+        /// What to record, with the node's own addresses.
+        rules: Rules,
+        /// The addresses of these callers.
+        callers: BTreeSet<IpAddr>,
         /// Whether to include the calls that have not ended.
         is_last: bool,
     },

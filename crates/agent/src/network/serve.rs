@@ -12,7 +12,7 @@ use super::connect;
 use super::dns::look_up;
 use super::faults::NetworkFaults;
 use super::gateways::gateways;
-use super::interception::Interception;
+use super::interception::{Interception, Reception};
 use super::interfaces::addresses;
 use super::meter::Meter;
 use super::netfilter::is_claimed;
@@ -43,7 +43,15 @@ pub async fn serve(
         claimed => Ok(claimed?),
     };
     let ((capture, meter), interception) = (Default::default(), Interception::new(!destroy));
-    let mut agent = NetworkAgent { faults, prober, connect_port, capture, meter, interception };
+    let mut agent = NetworkAgent {
+        faults,
+        prober,
+        connect_port,
+        capture,
+        meter,
+        interception,
+        reception: Reception::default(),
+    };
     let hello = agent.hello()?;
     run_session(options, &hello, &mut agent).await
 }
@@ -56,6 +64,7 @@ struct NetworkAgent {
     capture: Option<std::io::Result<Capture>>,
     meter: Meter,
     interception: Interception,
+    reception: Reception,
 }
 
 impl NetworkAgent {
@@ -72,6 +81,7 @@ impl NetworkAgent {
             },
             counts_traffic: true,
             intercepts: true,
+            receives: true,
         })
     }
 }
@@ -110,6 +120,9 @@ impl OrderHandler for NetworkAgent {
             Order::Intercept(rules) => {
                 faults.and_then(|k| self.interception.set(rules, k.filter())).map(|()| Done::Held)
             }
+            Order::Receive { rules, callers, is_last } => faults
+                .and_then(|k| self.reception.set(rules, callers, k.filter()))
+                .map(|()| Done::Calls(self.reception.take(is_last))),
             Order::TakeCalls { is_last } => Ok(Done::Calls(self.interception.take(is_last))),
             Order::Search(marks, peers) => {
                 let mut scan = Scan::default();

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
+use rustix::net::{RecvFlags, recv};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
@@ -97,14 +98,43 @@ pub(super) async fn relay(mut dialer: TcpStream, mut node: TcpStream, path: Path
     let _ = (dialer.set_nodelay(true), node.set_nodelay(true));
     let (forward, backward) = (path.forward.clone(), path.backward.clone());
     let counter = path.counter.clone();
+    let [mut dialer_off, mut node_off] = [&forward, &backward].map(|link| link.power_loss.clone());
+    dialer_off.mark_unchanged();
+    node_off.mark_unchanged();
     let clean = tokio::select! {
         biased;
-        () = path.reset() => false,
+        Ok(()) = dialer_off.changed() => return Box::pin(abandon(node, path)).await,
+        Ok(()) = node_off.changed() => return Box::pin(abandon(dialer, path)).await,
+        () = path.clone().reset() => false,
         clean = copy_both_ways(&mut dialer, &mut node, forward, backward, &counter) => clean,
     };
     if !clean {
         reset(&[&dialer, &node]);
     }
+}
+
+/// Ends a connection whose other end has lost power. Its peer learns that only from the reset of a packet that it sends.
+async fn abandon(survivor: TcpStream, path: Path) {
+    if await_handshake(&survivor, path).await {
+        let has_sent = recv(&survivor, &mut [0], RecvFlags::PEEK).is_ok();
+        if !has_sent && !closes_silently(&survivor) {
+            let _ = survivor.peek(&mut [0]).await;
+        }
+    }
+    reset(&[&survivor]);
+}
+
+/// Makes a stream close without a packet, so that the kernel resets even a later keepalive. Needs NET_ADMIN.
+#[cfg(feature = "agents")]
+fn closes_silently(stream: &TcpStream) -> bool {
+    use nix::sys::socket::{setsockopt, sockopt::TcpRepair};
+    setsockopt(stream, TcpRepair, &1).is_ok()
+}
+
+/// Such a build has no `power-loss`.
+#[cfg(not(feature = "agents"))]
+fn closes_silently(_: &TcpStream) -> bool {
+    false
 }
 
 /// Copies data in both directions. Returns true if both were closed in an orderly way.

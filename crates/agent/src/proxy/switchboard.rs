@@ -32,6 +32,7 @@ pub struct Switchboard {
 #[derive(Debug, Default)]
 struct LinkState {
     link: watch::Sender<Link>,
+    power_loss: watch::Sender<()>,
     bucket: Arc<Mutex<Bucket>>,
 }
 
@@ -40,6 +41,8 @@ struct LinkState {
 pub(super) struct LiveLink {
     /// Current state.
     pub link: watch::Receiver<Link>,
+    /// Changes when the sender loses power.
+    pub power_loss: watch::Receiver<()>,
     /// The bandwidth that all connections share.
     pub bucket: Arc<Mutex<Bucket>>,
     /// For a link between two nodes: what searches its traffic, and its name.
@@ -80,6 +83,12 @@ impl Switchboard {
         previous.unwrap_or_default()
     }
 
+    /// Makes a node forget its open connections, without telling their other ends. Its links must be cut.
+    pub fn cut_power(&self, node: &Peer) {
+        let own = self.live.iter().filter(|((from, to), _)| from == node && to != node);
+        own.for_each(|(_, live)| live.power_loss.send_replace(()));
+    }
+
     /// Heals all links.
     pub fn heal(&self) {
         self.requested.lock().clear();
@@ -99,6 +108,7 @@ impl Switchboard {
         let live = self.live.get(&(from.clone(), to.clone())).or_else(healthy);
         let live_link = |live: &LinkState| LiveLink {
             link: live.link.subscribe(),
+            power_loss: live.power_loss.subscribe(),
             bucket: live.bucket.clone(),
             tap: matches!((from, to), (Peer::Node(a), Peer::Node(b)) if a != b)
                 .then(|| (self.tap.clone(), format!("{from} to {to}").into())),

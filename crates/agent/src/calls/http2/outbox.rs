@@ -10,6 +10,8 @@ use super::frame::{Frame, FrameWriter, INITIAL_WINDOW, SETTINGS, WINDOW_UPDATE};
 
 pub struct Outbox {
     pub writer: FrameWriter,
+    /// Whether the proxy has sent delayed data, or its own, since this end's last ping.
+    pub has_own_data: bool,
     waiting: Vec<Frame>,
     /// Whether the other end's first settings were written. No frame may precede them.
     is_started: bool,
@@ -22,7 +24,7 @@ pub struct Outbox {
 impl Default for Outbox {
     fn default() -> Outbox {
         let (writer, waiting, is_started, debt) = Default::default();
-        Outbox { writer, waiting, is_started, window: INITIAL_WINDOW, debt }
+        Outbox { writer, waiting, is_started, has_own_data: false, window: INITIAL_WINDOW, debt }
     }
 }
 
@@ -38,6 +40,7 @@ impl Outbox {
     /// Adds a frame whose data the other end does not count.
     pub fn push_own(&mut self, frame: Frame) {
         self.debt += frame.cost();
+        self.has_own_data |= frame.cost() > 0;
         self.push(frame);
     }
 

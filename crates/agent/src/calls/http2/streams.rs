@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 use super::exchange::{Exchange, Outboxes};
 use super::frame::{
-    CANCEL, DATA, Frame, GOAWAY, HEADERS, INITIAL_WINDOW, INTERNAL_ERROR, REFUSED_STREAM,
-    RST_STREAM, SETTINGS, WINDOW_UPDATE,
+    ACK, CANCEL, DATA, Frame, GOAWAY, HEADERS, INITIAL_WINDOW, INTERNAL_ERROR, PING,
+    REFUSED_STREAM, RST_STREAM, SETTINGS, WINDOW_UPDATE,
 };
 use super::outbox::Outbox;
 use crate::calls::call::Call;
@@ -54,6 +54,8 @@ pub(super) struct Streams<'c> {
     /// The caller's window for a new stream.
     initial_window: usize,
     is_abandoned: bool,
+    /// Whether the server has sent a part of an answer since the last ping that it got.
+    expects_ping: bool,
 }
 
 impl<'c> Streams<'c> {
@@ -70,6 +72,7 @@ impl<'c> Streams<'c> {
             last_served: u32::MAX,
             initial_window: INITIAL_WINDOW,
             is_abandoned: false,
+            expects_ping: false,
         }
     }
 
@@ -84,6 +87,13 @@ impl<'c> Streams<'c> {
         return_padding(&frame, &mut self.out.caller);
         if frame.kind == HEADERS && id >= self.next_at_caller {
             self.begin(&frame);
+        } else if frame.kind == PING && frame.flags & ACK == 0 {
+            // gRPC's clients ping when data arrives, and its servers close after pings that no data of theirs explains.
+            let is_expected = std::mem::take(&mut self.expects_ping);
+            if std::mem::take(&mut self.out.caller.has_own_data) && !is_expected {
+                self.out.caller.push(Frame { flags: ACK, ..frame });
+                return Ok(());
+            }
         } else if frame.kind == SETTINGS {
             for setting in frame.payload.chunks(6) {
                 if let [0, 4, a, b, c, d] = *setting {
@@ -105,6 +115,7 @@ impl<'c> Streams<'c> {
 
     pub fn on_server_frame(&mut self, frame: Frame) {
         return_padding(&frame, &mut self.out.server);
+        self.expects_ping |= matches!(frame.kind, DATA | HEADERS);
         let id = self.caller_ids.get(&frame.stream).copied().unwrap_or_default();
         let Some(exchange) = self.open.get_mut(&id) else {
             let last = (frame.kind == GOAWAY).then(|| frame.number());

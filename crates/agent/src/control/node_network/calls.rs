@@ -23,6 +23,7 @@ impl NodeNetwork {
         for dependency in self.calls.dependencies() {
             rules.routes.extend(self.route(dependency, agent, wiring).await);
         }
+        wiring.collector.receivers.add(wiring.node, &wiring.place.addresses, &self.calls);
         if rules == self.intercepted {
             return Ok(());
         } else if !agent.hello.intercepts {
@@ -38,7 +39,7 @@ impl NodeNetwork {
     async fn route(
         &self,
         dependency: &Dependency,
-        agent: &Agent,
+        agent: &Arc<Agent>,
         wiring: &Wiring<'_>,
     ) -> Option<Route> {
         let (name, port) = (dependency.name.clone(), dependency.port_number()?);
@@ -64,7 +65,25 @@ impl NodeNetwork {
                 ),
             },
         };
-        Some(Route { name, host, addresses })
+        Some(Route {
+            name,
+            host,
+            addresses,
+            is_received: self.is_received(dependency, agent, wiring),
+        })
+    }
+
+    /// Whether a dependency has recorded all calls that this agent has missed, and no fault needs their connections. A
+    /// Service may hide the caller's address from it.
+    fn is_received(&self, to: &Dependency, agent: &Arc<Agent>, wiring: &Wiring<'_>) -> bool {
+        let Wiring { node, collector, place, cluster: None, .. } = wiring else { return false };
+        let (Server::Nodes(nodes), Some(from)) = (&to.server, collector.known_before(node, agent))
+        else {
+            return false;
+        };
+        !self.calls.proxied.contains(to)
+            && self.calls.faults.iter().all(|fault| fault.to != *to)
+            && collector.receivers.have_seen(nodes, &place.addresses, from)
     }
 
     /// Whether the agent holds the requested rules. Only the node's own calls show that they match.

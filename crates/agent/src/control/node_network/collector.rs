@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::prove::Topology;
+use super::receivers::Receivers;
 use crate::calls::{Batch, Report};
 use crate::control::network::Agent;
 use crate::network::protocol::{Done, Order};
@@ -20,7 +21,10 @@ use firedrill_record::inventory::NodeId;
 
 /// The agents that have had rules for calls.
 #[derive(Debug, Default)]
-pub struct CallCollector(Mutex<State>);
+pub struct CallCollector {
+    state: Mutex<State>,
+    pub(super) receivers: Receivers,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -41,7 +45,7 @@ struct Source {
 
 impl CallCollector {
     pub(super) fn follow(&self, node: &NodeId, agent: &Arc<Agent>) {
-        let sources = &mut self.0.lock().sources;
+        let sources = &mut self.state.lock().sources;
         if !sources.iter().any(|source| Arc::ptr_eq(&source.agent, agent)) {
             sources.push(Source {
                 node: node.clone(),
@@ -52,16 +56,28 @@ impl CallCollector {
         }
     }
 
+    /// Until when the agents before this one have seen a node's calls. `None`: it is the first one.
+    pub(super) fn known_before(&self, node: &NodeId, agent: &Arc<Agent>) -> Option<Instant> {
+        let state = self.state.lock();
+        let earlier =
+            state.sources.iter().find(|one| one.node == *node && !Arc::ptr_eq(&one.agent, agent));
+        earlier.map(|source| source.read_at).or(state.known_until.get(node).copied())
+    }
+
     /// Lets the agents exit.
     pub fn clear(&self) {
-        self.0.lock().sources.clear();
+        self.state.lock().sources.clear();
     }
 
     /// Returns the facts since the previous call. `is_last`: also those of the calls that have not ended.
     pub async fn take(&self, topology: &impl Topology, is_last: bool) -> Vec<Report> {
         let has_no_node = |source: &Source| Arc::strong_count(&source.agent) == 1;
         let all = Vec::from_iter(
-            self.0.lock().sources.iter().map(|source| (has_no_node(source), source.agent.clone())),
+            self.state
+                .lock()
+                .sources
+                .iter()
+                .map(|source| (has_no_node(source), source.agent.clone())),
         );
         let read = |(is_left, agent): (bool, Arc<Agent>)| async move {
             let batch = match agent.request(Order::TakeCalls { is_last: is_last || is_left }).await
@@ -69,12 +85,15 @@ impl CallCollector {
                 Ok(Done::Calls(batch)) => Some(batch),
                 _ => None,
             };
-            self.0.lock().add(&agent, batch, is_left)
+            self.state.lock().add(&agent, batch, is_left)
         };
         let mut reports =
             Vec::from_iter(join_all(all.into_iter().map(read)).await.into_iter().flatten());
-        let mut ended = if is_last { self.0.lock().known_until.clone() } else { BTreeMap::new() };
-        ended.retain(|node, _| !self.0.lock().sources.iter().any(|source| source.node == *node));
+        reports.extend(self.receivers.take(topology, is_last).await);
+        let mut ended =
+            if is_last { self.state.lock().known_until.clone() } else { BTreeMap::new() };
+        ended
+            .retain(|node, _| !self.state.lock().sources.iter().any(|source| source.node == *node));
         for (node, since) in ended {
             let is_running =
                 topology.network_node(&node).await.is_none_or(|node| node.place.running);

@@ -9,6 +9,7 @@ mod collector;
 mod dns;
 mod partial_cuts;
 mod prove;
+mod receivers;
 mod wiring;
 
 pub use cluster_paths::ClusterPaths;

@@ -72,6 +72,8 @@ pub(super) enum Hook<'a> {
     RerouteLast,
     /// The first packet of each connection from the node itself, to translate its address.
     Translate,
+    /// The same for each connection to the node.
+    TranslateInput,
 }
 
 /// The fixed part of a message: the address family and the resource ID.
@@ -120,12 +122,13 @@ impl Batch {
                 Hook::Ingress(device) => (0, Some(device)),
                 Hook::Egress(device) => (1, Some(device)),
                 Hook::Input | Hook::FirstInput => (1, None),
+                Hook::TranslateInput => (0, None),
                 _ => (3, None),
             };
             let (priority, kind) = match hook {
                 Hook::Reroute => (UNTRACKED, "route"),
                 Hook::RerouteLast => (UNTRACKED + 1, "route"),
-                Hook::Translate => (TRANSLATING, "nat"),
+                Hook::Translate | Hook::TranslateInput => (TRANSLATING, "nat"),
                 Hook::FirstInput | Hook::FirstOutput => (EARLY - 1, "filter"),
                 _ => (EARLY, "filter"),
             };

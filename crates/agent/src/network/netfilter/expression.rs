@@ -162,6 +162,12 @@ impl Expressions<'_> {
         self.compare_address(end, Compare::NotEqual, address);
     }
 
+    /// Matches packets of this IP version whose TTL or hop limit is at most the default of any operating system.
+    pub(super) fn usual_hop_limit(&mut self, version: Version) {
+        self.payload(Header::Network, if matches!(version, Version::V4) { 8 } else { 7 }, 1);
+        self.compare(Compare::AtMost, &[128]);
+    }
+
     /// Matches packets of this IP version.
     pub(super) fn version(&mut self, version: Version, in_frame: bool) {
         let (protocol, family) = match version {

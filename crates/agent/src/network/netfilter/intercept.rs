@@ -4,7 +4,7 @@
 //! The chain stays after the heal: without it, the kernel would stop translating the connections that are still open.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Refusal, Transport};
@@ -13,6 +13,10 @@ use crate::calls::Route;
 
 const CHAIN: &str = "intercepting";
 const RESET_CHAIN: &str = "resetting";
+const RECEPTION_CHAIN: &str = "receiving";
+
+/// Marks the packets of a proxy for other hosts, which see no mark of a socket. Linux starts others with 64.
+pub const PROXY_HOP_LIMIT: u32 = 255;
 
 /// `listeners`: the proxy's address for each IP version.
 pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr]) {
@@ -43,6 +47,30 @@ pub(super) fn write(batch: &mut Batch, routes: &[Route], listeners: &[SocketAddr
                 }
                 e.port(Transport::Tcp, End::Destination, port);
                 // Tracking also takes up connections in their middle.
+                e.tcp_flags(SYN | ACK, SYN);
+                e.redirect(listener.port());
+            });
+        }
+    }
+}
+
+/// Redirects the connections of these callers to the node's own ports in `routes`.
+pub(super) fn write_reception(
+    batch: &mut Batch,
+    routes: &[Route],
+    callers: &BTreeSet<IpAddr>,
+    listeners: &[SocketAddr],
+) {
+    batch.empty_chain(Table::Internet, RECEPTION_CHAIN, Some(Hook::TranslateInput));
+    for &caller in callers {
+        let Some(listener) = listeners.iter().find(|at| at.is_ipv4() == caller.is_ipv4()) else {
+            continue;
+        };
+        for port in routes.iter().flat_map(Route::ports) {
+            batch.rule(Table::Internet, RECEPTION_CHAIN, "", |e| {
+                e.address(End::Source, caller, false);
+                e.usual_hop_limit(caller.into());
+                e.port(Transport::Tcp, End::Destination, port);
                 e.tcp_flags(SYN | ACK, SYN);
                 e.redirect(listener.port());
             });

@@ -37,6 +37,7 @@ use super::netlink::{Attributes, DUMP, Family, Netlink, REQUEST};
 use super::protocol::{LinkFault, Transport, Watched};
 use crate::calls::Route;
 use crate::{AgentError, KernelOperation};
+pub(super) use intercept::PROXY_HOP_LIMIT;
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
 pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
 
@@ -105,6 +106,18 @@ impl Netfilter {
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         intercept::write(&mut batch, routes, listeners);
+        self.socket.execute(batch.end())
+    }
+
+    /// Replaces the callers whose connections to the node go to these listeners, unless they come from a proxy.
+    pub(super) fn receive(
+        &mut self,
+        routes: &[Route],
+        callers: &BTreeSet<IpAddr>,
+        listeners: &[SocketAddr],
+    ) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        intercept::write_reception(&mut batch, routes, callers, listeners);
         self.socket.execute(batch.end())
     }
 
