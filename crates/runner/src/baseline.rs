@@ -1,7 +1,6 @@
 //! Reads the baselines of `regression`. A run keeps a copy of them, so that later changes do not affect its verdict.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 
 use crate::error::{BaselineError, InvalidScenario};
@@ -64,7 +63,6 @@ pub(crate) fn copies(scenario: &Scenario) -> BTreeMap<&String, &Baseline> {
 
 /// Takes the baselines from the copies in a run's folder. A check without its copy is inconclusive.
 pub(crate) fn load_copies(scenario: &mut Scenario, folder: &Path) {
-    let text = fs::read(folder.join(FILE)).unwrap_or_default();
-    let copies: BTreeMap<String, Baseline> = serde_json::from_slice(&text).unwrap_or_default();
+    let copies: BTreeMap<String, Baseline> = crate::folder::read_or_warn(&folder.join(FILE));
     checks(scenario).for_each(|(.., check)| check.contents = copies.get(&check.baseline).cloned());
 }

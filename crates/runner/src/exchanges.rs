@@ -3,7 +3,6 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,7 +73,7 @@ impl Exchanges {
 
 /// The exchanges in a run's folder.
 pub(crate) fn read(folder: &Path) -> BTreeMap<u64, Exchange> {
-    serde_json::from_slice(&fs::read(folder.join(FILE)).unwrap_or_default()).unwrap_or_default()
+    crate::folder::read_or_warn(&folder.join(FILE))
 }
 
 #[cfg(test)]

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
+use serde::de::DeserializeOwned;
+
 use crate::error::Error;
 use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
@@ -55,16 +57,29 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
 }
 
 /// The overrides of the run in this folder. Empty if they cannot be read.
-pub(crate) fn overrides(folder: &Path) -> Vec<(String, String)> {
-    let text = fs::read_to_string(folder.join(OVERRIDES_FILE)).unwrap_or_default();
-    serde_json::from_str(&text).unwrap_or_default()
+pub(crate) fn overrides(folder: &Path) -> Result<Vec<(String, String)>, String> {
+    read_json(&folder.join(OVERRIDES_FILE))
+}
+
+/// Reads a file that not each run has. The error names a damaged one.
+fn read_json<T: DeserializeOwned + Default>(path: &Path) -> Result<T, String> {
+    match firedrill_record::history::encoding::read(path) {
+        Err(_) if !path.exists() => Ok(T::default()),
+        text => serde_json::from_str(&text.map_err(|e| e.to_string())?)
+            .map_err(|e| format!("{}: the file is damaged: {e}", path.display())),
+    }
+}
+
+/// The same for a file whose loss cannot cause a pass. It only warns.
+pub(crate) fn read_or_warn<T: DeserializeOwned + Default>(path: &Path) -> T {
+    read_json(path).inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default()
 }
 
 /// Who ran the drill in this folder. Earlier releases have only the machine, in the journal.
 pub(crate) fn origin(folder: &Path) -> Option<Origin> {
-    let stored = serde_json::from_slice(&fs::read(folder.join(ORIGIN_FILE)).unwrap_or_default());
+    let stored: Option<Origin> = read_or_warn(&folder.join(ORIGIN_FILE));
     let host = || crate::journal::find(folder).ok()?.host;
-    stored.ok().or_else(|| Some(Origin { host: host()?, ..Origin::default() }))
+    stored.or_else(|| Some(Origin { host: host()?, ..Origin::default() }))
 }
 
 /// The time in the name of a run.

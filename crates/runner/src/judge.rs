@@ -9,7 +9,7 @@ use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
 use firedrill_judge::{self as check, Budget, Code, RunCheck, Spec, not_tested};
-use firedrill_record::history::run::{Run, find_history};
+use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::history::{End, encoding};
 use firedrill_report::diagnosis::shown_operations;
 use firedrill_report::{CaseReport, RunReport, Status};
@@ -124,12 +124,23 @@ pub fn recorded_run(path: &Path, options: &CheckOptions) -> Result<RunReport, In
             if path.is_dir() { e.to_string() } else { format!("{e}; {hint}") },
         )
     })?;
+    if let Some(why) = missing_end(&run, folder) {
+        return Err(InvalidScenario::new(path, format!("{}: {why}", folder.display())));
+    }
     let mut scenario = scenario(path, options.scenario.as_deref(), folder)?;
     let mut report = judge(&run, folder, Some(&scenario), options);
     if report.verdict == Status::Fail {
         crate::diagnosis::add(&mut report, folder, &run, Some(&mut scenario));
     }
     Ok(report)
+}
+
+/// Says so if the history has a regular end, but the other facts end before it.
+pub(crate) fn missing_end(run: &Run, folder: &Path) -> Option<String> {
+    let has_ended = run.record.end.as_ref().is_some_and(|end| end.aborted.is_none());
+    let is_cut = run.stages.iter().all(|(_, stage)| *stage != Stage::Restore);
+    (has_ended && is_cut && folder.join(RUN_FILE).exists())
+        .then(|| format!("the end of {RUN_FILE} is missing"))
 }
 
 /// Applies the checks of a scenario to the run in this folder.
@@ -158,7 +169,7 @@ pub(crate) fn judge(
     report
         .with_not_tested(not_tested::list(run, &checks, &judgement), accepted)
         .with_key_figures(run, &checks, &judgement)
-        .with_set(&folder::overrides(folder))
+        .with_set(&folder::overrides(folder).unwrap_or_default())
 }
 
 /// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.
@@ -169,7 +180,10 @@ pub(crate) fn scenario(
 ) -> Result<Scenario, InvalidScenario> {
     let (path, set) = match named {
         Some(path) => (path.to_path_buf(), vec![]),
-        None => (folder.join(SCENARIO_FILE), folder::overrides(folder)),
+        None => (
+            folder.join(SCENARIO_FILE),
+            folder::overrides(folder).map_err(|why| InvalidScenario::new(record, why))?,
+        ),
     };
     let text = encoding::read(&path).map_err(|e| {
         let hint = "name the scenario that has the checks: --scenario FILE";

@@ -22,7 +22,7 @@ impl Job {
     fn scenario(&self, run: &Path) -> Result<Scenario, Cause> {
         let read = |path: &Path| -> Result<Scenario, Cause> {
             let (source, set) =
-                (firedrill_record::history::encoding::read(path)?, folder::overrides(run));
+                (firedrill_record::history::encoding::read(path)?, folder::overrides(run)?);
             let mut scenario = prepare::parse_for_cleanup(&self.file, &source, &set)?;
             let kinds = scenario.targets.iter().map(|target| target.kind());
             if let Some(kind) = kinds.into_iter().find(|kind| kind.to_string() == self.target) {

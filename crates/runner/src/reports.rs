@@ -14,7 +14,7 @@ use crate::folder::{self, PLAN_FILE, replace};
 use crate::journal::{self, Runner};
 use crate::judge::{self, CheckOptions};
 use firedrill_judge::{Code, Spec};
-use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
+use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::quantity::Level;
 use firedrill_report::coverage::Coverage;
 use firedrill_report::diagnosis::Diagnosis;
@@ -89,9 +89,7 @@ pub fn read(folder: &Path, options: &CheckOptions) -> Contents {
         stored.as_ref().is_some_and(|old| old.key_figures.is_some() && old.aborted.is_none());
     let damage = damage.map(|error| error.to_string());
     let damage = damage.or((had_end && !has_end).then(|| "its end is missing".into()));
-    let has_stage = |name| run.iter().flat_map(|run| &run.stages).any(|(_, other)| *other == name);
-    let is_cut = had_end && folder.join(RUN_FILE).exists() && !has_stage(Stage::Restore);
-    let damage = damage.or(is_cut.then(|| format!("the end of {RUN_FILE} is missing")));
+    let damage = damage.or(run.as_ref().and_then(|run| judge::missing_end(run, folder)));
     let has_checks = stored.is_some() || scenario.is_ok();
     let mut report = stored.unwrap_or_else(|| match &run {
         Some(run) => judge::judge(run, folder, scenario.as_ref().ok(), options),
@@ -224,8 +222,7 @@ fn add_planned_changes(run: &mut Run, folder: &Path) {
     if !run.changes.is_empty() {
         return;
     }
-    let plan = fs::read(folder.join(PLAN_FILE)).unwrap_or_default();
-    let mut plan: Value = serde_json::from_slice(&plan).unwrap_or_default();
+    let mut plan: Value = folder::read_or_warn(&folder.join(PLAN_FILE));
     for fault in run.record.faults.iter().filter(|fault| fault.injected.is_some()) {
         let planned = plan.pointer_mut(&format!("/faults/{}/effect/known/conditions", fault.id));
         let conditions = planned.and_then(|all| serde_json::from_value(all.take()).ok());

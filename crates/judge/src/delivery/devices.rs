@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use foldhash::HashMap;
 
 use super::connections::Connections;
-use firedrill_record::history::deliveries::{Subscriber, SubscriberEvent, Subscriptions};
+use firedrill_record::history::deliveries::{
+    NEWCOMER_GRACE, Subscriber, SubscriberEvent, Subscriptions,
+};
 use firedrill_record::history::{Message, Time};
 
 /// The devices of each user.
@@ -73,6 +75,34 @@ pub fn reach_all_devices(all: &Subscriptions, before: Time) -> bool {
         }
         counts.values().any(|(_, count)| *count == devices.len())
     })
+}
+
+/// Whether each node serves only the newest connection of a user. That shows when a failover brings two devices to one.
+pub fn serves_only_newest(all: &Subscriptions) -> bool {
+    let mut is_seen = false;
+    for devices in by_user(all) {
+        let connections = Vec::from_iter(
+            devices
+                .iter()
+                .flat_map(|one| Connections::of(one).all.into_iter().map(move |c| (one, c))),
+        );
+        for (device, old) in connections.iter().filter(|(_, one)| one.node.is_some()) {
+            for (other, new) in
+                connections.iter().filter(|(_, new)| new.node == old.node && new.from > old.from)
+            {
+                let end = old.end.iter().chain(&new.end).map(|(at, _)| *at).min();
+                let shared = new.from + NEWCOMER_GRACE..end.unwrap_or(Time(u64::MAX));
+                let is_served = |one: &Subscriber| {
+                    !shared.is_empty() && one.deliveries.iter().any(|d| shared.contains(&d.at))
+                };
+                if is_served(device) {
+                    return false;
+                }
+                is_seen |= is_served(other);
+            }
+        }
+    }
+    is_seen
 }
 
 /// The nodes that had devices for some time, and none at the end, while others had some.

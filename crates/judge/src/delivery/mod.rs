@@ -300,8 +300,9 @@ impl<'a> Facts<'a> {
     /// one of their devices.
     fn online(&self) -> Vec<(usize, &Subscriber)> {
         let before = first_injection(self.record).unwrap_or(Time(u64::MAX));
-        let is_for_one =
-            self.subscriptions.is_direct && !devices::reach_all_devices(self.subscriptions, before);
+        let is_for_one = self.subscriptions.is_direct
+            && (!devices::reach_all_devices(self.subscriptions, before)
+                || devices::serves_only_newest(self.subscriptions));
         let (first, all) = match is_for_one {
             true => (self.first_user(), &self.users),
             false => (0, &self.subscriptions.subscribers),

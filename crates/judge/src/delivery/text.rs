@@ -516,3 +516,8 @@ pub fn recovery(facts: &Facts, recovery: &Recovery) -> Option<String> {
 pub fn peak(attempts: usize, at: Time) -> String {
     format!("{} to connect in the second after {at}", count(attempts, "attempt"))
 }
+
+/// A direct message has reached a sender other than its own.
+pub fn leak(user: u32, recipient: Key, sent: Time) -> String {
+    format!("user {user} received a message that another user sent to user {recipient} at {sent}")
+}

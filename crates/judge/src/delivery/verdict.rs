@@ -26,7 +26,16 @@ pub fn judge(facts: &Facts, spec: &DeliveryCheck) -> Measurement {
     let unsure = |kind| totals.problems.get(&kind).and_then(|tally| tally.examples.first());
     let may_lose = spec.guarantee == DeliveryGuarantee::AtMostOnce;
     let taken = taken_by_own_connections(facts, violations());
-    let measured = if taken == Taken::All && totals.cycles.is_empty() && !has_too_many_gaps {
+    let mut leaks = facts.subscriptions.leaks.iter();
+    let leak = leaks
+        .find_map(|&(user, key, message)| Some((user, key, facts.publications.get(key, message)?)));
+    let measured = if let Some((user, key, publication)) = leak {
+        let mut measured =
+            Measurement::new(Code::WrongChannel, text::leak(user, key, publication.sent))
+                .about(text::channel(facts, key));
+        measured.operations.push(publication.operation.id);
+        measured
+    } else if taken == Taken::All && totals.cycles.is_empty() && !has_too_many_gaps {
         Measurement::new(Code::SharedLogin, summary() + text::SHARED_LOGIN)
     } else if let Some((kind, tally)) = violations().find(is_certain) {
         about(facts, Measurement::new(code(*kind), summary()), tally.examples.first())

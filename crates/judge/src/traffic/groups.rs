@@ -16,7 +16,9 @@ fn is_reached(run: &Run, group: &GroupRecord) -> Option<bool> {
     let is_call = |route: &Route| {
         // The group's own client asks for its leader and its members.
         let is_query = route.caller == Party::Clients && group.client.is_some();
-        is_member(&route.server) && !is_member(&route.caller) && !is_query
+        // A worker fetches its jobs. The calls of a database are those for its own coordination.
+        let is_fetch = is_member(&route.caller) && group.client.is_none();
+        if is_member(&route.server) { !is_member(&route.caller) && !is_query } else { is_fetch }
     };
     let successes = run.record.operations.iter().filter(|operation| operation.outcome.is_ok());
     let is_used = successes.filter_map(|o| o.node.as_ref()).any(|node| group.nodes.contains(node))

@@ -6,7 +6,7 @@
 //! look like a loss.
 
 use std::fs::File;
-use std::io::{self, BufRead, Write};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::file::HistoryError;
-use super::{Key, Message, Process, Time, packed};
+use super::{Key, Message, Process, Time, entries, packed};
 
 /// The name of the file in a run's folder. After the drill, it ends in `.zst`.
 pub const DELIVERIES_FILE: &str = "deliveries.jsonl";
@@ -40,6 +40,8 @@ pub struct Subscriptions {
     pub is_direct: bool,
     /// The messages that a connection has answered with an acknowledgement, if all connections have the same login.
     pub acknowledged: Vec<(Key, Message)>,
+    /// The direct messages that another sender's connection has received, each after the number of that user.
+    pub leaks: Vec<(u32, Key, Message)>,
     /// The cursors that came with messages: for each message the first one, and one that differs.
     pub cursors: Vec<Cursor>,
     /// What the servers had stored at the end. Empty if the client cannot read that.
@@ -231,6 +233,8 @@ pub enum Entry {
     },
     /// See [`Subscriptions::acknowledged`].
     Acknowledged(Vec<(Key, Message)>),
+    /// See [`Subscriptions::leaks`].
+    Leaks(Vec<(u32, Key, Message)>),
     /// The next of the [`Subscriptions::additional`], with the role [`Role::Newcomer`].
     Newcomer {
         /// Its channel.
@@ -270,17 +274,10 @@ impl Subscriptions {
         let names = [format!("{DELIVERIES_FILE}.zst"), DELIVERIES_FILE.into()];
         let paths = names.map(|name| history.with_file_name(name));
         let Some(path) = paths.into_iter().find(|path| path.exists()) else { return Ok(None) };
-        let read = || -> io::Result<Subscriptions> {
-            let mut all = Subscriptions::default();
-            for line in packed::open(&path)?.split(b'\n') {
-                match serde_json::from_slice(&line?) {
-                    Ok(entry) => all.add(entry),
-                    Err(_) => break, // the runner died while it wrote this line
-                }
-            }
-            Ok(all)
-        };
-        read().map(Some).map_err(|source| HistoryError::Io { path: path.clone(), source })
+        let input = packed::open(&path)
+            .map_err(|source| HistoryError::Io { path: path.clone(), source })?;
+        let mut all = Subscriptions::default();
+        entries::read(&path, input, |entry| all.add(entry)).map(|()| Some(all))
     }
 
     fn subscriber_mut(&mut self, number: u32) -> Option<&mut Subscriber> {
@@ -311,6 +308,7 @@ impl Subscriptions {
             Entry::Additional { key, role } => {
                 self.additional.push(Subscriber { key, role, ..Subscriber::default() });
             }
+            Entry::Leaks(leaks) => self.leaks.extend(leaks),
             Entry::Cursors(cursors) => self.cursors.extend(cursors),
             Entry::Stored(listing) => self.stored.push(listing),
             Entry::Events(events) => {

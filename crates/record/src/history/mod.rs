@@ -10,6 +10,7 @@ pub mod deploys;
 mod detail;
 pub mod disks;
 pub mod encoding;
+mod entries;
 mod error;
 mod events;
 pub mod file;

@@ -24,7 +24,7 @@ use super::protection::{AccessCall, Observation};
 use super::scaling::SizeSample;
 use super::spared::Spared;
 use super::traffic::{Traffic, TrafficObservation};
-use super::{Call, NodeEvent, Outcome, Record, Time, partial};
+use super::{Call, NodeEvent, Outcome, Record, Time, entries, partial};
 use crate::inventory::NodeId;
 use crate::quantity::Span;
 
@@ -322,7 +322,7 @@ impl Run {
     pub fn read(history: &Path) -> Result<Run, HistoryError> {
         let mut run = Run::from(file::read(history)?);
         run.subscriptions = Subscriptions::read(history)?;
-        run.with_entries(history)
+        run.read_entries(history).map(|()| run)
     }
 
     /// Like [`Run::read`], but keeps the intact part of damaged files. Also returns the first error, if there was one.
@@ -334,26 +334,23 @@ impl Run {
                 None => return Err(error),
             },
         };
-        let mut run = Run::from(record).with_entries(history)?;
+        let mut run = Run::from(record);
+        let damage = damage.or(run.read_entries(history).err());
         let read = Subscriptions::read(history).map(|all| run.subscriptions = all);
         Ok((run, damage.or(read.err())))
     }
 
-    fn with_entries(self, history: &Path) -> Result<Run, HistoryError> {
-        let mut run = self;
+    fn read_entries(&mut self, history: &Path) -> Result<(), HistoryError> {
         let path = history.with_file_name(RUN_FILE);
         match fs::read(&path) {
-            Ok(text) => {
-                let lines = text.split(|byte| *byte == b'\n');
-                lines.filter_map(|line| serde_json::from_slice(line).ok()).for_each(|e| run.add(e));
-            }
+            Ok(text) => entries::read(&path, &text[..], |entry| self.add(entry))?,
             Err(e) if e.kind() == io::ErrorKind::NotFound => {
                 let notes = fs::read(history.with_file_name(NOTES_FILE)).unwrap_or_default();
-                run.notes = serde_json::from_slice(&notes).unwrap_or_default();
+                self.notes = serde_json::from_slice(&notes).unwrap_or_default();
             }
             Err(source) => return Err(HistoryError::Io { path, source }),
         }
-        Ok(run)
+        Ok(())
     }
 
     fn add(&mut self, entry: Entry) {

@@ -129,7 +129,8 @@ impl Admission<'_> {
         fault: &PlannedFault,
         now: Time,
     ) -> Option<PlanError> {
-        let prepared = self.prepared?;
+        let prepared =
+            self.prepared.filter(|all| all.scenario.blast_radius != Default::default())?;
         let (active, at) = (Vec::from_iter(timeline.active()), timeline.elapsed(now));
         plan::exceeds_blast_radius(
             &prepared.scenario,

@@ -71,6 +71,7 @@ impl Faults<'_> {
     pub fn inject(&self, fault: PlannedFault) -> impl Future<Output = CompletedChange> + Send {
         self.observers.probes.all().for_each(|probe| probe.mark_faults_started());
         self.observers.search.measure_output();
+        self.systems.workload.driver.note_fault();
         self.observers.source.during(Box::pin(self.bind_and_inject(fault)))
     }
 

@@ -1,5 +1,5 @@
-//! Lets a fault wait: for the condition of its step, and in a steered drill for room in the blast radius. Meanwhile the
-//! later faults wait, too, and active faults are healed on time.
+//! Lets a fault wait: for the condition of its step, and for room in the blast radius, which a slow heal or a person
+//! may have taken. Meanwhile the later faults wait, too, and active faults are healed on time.
 
 use super::admission::Admission;
 use super::context::Context;
@@ -48,7 +48,7 @@ impl Gates<'_> {
             }
             (None, _) => None,
         };
-        let may_start = timeline.is_steered() && timeline.turn(fault).is_some_and(|at| at <= now);
+        let may_start = timeline.turn(fault).is_some_and(|at| at <= now);
         let excess = || {
             self.admission
                 .excess(timeline, fault, now)

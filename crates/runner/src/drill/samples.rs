@@ -42,6 +42,11 @@ impl Series {
         self.readings.iter().filter_map(|(at, values)| Some((*at, limits.worst(values)?)))
     }
 
+    /// Whether it has a sample that began at this time or later.
+    pub fn has_sample(&self, since: Time) -> bool {
+        self.readings.last().is_some_and(|(at, _)| *at >= since)
+    }
+
     /// Returns how long the drill waits until samples show only the time after a change.
     pub fn lag(&self) -> Duration {
         Some(self.timing.lag).filter(|lag| *lag <= LAG_MAX).unwrap_or_default()

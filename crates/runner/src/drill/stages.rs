@@ -292,7 +292,9 @@ impl Drill {
             Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
             Box::pin(hard.run_until_cancelled(calls.follow(&end))),
         );
-        result.and(load.finish().await)
+        let summary = load.finish().await;
+        driver.notes().into_iter().for_each(|note| context.emit(EventKind::Note(note)));
+        result.and(summary)
     }
 
     /// Runs the schedule. A tryout only waits for the steady state.

@@ -110,12 +110,25 @@ impl SteadyGate<'_> {
     pub async fn try_out(&self, plan: &Plan, health: Health<'_>) -> Result<(), Abort> {
         let started_at = self.context.now();
         let mut timeline = Timeline::new(plan, started_at);
-        let mut state = Wait::default();
+        let (mut state, mut loaded_at) = (Wait::default(), None);
         loop {
             sleep(TICK).await;
             self.readiness.check_guards(started_at, self.context.now())?;
             health.check()?;
             if self.context.now() < started_at + plan.load {
+                continue;
+            }
+            // The only sample of a rare probe would be from before the load.
+            let Readiness { samples, options, .. } = self.readiness;
+            let since = *loaded_at.get_or_insert_with(|| {
+                let now = self.context.now();
+                samples.request_all();
+                now
+            });
+            let is_old = |name| samples.with(name, |series| !series.has_sample(since));
+            if self.context.now() < since + options.steady.wait
+                && options.steady_probes.iter().any(|probe| is_old(&probe.name))
+            {
                 continue;
             }
             let has_mistake = self.has_mistake();

@@ -5,7 +5,8 @@
 //! same way.
 //!
 //! Clients avoid a node after an error, and after it has answered no client for [`SILENCE_LIMIT`] although one was
-//! waiting. The node is then probed until it answers again. If no node answers, each client stays with its own node.
+//! waiting. The node is then probed until it answers again. If all nodes are avoided, clients use one that is only
+//! slow, or else their own.
 //!
 //! A node that sheds load refuses some requests and serves others. It is not avoided, because each probe would take
 //! the place of a client's request.
@@ -67,6 +68,8 @@ impl std::fmt::Debug for Health {
 #[derive(Debug, Default)]
 struct Node {
     is_avoided: AtomicBool,
+    /// Whether its last request has failed.
+    has_failed: AtomicBool,
     /// When it last answered, in microseconds after `started_at`.
     last_response_at: AtomicU64,
     /// Until when a client's last success and last refusal count as recent, in the same unit.
@@ -91,7 +94,8 @@ impl Health {
         let indexes = (home..home + self.nodes.len()).map(|index| index % self.nodes.len());
         let open = || indexes.clone().filter(|&index| is_open(index));
         let good = open().find(|&index| !self.nodes[index].is_avoided.load(Ordering::Relaxed));
-        good.or_else(|| open().next()).unwrap_or(home)
+        let slow = || open().find(|&index| !self.nodes[index].has_failed.load(Ordering::Relaxed));
+        good.or_else(slow).or_else(|| open().next()).unwrap_or(home)
     }
 
     /// Awaits a request to a node, and updates the node's state.
@@ -115,7 +119,9 @@ impl Health {
         };
         let (node, now) = (&self.nodes[index], self.now());
         let until = now + SHEDDING_WINDOW.as_micros() as u64;
-        match classify(&response).into() {
+        let result = classify(&response).into();
+        node.has_failed.store(result != Response::Served, Ordering::Relaxed);
+        match result {
             Response::Served => {
                 node.last_response_at.store(now, Ordering::Relaxed);
                 node.served_until.store(until, Ordering::Relaxed);
@@ -155,6 +161,7 @@ async fn probe(health: Weak<Health>, index: usize) {
         let node = &health.nodes[index];
         if timeout(PROBE_TIMEOUT, response).await == Ok(true) {
             node.last_response_at.store(health.now(), Ordering::Relaxed);
+            node.has_failed.store(false, Ordering::Relaxed);
             node.is_avoided.store(false, Ordering::Relaxed);
             return;
         }
@@ -216,6 +223,14 @@ mod tests {
         sleep(SILENCE_LIMIT * 2).await;
         assert_eq!(health.choose(0, |_| true), 1);
         hung.abort();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_node_is_better_than_a_dead_one() {
+        let health = nodes(&Arc::default());
+        health.observe(0, async { false }, |ok| *ok).await;
+        health.observe(1, sleep(SILENCE_LIMIT * 6), |()| true).await;
+        assert_eq!([health.choose(0, |_| true), health.choose(1, |_| true)], [1, 1]);
     }
 
     #[tokio::test(start_paused = true)]

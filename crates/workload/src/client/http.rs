@@ -25,6 +25,7 @@ mod exchange;
 mod first_message;
 mod frames;
 mod history;
+mod landing;
 mod lines;
 mod messages;
 mod next_page;
@@ -48,9 +49,9 @@ mod values;
 #[cfg(feature = "websocket")]
 mod websocket;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::num::NonZeroU64;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -133,6 +134,10 @@ struct Service {
     requests: Requests,
     /// How far the requests of the load have got.
     reach: Mutex<Reach>,
+    landings: landing::Landings,
+    has_had_fault: AtomicBool,
+    /// How many requests the transport has sent again.
+    repeated: AtomicU64,
     data: Option<Data>,
     messaging: Option<Arc<Messaging>>,
     /// The name of the run, and the texts of its messages.
@@ -144,6 +149,8 @@ struct Service {
     has_traces: bool,
     /// See [`Subscriptions::acknowledged`].
     acknowledged: Mutex<HashSet<(Key, Message)>>,
+    /// See [`Subscriptions::leaks`].
+    leaks: Mutex<BTreeSet<(u32, Key, Message)>>,
     resends: bool,
     /// The health check of an avoided node: the first request that changes nothing, without a login. If all requests
     /// may change something, it is an OPTIONS request, for which services run no handler of their own.
@@ -239,6 +246,10 @@ impl Http {
             routing,
             requests: Requests::new(requests),
             reach: Mutex::default(),
+            landings: Default::default(),
+            has_had_fault: false.into(),
+            repeated: 0.into(),
+            leaks: Mutex::default(),
             data: operations.map(|operations| {
                 Data::new(operations, values::Values::new(texts.run(), has_labels))
             }),
@@ -366,6 +377,24 @@ impl Service {
         }
     }
 
+    /// Whether a redirect to this path is a normal answer to a request.
+    fn may_land(&self, request: &Request, path: &str) -> bool {
+        let operations =
+            self.data.iter().flat_map(|data| [&data.operations.write, &data.operations.read]);
+        let mut of_load = (self.requests.all().iter())
+            .chain(operations.map(|operation| &operation.request))
+            .chain(self.messaging.iter().map(|messaging| messaging.probe()));
+        let is_copy_of_first = self.is_strict && std::ptr::eq(request, &self.probe);
+        let Some(number) = of_load.position(|one| is_copy_of_first || std::ptr::eq(one, request))
+        else {
+            return true;
+        };
+        if !self.has_had_fault.load(Ordering::Relaxed) {
+            self.landings.add(number, path);
+        }
+        self.landings.contains(number, path)
+    }
+
     /// Whether this URL is that of the login. Many services redirect to it when a session has ended.
     fn is_login_page(&self, url: &Url, server: Option<&str>, placeholders: Placeholders) -> bool {
         // A login of several requests may also load ordinary pages: the start page, and those after its last form.
@@ -415,6 +444,20 @@ impl Driver for Http {
 
     fn objection(&self) -> Option<Error> {
         self.service.reach.lock().objection()
+    }
+
+    fn has_idle_timeouts(&self) -> bool {
+        true
+    }
+
+    fn note_fault(&self) {
+        self.service.has_had_fault.store(true, Ordering::Relaxed);
+    }
+
+    fn notes(&self) -> Vec<String> {
+        let count = self.service.repeated.load(Ordering::Relaxed);
+        let what = "requests sent again, after a closed idle connection or a refused stream";
+        Vec::from_iter((count > 0).then(|| format!("{what}: {count}")))
     }
 
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -481,6 +524,10 @@ impl Subscriptions for Http {
     fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
         let at = |node: &NodeId| Some((node.clone(), self.reader(self.user_at(node)?)?));
         self.service.nodes.iter().filter_map(at).collect()
+    }
+
+    fn leaks(&self) -> Vec<(u32, Key, Message)> {
+        self.service.leaks.lock().iter().copied().collect()
     }
 
     fn acknowledged(&self) -> Vec<(Key, Message)> {

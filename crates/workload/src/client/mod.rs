@@ -39,6 +39,7 @@ mod health;
 mod hedging;
 #[cfg(feature = "http")]
 pub mod http;
+pub(crate) mod idle_time;
 #[cfg(any(feature = "etcd", feature = "mysql", feature = "postgres", feature = "redis"))]
 mod labels;
 mod membership;
@@ -152,6 +153,16 @@ pub trait Driver: Send + Sync {
     /// Returns why the successful operations so far do not show that the system works. There is then no steady state.
     fn objection(&self) -> Option<Error> {
         None
+    }
+    /// Whether its servers usually close idle connections after a few seconds.
+    fn has_idle_timeouts(&self) -> bool {
+        false
+    }
+    /// Learns that a fault begins. Later answers no longer show how the healthy system behaves.
+    fn note_fault(&self) {}
+    /// Remarks on the load, for the report.
+    fn notes(&self) -> Vec<String> {
+        vec![]
     }
     /// Runs once before the final reads. An error says why no read shows all data. The reads then fail, too.
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
@@ -271,6 +282,10 @@ pub trait Subscriptions: Send + Sync {
     }
     /// Like [`Subscriptions::history`], at each node that may have a history of its own.
     fn histories(&self) -> Vec<(NodeId, Box<dyn History>)> {
+        vec![]
+    }
+    /// The direct messages that another sender's connection has received, each after the number of that user.
+    fn leaks(&self) -> Vec<(u32, Key, Message)> {
         vec![]
     }
     /// The messages that a publisher's or a subscriber's connection has answered, if all have the same login.

@@ -41,6 +41,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::client::Driver;
+use super::client::idle_time::Turns;
 use super::generate::{Generator, Mix};
 use super::session::{Session, Sessions};
 use super::{Clock, Model, Share, Sink};
@@ -171,6 +172,8 @@ struct Shared {
     /// Wakes workers that are waiting for a start after the end of the load.
     closed: CancellationToken,
     counts: Counts,
+    /// The idle clients, if workers do not keep their own.
+    turns: Option<Mutex<Turns<Session>>>,
     reserve: Arc<Reserve>,
     pace: Option<Arc<Pace>>,
 }
@@ -198,6 +201,7 @@ impl Shared {
     ) -> Self {
         let Options { model, mix, keys, seed, rate, workers, from, until, .. } = *options;
         Shared {
+            turns: sessions.driver().has_idle_timeouts().then(|| Mutex::new(Turns::new())),
             sessions,
             sink,
             clock,
@@ -215,6 +219,13 @@ impl Shared {
     }
     fn generator(&self) -> MutexGuard<'_, Generator> {
         self.generator.lock()
+    }
+
+    /// Leaves an idle client to any worker. Returns it if workers keep their own.
+    fn put_aside(&self, session: Session) -> Option<Session> {
+        let Some(turns) = &self.turns else { return Some(session) };
+        turns.lock().push(session, self.clock.now());
+        None
     }
 
     fn report_dropped(&self, dropped: &[Time]) {
@@ -413,12 +424,16 @@ impl Shared {
     }
 }
 
-async fn work(shared: Arc<Shared>, mut session: Session) {
-    let mut was_busy = false;
+async fn work(shared: Arc<Shared>, session: Session) {
+    let (mut was_busy, mut kept) = (false, shared.put_aside(session));
     while let Some(intended) = shared.next_start(was_busy).await {
         was_busy = true;
         shared.pace.iter().for_each(|pace| pace.add_started(1));
+        // Each idle worker has left one.
+        let next = || shared.turns.as_ref()?.lock().pop(shared.clock.now());
+        let Some(mut session) = kept.or_else(next) else { return };
         shared.attempt(&mut session, intended).await;
+        kept = shared.put_aside(session);
         // Yield, so that a client that answers at once does not keep other tasks from running.
         tokio::task::coop::consume_budget().await;
     }

@@ -29,6 +29,13 @@ pub enum HttpError {
     Refused(String),
     #[error("redirect to the login")]
     RedirectToLogin,
+    #[error("redirect to {0}, unlike before the first fault")]
+    UnusualRedirect(String),
+    #[error(
+        "redirect to {0}, which has the name in the header `Host` and may be another system; use \
+         its scheme in `url`"
+    )]
+    RedirectToHost(String),
     #[error("more than {0} redirects")]
     TooManyRedirects(usize),
     #[error(

@@ -348,6 +348,8 @@ impl Subscribers {
         let acknowledged = Vec::from_iter(subscriptions.flat_map(|all| all.acknowledged()));
         self.recording
             .flush(|_| (!acknowledged.is_empty()).then_some(Entry::Acknowledged(acknowledged)));
+        let leaks = self.driver.subscriptions().map(|all| all.leaks()).unwrap_or_default();
+        self.recording.flush(|_| (!leaks.is_empty()).then_some(Entry::Leaks(leaks)));
         record_stored(&*self.driver, self.options.keys, &self.recording).await;
         self.recording.flush(|lines| Some(Entry::Drained { at, lines }));
         Ok(())

@@ -95,6 +95,7 @@ pub async fn serve(
                 both.into_iter().for_each(|(pace, curve)| pace.follow(curve));
             }
             (Order::BeginInjection { id }, Some(part)) => {
+                part.driver.note_fault();
                 part.reserve.begin_injection();
                 answer(id, Answer::Done);
             }

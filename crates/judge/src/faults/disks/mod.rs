@@ -26,11 +26,11 @@ fn facts<'a>(run: &'a Run, fault: &FaultSpan) -> Vec<(&'a NodeId, &'a DiskFact)>
     run.disks.iter().filter(|one| one.fault == fault.id).map(|one| (&one.node, &one.fact)).collect()
 }
 
-/// One case for each of these faults that was injected.
-pub(crate) fn cases(run: &Run) -> Vec<Case> {
+/// One case for each of these faults that was injected. `checks_data`: a check judges what the system has stored.
+pub(crate) fn cases(run: &Run, checks_data: bool) -> Vec<Case> {
     let case = |fault: &FaultSpan| {
         let facts = facts(run, fault);
-        let finding = judge(run, &facts)?;
+        let finding = judge(run, &facts, checks_data)?;
         let is_open = finding.verdict != Verdict::Fail;
         let finding = unreadable(run, fault).filter(|_| is_open).unwrap_or(finding);
         let evidence = facts.iter().flat_map(|(node, fact)| text::evidence(node, fact));
@@ -46,7 +46,7 @@ pub(crate) fn cases(run: &Run) -> Vec<Case> {
 }
 
 /// `None`: the fault did not get far enough, which its other cases say.
-fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
+fn judge(run: &Run, facts: &Facts, checks_data: bool) -> Option<Finding> {
     let (mut lost, mut syncs, mut damaged) = (None::<Vec<_>>, None, vec![]);
     let (mut has_written, mut elsewhere, mut down) = (false, None, None);
     for (node, fact) in facts {
@@ -69,6 +69,9 @@ fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
             wrong_replica(run, &damaged).unwrap_or_else(|| Finding::pass(text::damaged(facts))),
         );
     }
+    // A power loss also tests the service of nodes that store nothing.
+    let needs_writes = checks_data || syncs.is_some();
+    elsewhere = elsewhere.filter(|_| needs_writes);
     let about = |node: &NodeId, finding: Finding| finding.about(node.to_string());
     Some(match (down, elsewhere, lost, syncs) {
         (_, _, None, None) => return None,
@@ -80,8 +83,10 @@ fn judge(run: &Run, facts: &Facts) -> Option<Finding> {
         }
         (.., Some(0)) => Finding::new(Code::NoSyncs, text::NO_SYNCS),
         (.., Some(count)) => Finding::pass(text::syncs(count)).with_figure("syncs", count as f64),
-        _ if !has_written => Finding::new(Code::DataElsewhere, text::NOTHING_WRITTEN),
-        _ if facts.iter().any(|(_, fact)| **fact == DiskFact::OtherSyncs) => {
+        _ if needs_writes && !has_written => {
+            Finding::new(Code::DataElsewhere, text::NOTHING_WRITTEN)
+        }
+        _ if needs_writes && facts.iter().any(|(_, fact)| **fact == DiskFact::OtherSyncs) => {
             Finding::new(Code::SyncsNotHeld, text::OTHER_SYNCS)
         }
         (_, _, Some(lost), _) => {

@@ -41,7 +41,7 @@ fn with_unreadable_key(has_other_answer: bool) -> Finding {
     if has_other_answer {
         read(&mut run, Stage::Final, &[1]);
     }
-    cases(&run).remove(0).finding
+    cases(&run, true).remove(0).finding
 }
 
 /// The finding of each kind of facts.
@@ -68,7 +68,7 @@ pub(crate) fn all() -> Vec<Finding> {
         vec![damaged()],
         vec![damaged(), down()],
     ];
-    let all = all.map(|facts| cases(&run(&facts)).remove(0).finding);
+    let all = all.map(|facts| cases(&run(&facts), true).remove(0).finding);
     all.into_iter().chain([with_unreadable_key(true)]).collect()
 }
 

@@ -94,7 +94,14 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
         record.faults.iter().flat_map(|fault| injection::cases(run, fault, checks, has_checks)),
     );
     cases.extend(restores::cases(run));
-    cases.extend(disks::cases(run));
+    let is_of_data = |check: &RunCheck| {
+        matches!(check, RunCheck::Protection(..))
+            || matches!(
+                check.requirement_and_line().0.subject(),
+                Subject::Data(_) | Subject::Effects
+            )
+    };
+    cases.extend(disks::cases(run, checks.iter().any(is_of_data)));
     cases.extend(crate::faults::calls::cases(run));
     cases
 }

@@ -14,7 +14,7 @@ use super::destination::{Destination, invalid};
 use super::exchange::{Exchange, without_values};
 use super::frames::{Frame, Matcher};
 use super::next_page::Page;
-use super::request::{Purpose, Request, TIMEOUTS};
+use super::request::{Purpose, REDIRECTS, Request, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
 use super::transport::{Outgoing, Response, SendError, Transport};
@@ -186,7 +186,13 @@ impl Connection {
             trace::add(&mut headers);
         }
         let body = body.unwrap_or_default().into();
-        Ok(Outgoing { method: request.method.clone(), to, headers, body })
+        Ok(Outgoing {
+            method: request.method.clone(),
+            to,
+            headers,
+            body,
+            is_safe: request.is_safe(),
+        })
     }
 
     /// Sends a request, after a login if there is no session. If the service rejects an old session, logs in and sends
@@ -388,11 +394,8 @@ impl Connection {
             });
             return Ok(answer);
         }
-        let location = answer.headers.get(LOCATION).filter(|_| request.purpose == Purpose::Write);
-        if location
-            .and_then(|to| url.join(to.to_str().ok()?).ok())
-            .is_some_and(|to| is_login_page(&to))
-        {
+        let location = answer.headers.get(LOCATION).and_then(|to| url.join(to.to_str().ok()?).ok());
+        if request.purpose == Purpose::Write && location.as_ref().is_some_and(is_login_page) {
             // Not proof that nothing was stored, so the write is not sent again.
             self.end_session();
             return Err(RequestError::rejected(answer, HttpError::RedirectToLogin));
@@ -407,6 +410,15 @@ impl Connection {
         }
         if !request.accepts(status) {
             return Err(self.reject(answer, HttpError::Status(status)));
+        }
+        let landing =
+            location.as_ref().filter(|_| REDIRECTS.contains(&status)).unwrap_or(&answer.url).path();
+        if landing.trim_end_matches('/') != url.path().trim_end_matches('/')
+            && request.contains.is_none()
+            && !self.service.may_land(request, landing)
+        {
+            let error = HttpError::UnusualRedirect(self.session.redact(landing));
+            return Err(self.reject(answer, error));
         }
         let text = request.contains.as_ref().map(|text| text.fill(placeholders));
         match text.filter(|text| memmem::find(&answer.body, text.as_bytes()).is_none()) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::User;
 use super::answer::{Answer, Capture, Selector};
@@ -23,6 +24,8 @@ use firedrill_core::exchange::note_value;
 use firedrill_record::history::{Call, Key, Outcome, Reply};
 use firedrill_record::shorten;
 
+/// How much longer than `visible_within` a trial value may take. The checks judge whether reads are stale.
+pub(super) const GRACE: Duration = Duration::from_secs(2);
 /// During the load, an operation of several requests may take this many timeouts.
 const TIMEOUTS_PER_OPERATION: u32 = 10;
 /// Before and after the load, time is not measured, and a missing answer costs the verdict. These are the limits for a
@@ -83,6 +86,10 @@ pub(super) struct Data {
     pub(super) has_pages: AtomicBool,
     /// Why no read can return a whole list.
     pub(super) flaw: OnceLock<Error>,
+    /// The first write of the load to each list, and when it must be visible.
+    first_writes: Mutex<HashMap<Key, (Item, Instant)>>,
+    /// Whether a read before the first fault has lacked such a write.
+    pub(super) is_always_late: AtomicBool,
     has_warned: AtomicBool,
     /// The values of [`Operations::captures`], by element or credential.
     pub(super) captured: Captured,
@@ -142,6 +149,8 @@ impl Data {
             has_pages: false.into(),
             flaw: OnceLock::new(),
             has_warned: false.into(),
+            first_writes: Mutex::default(),
+            is_always_late: false.into(),
             captured: Default::default(),
         }
     }
@@ -310,12 +319,23 @@ impl User {
             return Err(RequestError::unsent(flaw.clone()));
         }
         let limit = data.read_limit(self.service.timeout);
+        let due = data
+            .first_writes
+            .lock()
+            .get(&key)
+            .copied()
+            .filter(|(_, due)| from == 0 && *due < Instant::now());
         let read = async {
             loop {
                 let listing = self.read(data, key, from).await;
                 let Listing { mut found, count, .. } =
                     listing.inspect_err(|e| data.note_batch(e))?;
                 found.retain(|found| !found.is_trial());
+                if !self.service.has_had_fault.load(Ordering::Relaxed)
+                    && due.is_some_and(|(item, _)| !found.contains(&Found::Own(item)))
+                {
+                    data.is_always_late.store(true, Ordering::Relaxed);
+                }
                 if data.operations.model != Model::Queue || count == 0 || !found.is_empty() {
                     return Ok(found);
                 }
@@ -342,6 +362,8 @@ impl User {
         };
         if matches!(data.operations.model, Model::Set | Model::Log) {
             data.acknowledged.lock().entry(key).or_default().push(item);
+            let due = Instant::now() + data.operations.visible_within + GRACE;
+            data.first_writes.lock().entry(key).or_insert((item, due));
         }
         Ok(offset.map_or(Reply::Done, Reply::Offset))
     }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use hyper::Method;
 use hyper::header::{self, HeaderMap};
+use hyper::http::uri::Authority;
+use reqwest::Url;
 
 use super::Service;
 use super::destination::Destination;
@@ -25,7 +27,7 @@ pub(super) async fn follow(
     session: &Session,
 ) -> Result<Response, SendError> {
     let (mut response, mut count) = (transport.send(&sent, service, session).await?, 0);
-    while let Some(url) = location(request, &response) {
+    while let Some(url) = location(request, &sent, &response).transpose()? {
         count += 1;
         if count > MAX_REDIRECTS {
             return Err(SendError::unsent(HttpError::TooManyRedirects(MAX_REDIRECTS)));
@@ -51,17 +53,38 @@ pub(super) async fn follow(
 }
 
 /// Where an answer sends this request, if it may follow.
-fn location(request: &Request, response: &Response) -> Option<reqwest::Url> {
-    if !REDIRECTS.contains(&response.status()) || request.accepts_redirects() {
+fn location(
+    request: &Request,
+    sent: &Outgoing,
+    response: &Response,
+) -> Option<Result<Url, SendError>> {
+    if !REDIRECTS.contains(&response.status())
+        || request.accepts_redirects()
+        || request.purpose == Purpose::Write
+    {
         return None;
     }
     let text = str::from_utf8(response.headers().get(header::LOCATION)?.as_bytes()).ok()?;
     let from = &response.from.url;
-    from.join(text).ok().filter(|to| match request.purpose {
-        Purpose::Page => true,
-        Purpose::Read => to.origin() == from.origin(),
-        Purpose::Write => false,
-    })
+    let mut to = from.join(text).ok()?;
+    // The server calls itself by the name in `Host`. In DNS, that name may be production.
+    if to.host() != from.host() && has_host_of(sent, &to) {
+        if to.scheme() != from.scheme() {
+            return Some(Err(SendError::unsent(HttpError::RedirectToHost(without_query(
+                to.as_str(),
+            )))));
+        }
+        to.set_host(from.host_str()).ok()?;
+        to.set_port(from.port()).ok()?;
+    }
+    (request.purpose == Purpose::Page || to.origin() == from.origin()).then_some(Ok(to))
+}
+
+/// Whether a URL has the name that the scenario sets in the header `Host`.
+fn has_host_of(sent: &Outgoing, url: &Url) -> bool {
+    let host =
+        sent.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    host.zip(url.host_str()).is_some_and(|(host, name)| host.host().eq_ignore_ascii_case(name))
 }
 
 /// Turns a request into the one that follows a redirect.
@@ -74,6 +97,7 @@ fn redirect(sent: &mut Outgoing, status: u16, next: Destination) {
         if sent.method != Method::HEAD {
             sent.method = Method::GET;
         }
+        sent.is_safe = true;
         sent.body.clear();
         let of_body = [CONTENT_TYPE, CONTENT_LENGTH, CONTENT_ENCODING, TRANSFER_ENCODING];
         remove(&mut sent.headers, of_body);
@@ -108,6 +132,7 @@ mod tests {
                 to: destination("https://a/x").into(),
                 headers: headers.into_iter().map(|name| (name, 1.into())).collect(),
                 body: "text".into(),
+                is_safe: false,
             };
             redirect(&mut sent, status, destination(to));
             let mut names = Vec::from_iter(sent.headers.keys().map(|name| name.as_str()));

@@ -26,6 +26,8 @@ pub(super) struct State {
     reach: Reach,
     #[serde(default)]
     acknowledged: HashSet<(Key, Message)>,
+    #[serde(default)]
+    repeated: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,6 +48,7 @@ impl Http {
             variables: service.variables.all(),
             frames: frames.unwrap_or_default(),
             load: None,
+            repeated: service.repeated.load(Relaxed),
             reach: service.reach.lock().clone(),
             acknowledged: service.acknowledged.lock().clone(),
         }
@@ -82,6 +85,7 @@ impl Http {
 
     /// Adds what another driver has found during the load, which the final reads depend on.
     pub(super) fn add_findings(&self, state: State) {
+        self.service.repeated.fetch_add(state.repeated, Relaxed);
         self.service.reach.lock().extend(state.reach);
         self.service.acknowledged.lock().extend(state.acknowledged);
         let Some((data, load)) = self.service.data.as_ref().zip(state.load) else { return };

@@ -1,12 +1,14 @@
 //! Opens the connections of one user, and exchanges requests and answers over them.
 //!
 //! A user sends one request at a time, so it needs no shared pool. It uses no proxy of the environment, which could
-//! answer instead of the service, and never repeats a request that may have left.
+//! answer instead of the service, and repeats only the requests that browsers and Go's client repeat (`may_repeat`).
 //!
 //! Rejected: a client of reqwest for each user. Its layers took up to a quarter of firedrill's processor time.
 
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,13 +17,16 @@ use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
 use hyper::client::conn::{TrySendError, http1, http2};
-use hyper::header::{ACCEPT, COOKIE, HOST, HeaderMap, HeaderValue, SET_COOKIE};
+use hyper::header::{
+    ACCEPT, CONTENT_LENGTH, COOKIE, HOST, HeaderMap, HeaderValue, SET_COOKIE, USER_AGENT,
+};
 use hyper::{Method, Uri};
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use reqwest::cookie::CookieStore;
 use rustls::pki_types::ServerName;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
@@ -31,7 +36,7 @@ use super::alias::Alias;
 use super::destination::Destination;
 use super::session::Session;
 use super::{Service, root_cause};
-use crate::client::tls;
+use crate::client::{idle_time, tls};
 use crate::error::Error;
 use firedrill_core::runtime;
 
@@ -40,6 +45,14 @@ const KEEPALIVE: Duration = Duration::from_secs(15);
 const KEEPALIVE_RETRIES: u32 = 3;
 /// An idle connection is not used after this time, as in Go, because a firewall may have forgotten it.
 const IDLE_LIMIT: Duration = Duration::from_secs(90);
+/// The least time for a connect to one of the addresses of a name, as in Go.
+const ADDRESS_TIME: Duration = Duration::from_secs(2);
+/// How much longer than two round trips the close of an idle connection may take to arrive. A later close has
+/// interrupted the server's work on the request.
+const CLOSE_DELAY: Duration = Duration::from_millis(50);
+/// The firewalls of cloud providers refuse requests without this header.
+const AGENT: HeaderValue =
+    HeaderValue::from_static(concat!("firedrill/", env!("CARGO_PKG_VERSION")));
 
 /// A request whose placeholders are filled.
 pub(super) struct Outgoing {
@@ -47,6 +60,8 @@ pub(super) struct Outgoing {
     pub to: Arc<Destination>,
     pub headers: HeaderMap,
     pub body: Bytes,
+    /// Whether it changes nothing.
+    pub is_safe: bool,
 }
 
 /// Why a request got no answer.
@@ -77,6 +92,8 @@ struct OpenConnection {
     to: Arc<Destination>,
     sender: Sender,
     used_at: Instant,
+    /// How long it took to open, which is at least a round trip.
+    connect_time: Duration,
 }
 
 enum Sender {
@@ -110,27 +127,35 @@ impl Transport {
         service: &Service,
         session: &Session,
     ) -> Result<Response, SendError> {
-        let (to, mut kept) = (&request.to, self.take_idle(&request.to).await);
+        let (to, mut kept) = (&request.to, self.take_idle(request).await);
+        let mut is_repeated = false;
         let (mut connection, message) = loop {
             let (mut connection, task) = match kept.take() {
                 Some(connection) => (connection, None),
                 None => {
+                    let started_at = Instant::now();
                     let opened = timeout(service.timeout, self.open(to, service).boxed()).await;
                     let (sender, task) =
                         opened.unwrap_or(Err(Error::Timeout)).map_err(SendError::unsent)?;
-                    (OpenConnection { to: to.clone(), sender, used_at: Instant::now() }, Some(task))
+                    let (used_at, connect_time) = (Instant::now(), started_at.elapsed());
+                    (OpenConnection { to: to.clone(), sender, used_at, connect_time }, Some(task))
                 }
             };
             // A new connection starts after it has the request, which then gets its error.
             let answer = connection.sender.send(request, session);
             let is_new = task.map(runtime::spawn).is_some();
+            let idle_close_until = Instant::now() + connection.connect_time * 2 + CLOSE_DELAY;
             match answer.await {
                 Ok(message) => break (connection, message),
                 Err(mut failure) => {
                     let is_lost = failure.take_message().is_none();
-                    if is_lost || is_new {
-                        let error = describe(&failure.into_error());
-                        return Err(SendError { error, is_lost });
+                    let error = failure.into_error();
+                    let was_idle = !is_new && Instant::now() <= idle_close_until;
+                    if is_lost && !is_repeated && may_repeat(&error, was_idle && request.is_safe) {
+                        is_repeated = true;
+                        service.repeated.fetch_add(1, Ordering::Relaxed);
+                    } else if is_lost || is_new {
+                        return Err(SendError { error: describe(&error), is_lost });
                     }
                 }
             }
@@ -148,19 +173,43 @@ impl Transport {
         Ok(response)
     }
 
-    /// The connection to this server, unless that has closed it.
-    async fn take_idle(&self, to: &Destination) -> Option<OpenConnection> {
+    /// The connection to this server, unless that has closed it, or may close it under a write.
+    async fn take_idle(&self, Outgoing { to, is_safe, .. }: &Outgoing) -> Option<OpenConnection> {
         let mut connection = {
             let mut idle = self.idle.lock();
             idle.retain(|connection| connection.used_at.elapsed() < IDLE_LIMIT);
             let index = idle.iter().position(|connection| connection.to.has_origin_of(to))?;
             idle.swap_remove(index)
         };
+        if !is_safe && idle_time::may_expire_now(connection.used_at.elapsed()) {
+            return None;
+        }
         match &mut connection.sender {
             Sender::Http1(sender) => sender.ready().await.ok()?,
             Sender::Http2(sender) => sender.ready().await.ok()?,
         }
         Some(connection)
+    }
+
+    /// Tries the addresses of a server in turn, and those of the other IP version at the same time (RFC 6555).
+    async fn connect(
+        &self,
+        server: Uri,
+        addresses: Vec<SocketAddr>,
+        limit: Duration,
+    ) -> Result<TcpStream, Error> {
+        let count = addresses.iter().filter(|one| one.is_ipv4() == addresses[0].is_ipv4()).count();
+        let resolve = move |_| std::future::ready(io::Result::Ok(addresses.clone().into_iter()));
+        let mut connector = HttpConnector::new_with_resolver(tower::service_fn(resolve));
+        connector.enforce_http(false);
+        connector.set_nodelay(true);
+        // The connector divides it among these addresses.
+        connector.set_connect_timeout(Some(limit.max(ADDRESS_TIME * count as u32)));
+        connector.set_keepalive(Some(self.keepalive));
+        connector.set_keepalive_interval(Some(self.keepalive));
+        connector.set_keepalive_retries(Some(KEEPALIVE_RETRIES));
+        connector.set_tcp_user_timeout(Some(self.keepalive * 2));
+        connector.oneshot(server).await.map(TokioIo::into_inner).map_err(|e| describe(&e))
     }
 
     /// Also returns the task that reads and writes the connection.
@@ -169,17 +218,11 @@ impl Transport {
         to: &Destination,
         service: &Service,
     ) -> Result<(Sender, BoxFuture<'static, ()>), Error> {
-        let mut connector = HttpConnector::new();
-        connector.enforce_http(false);
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(service.timeout)); // shared by the addresses of a name
-        connector.set_keepalive(Some(self.keepalive));
-        connector.set_keepalive_interval(Some(self.keepalive));
-        connector.set_keepalive_retries(Some(KEEPALIVE_RETRIES));
-        connector.set_tcp_user_timeout(Some(self.keepalive * 2));
         let server = self.alias.as_ref().and_then(|alias| alias.server_of(&to.url));
-        let stream = connector.oneshot(server.unwrap_or_else(|| to.uri.clone())).await;
-        let stream = stream.map_err(|e| describe(&e))?.into_inner();
+        let server = server.unwrap_or_else(|| to.uri.clone());
+        let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
+        let addresses = lookup_host((host, 0)).await.map_err(|e| describe(&e))?.collect();
+        let stream = self.connect(server, addresses, service.timeout).await?;
         let (stream, is_http2) = if to.url.scheme() == "https" {
             let host = to.url.host_str().unwrap_or_default().trim_matches(['[', ']']);
             let name = ServerName::try_from(host.to_string()).map_err(Error::external)?;
@@ -206,7 +249,7 @@ impl Sender {
     /// Queues a request at once. An error has the request if no byte of it has left.
     fn send(
         &mut self,
-        Outgoing { method, to, headers, body }: &Outgoing,
+        Outgoing { method, to, headers, body, .. }: &Outgoing,
         session: &Session,
     ) -> impl Future<
         Output = Result<hyper::Response<Incoming>, TrySendError<hyper::Request<Full<Bytes>>>>,
@@ -214,6 +257,10 @@ impl Sender {
         let mut request = hyper::Request::new(Full::new(body.clone()));
         (*request.method_mut(), *request.headers_mut()) = (method.clone(), headers.clone());
         request.headers_mut().entry(ACCEPT).or_insert(HeaderValue::from_static("*/*"));
+        request.headers_mut().entry(USER_AGENT).or_insert(AGENT);
+        if body.is_empty() && matches!(*method, Method::POST | Method::PUT | Method::PATCH) {
+            request.headers_mut().entry(CONTENT_LENGTH).or_insert(HeaderValue::from_static("0"));
+        }
         if let Some(cookies) = session.cookies(&to.url) {
             request.headers_mut().entry(COOKIE).or_insert(cookies);
         }
@@ -274,6 +321,22 @@ impl Response {
 #[cfg(feature = "websocket")]
 pub(super) type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
 
+/// Whether HTTP/2 says that the server has not processed a request, or the connection has ended under one for which that
+/// `is_harmless`.
+fn may_repeat(error: &hyper::Error, is_harmless: bool) -> bool {
+    let cause = std::error::Error::source(error);
+    let is_refused =
+        cause.and_then(|cause| cause.downcast_ref()).is_some_and(|error: &h2::Error| {
+            let reason =
+                if error.is_go_away() { h2::Reason::NO_ERROR } else { h2::Reason::REFUSED_STREAM };
+            error.is_remote() && error.reason() == Some(reason)
+        });
+    let has_ended = error.is_incomplete_message()
+        || error.is_canceled()
+        || cause.is_some_and(|cause| cause.is::<io::Error>());
+    is_refused || is_harmless && has_ended
+}
+
 fn describe(error: &(dyn std::error::Error + 'static)) -> Error {
     let mut causes = std::iter::successors(Some(error), |error| error.source());
     let is_timeout = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
@@ -281,5 +344,25 @@ fn describe(error: &(dyn std::error::Error + 'static)) -> Error {
         _ if causes.any(|cause| cause.downcast_ref().is_some_and(is_timeout)) => Error::Timeout,
         Some(rejection) => Error::CertificateRejected(rejection),
         None => Error::External(root_cause(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn silent_address_of_a_name_gets_two_seconds() {
+        let silent = tokio::net::TcpSocket::new_v4().unwrap();
+        silent.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let (silent, live) =
+            (silent.listen(0).unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = vec![silent.local_addr().unwrap(), live.local_addr().unwrap()];
+        let _fills_backlog = TcpStream::connect(addresses[0]).await.unwrap();
+        let (started_at, server) = (Instant::now(), Uri::from_static("http://shop"));
+        let stream =
+            Transport::new().connect(server, addresses.clone(), Duration::from_secs(1)).await;
+        assert_eq!(stream.unwrap().peer_addr().unwrap(), addresses[1]);
+        assert!(started_at.elapsed() >= Duration::from_secs(2));
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::answer::Answer;
-use super::operations::{Data, Listing, Operation};
+use super::operations::{Data, GRACE, Listing, Operation};
 use super::prepare::Attempts;
 use super::values::{Found, Item};
 use super::{Http, User};
@@ -19,8 +19,6 @@ use crate::Model;
 use crate::error::{Error, MappingError};
 use firedrill_record::history::Key;
 
-/// How much longer than `visible_within` a trial value may take. The checks judge whether reads are stale.
-const GRACE: Duration = Duration::from_secs(2);
 const POLL_PAUSE: Duration = Duration::from_millis(200);
 /// How long a list that does not grow is read, because a cache may hide its new values.
 const CACHE_TIME: Duration = Duration::from_secs(30);
@@ -359,7 +357,7 @@ impl Http {
         Ok(())
     }
 
-    /// Returns the error if the service cuts its lists at a limit, or shows new values only later.
+    /// Returns the error if the service cuts its lists at a limit, or shows new values only later, also without a fault.
     ///
     /// A list that has lost values still grows, and one that is cut does not. A service that has stopped storing looks
     /// like one that returns its oldest values, so in that case the length must also look like a limit.
@@ -374,11 +372,25 @@ impl Http {
         let short: Vec<_> = lists.into_iter().flatten().filter(|list| list.2).collect();
         let &(key, length, _) = short.iter().max_by_key(|list| list.1).filter(|list| list.1 > 0)?;
         let mut trial = Trial { next: u32::MAX / 2, ..self.trial(data, key) };
+        let deadline = Instant::now() + CACHE_TIME;
         let (listing, items) = trial.extend().await?;
         let new_length = trial.length(&listing);
         let has_new_value = listing.found.iter().any(|found| items.contains(found));
         if !has_new_value && let Some(delay) = trial.await_any(&items).await {
-            return Some(trial.read_error(MappingError::AppearsLate(trial.wait() + delay), None));
+            if data.is_always_late.load(Ordering::Relaxed)
+                || !self.service.has_had_fault.load(Ordering::Relaxed)
+            {
+                return Some(
+                    trial.read_error(MappingError::AppearsLate(trial.wait() + delay), None),
+                );
+            }
+            // The checks judge a delay that a fault has caused. The other lists may be as late.
+            for &(key, ..) in &short {
+                while Instant::now() < deadline && measure(key).await.is_some_and(|list| list.2) {
+                    sleep(POLL_PAUSE * 5).await;
+                }
+            }
+            return None;
         }
         let is_round = length % 5 == 0 || length.is_power_of_two();
         let is_limit = short.iter().all(|list| list.1 == length) && (short.len() > 1 || is_round);

@@ -287,13 +287,52 @@ impl Sender {
 }
 
 impl Link {
+    /// Returns the next frame, and notes the direct messages of other users in it. Cancel-safe.
+    async fn next(&mut self) -> Result<Utf8Bytes, Error> {
+        let text = self.socket.next().await?;
+        let Service { users, texts, leaks, .. } = &*self.member.service;
+        if let Some(users) = users.filter(|users| users.recipients.is_some() && self.is_of_sender())
+        {
+            let (decoded, user) =
+                (base64_text::decode(&text, texts.run()), self.socket.session.user);
+            let found = texts.find(decoded.as_deref().unwrap_or(&text));
+            let foreign = found.filter(|(_, message)| users.of_publisher(message.sender) != user);
+            leaks.lock().extend(foreign.map(|(key, message)| (user, key, message)));
+        }
+        Ok(text)
+    }
+
+    /// Whether it has connected without naming the recipient. Otherwise it has asked for that user's messages.
+    fn is_of_sender(&self) -> bool {
+        let Member { service, messaging, .. } = &self.member;
+        let mut texts = vec![];
+        for request in service.login.iter().map(|step| &step.request).chain([&messaging.subscribe])
+        {
+            texts.extend(
+                request
+                    .headers
+                    .iter()
+                    .map(|(_, value)| value)
+                    .chain(&request.body)
+                    .chain([&request.path]),
+            );
+        }
+        if let Some(frames) = &messaging.frames {
+            texts.extend(
+                frames.send.iter().chain(frames.replies.iter().flat_map(|reply| &reply.send)),
+            );
+        }
+        let in_url = matches!(&service.routing, super::Routing::Url(url) if url.reveal().is_some_and(|url| url.contains("{key}")));
+        !in_url && !texts.iter().any(|text| text.uses("key"))
+    }
+
     /// Waits for a frame that one of the conditions matches. Returns the index of the first one, and the frame.
     async fn wait_for(
         &mut self,
         conditions: &[(&str, &Matcher)],
     ) -> Result<(usize, Utf8Bytes), Error> {
         loop {
-            let text = self.socket.next().await?;
+            let text = self.next().await?;
             let mut found = None;
             for frame in Frame::split(&text, None) {
                 conditions.iter().for_each(|(name, condition)| show_match(name, condition, &frame));
@@ -346,7 +385,7 @@ impl Protocol for Sender {
 
     async fn refresh(&mut self, link: &mut Link) -> Result<(), Error> {
         // Without the runtime's budget, which would end the loop early. An old frame might pass as an acknowledgement.
-        while let Some(text) = tokio::task::unconstrained(link.socket.next()).now_or_never() {
+        while let Some(text) = tokio::task::unconstrained(link.next()).now_or_never() {
             for frame in Frame::split(&text?, None) {
                 link.socket.answer(&frame, &mut link.member).await?;
             }
