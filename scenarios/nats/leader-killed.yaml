@@ -31,6 +31,9 @@ workload:
   rate: 100/s
   keys: 5               # subjects
   subscribers: 6        # for each subject
+  # NATS 2.9 places one in three new consumers on the dead node, and never answers these requests. That is the same with
+  # its own clients, so subscribers need many attempts.
+  reconnect: {max_backoff: 250ms}
 
 faults:
   - {at: 5s, for: 35s, inject: {kill: {nodes: leader}}}
