@@ -76,6 +76,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
     let docker = Docker::new(Options {
         data: std::env::temp_dir(),
         drives: Default::default(),
+        standbys: Default::default(),
         has_backups: false,
         searches_links: false,
         scaling: None,

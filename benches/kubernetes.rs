@@ -97,6 +97,7 @@ impl Drop for Namespace {
 
 fn pods(namespace: &str, selector: PodSelector) -> PodSelection {
     PodSelection {
+        may_scale_to_zero: false,
         sources: vec![PodSource::new(namespace, selector)],
         zone_label: "topology.kubernetes.io/zone".into(),
         zones: BTreeMap::new(),

@@ -70,8 +70,8 @@ pub enum UsageError {
     CannotListen { address: String, source: io::Error },
     #[error("cannot run {program}: {source}")]
     CannotRun { program: String, source: io::Error },
-    #[error("{0}: `after: confirm` needs a person: run it in a terminal, or with --ui")]
-    NobodyConfirms(String),
+    #[error("{0}: `{1}` needs a person: run it in a terminal, or with --ui")]
+    NobodyConfirms(String, &'static str),
     #[error("{name} contains {defect}, which the job cannot contain")]
     NotInJob { name: &'static str, defect: &'static str },
     #[error("--force requires a run: firedrill heal RUN --force")]

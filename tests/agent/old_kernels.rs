@@ -44,7 +44,7 @@ fn open_connection_to_a_dependency_is_reset_without_destroying_its_socket() {
     let [dependency, other] = [(); 2].map(|()| lab.listener(FAR[0]));
     let [mut old, mut spared] = [&dependency, &other].map(|to| lab.connect(to).unwrap());
     let addresses = [dependency.local_addr().unwrap()].into();
-    let routes = vec![Route { name: "db".into(), host: None, addresses }];
+    let routes = vec![Route { is_received: false, name: "db".into(), host: None, addresses }];
     agent.order(Order::Intercept(Rules { routes, ..Rules::default() })).unwrap();
     old.0.write_all(b"?").unwrap();
     assert_eq!(old.0.read(&mut [0]).unwrap_err().kind(), ErrorKind::ConnectionReset);

@@ -74,6 +74,7 @@ pub fn process() -> TestTarget {
         }],
         binary: binary(),
         drives: Default::default(),
+        standbys: Default::default(),
         hosts: Default::default(),
         calls: Default::default(),
     };
@@ -124,6 +125,7 @@ pub fn container() -> Option<TestTarget> {
         needed_ports: vec![],
         data: std::env::temp_dir(),
         drives: Default::default(),
+        standbys: Default::default(),
         has_backups: false,
         searches_links: false,
         scaling: None,
@@ -132,7 +134,7 @@ pub fn container() -> Option<TestTarget> {
         engine: None,
         compose: None,
         selector: docker::Selector::Project { project, services: vec![] },
-        zones: Zones { label: Some("dc".into()), by_node: Default::default() },
+        zones: Zones { label: Some("dc".into()), ..Zones::default() },
         nodes: zoned(&nodes),
         ports: [("client".to_string(), 7000.into())].into(),
         ready_port: "client".into(),
@@ -211,6 +213,7 @@ pub fn pod() -> Option<TestTarget> {
             namespace: members.namespace.clone(),
         },
         pods: PodSelection {
+            may_scale_to_zero: false,
             sources: vec![kubernetes::PodSource::new(
                 &members.namespace,
                 PodSelector::StatefulSet("etcd".into()),

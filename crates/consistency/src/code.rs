@@ -127,6 +127,12 @@ codes! {
         DeployFailed "deploy-failed",
         /// The old version did not become ready after a rollback, or did not keep running.
         RollbackFailed "rollback-failed",
+        /// A step of a failover, a switchover or a failback failed.
+        RunbookFailed "runbook-failed",
+        /// A system that began with one primary has several after its runbook.
+        TwoPrimaries "two-primaries",
+        /// Writes are lost that the surviving side acknowledged while the other side was away.
+        LostInFailback "lost-in-failback",
         /// An acknowledged message reached some subscribers, but not all.
         MissedMessage "missed-message",
         /// The session guarantee `monotonic-reads` does not hold.

@@ -18,6 +18,7 @@ use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
+use firedrill_record::history::runbook::RunbookFact;
 use firedrill_record::history::scaling::SizeSample;
 use firedrill_record::history::spared::Spared;
 use firedrill_record::history::traffic::TrafficObservation;
@@ -224,6 +225,8 @@ pub enum EventKind {
     Disk(DiskObservation),
     /// A step of a deploy or of its rollback has ended.
     Deploy(DeployStep),
+    /// A fact about a failover.
+    Runbook(RunbookFact),
     /// An observation about the calls of nodes to their dependencies.
     Calls(CallObservation),
     /// The drill has ended.

@@ -107,6 +107,8 @@ pub struct Options {
     pub binary: PathBuf,
     /// The nodes whose drives have faults, with those faults.
     pub drives: BTreeMap<NodeId, Drive>,
+    /// The cold standbys that a step `start` names. `None`: the drill has no runbook, so all nodes must run.
+    pub standbys: Option<std::collections::BTreeSet<NodeId>>,
 }
 
 impl Options {
@@ -114,6 +116,16 @@ impl Options {
     /// the user named no services.
     fn allows_completion(&self) -> bool {
         self.compose.as_ref().is_some_and(|(compose, _)| compose.all_services)
+    }
+
+    /// Whether a step `start` has to start this node.
+    fn is_standby(&self, node: &NodeId) -> bool {
+        self.standbys.as_ref().is_some_and(|all| all.contains(node))
+    }
+
+    /// Whether a node need not run at first. The commands of a runbook may start any container that exists already.
+    fn may_be_stopped(&self, node: &NodeId) -> bool {
+        self.is_standby(node) || self.standbys.is_some() && self.compose.is_none()
     }
 
     /// How long a container may take to end after a stop request.

@@ -9,8 +9,16 @@ use firedrill_scenario::fault::{self, At, Spec};
 use firedrill_scenario::{Diagnostic, Scenario, flow_yaml, name_hint};
 
 /// Faults that destroy data, take several steps, or have no selection of nodes.
-const NOT_EXPLORABLE: [&str; 7] =
-    ["deploy", "disaster", "restore-copy", "scale", "rollout-restart", "rolling-restart", "surge"];
+const NOT_EXPLORABLE: [&str; 8] = [
+    "deploy",
+    "disaster",
+    "restore-copy",
+    "scale",
+    "rollout-restart",
+    "rolling-restart",
+    "surge",
+    "switchover",
+];
 /// Faults that may leave wrong data behind, or take the memory of a whole machine.
 const RISKY: [&str; 3] = ["corrupt", "clock-skew", "memory-stress"];
 /// The fields that select nodes.

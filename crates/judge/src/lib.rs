@@ -51,9 +51,9 @@ pub mod traffic;
 pub use data::protection;
 pub use drill::actions;
 pub use faults::calls;
-pub use faults::deploys;
 pub use faults::disks::DISKS_CASE_SUFFIX;
 pub use faults::scaling;
+pub use faults::{deploys, runbooks};
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };

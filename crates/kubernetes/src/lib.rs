@@ -24,7 +24,7 @@
 //! | `cleanup` | finds other drills, and reverts what a dead runner has left |
 //! | `agents` | starts agents in pods, and finds out what the cluster lets them do |
 //! | `nodes` | the nodes during a drill |
-//! | `changes` | changes objects that several pods share, Kubernetes nodes and controllers, and marks them for their restore |
+//! | `changes` | changes Kubernetes nodes and controllers, which pods share, and marks them for their restore |
 //! | `discovery` | finds the pods that are the nodes, their zones, and the names by which they call each other |
 //! | `api` | the connection to the API server |
 //! | `error` | errors and their wording |

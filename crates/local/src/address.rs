@@ -100,6 +100,7 @@ mod tests {
     fn options() -> Options {
         Options {
             drives: Default::default(),
+            standbys: Default::default(),
             hosts: Default::default(),
             calls: Default::default(),
             run: "none".into(),

@@ -66,6 +66,8 @@ pub struct Options {
     pub binary: PathBuf,
     /// The nodes whose drives have faults, with those faults.
     pub drives: BTreeMap<NodeId, Drive>,
+    /// The nodes that do not start with the others.
+    pub standbys: BTreeSet<NodeId>,
     /// The host and the port of each dependency that is no node.
     pub hosts: BTreeMap<String, (String, u16)>,
     /// The dependencies whose calls pass a proxy from the start, so that no connection must be reset later.
@@ -162,7 +164,8 @@ impl Local {
         }
         self.handle.begin(target.clone());
         // Start all nodes concurrently, because some become ready only after others.
-        let starts = target.nodes.values().map(|node| node.set_life(Life::Running, true));
+        let warm = target.nodes.iter().filter(|(id, _)| !self.options.standbys.contains(*id));
+        let starts = warm.map(|(_, node)| node.set_life(Life::Running, true));
         match try_join_all(starts).await {
             Ok(_) => Ok(self.inventory_with(Some(&target.addresses))),
             Err(why) => {

@@ -212,6 +212,7 @@ mod tests {
             }],
             binary: "/nowhere".into(),
             drives: BTreeMap::new(),
+            standbys: Default::default(),
             hosts: BTreeMap::new(),
             calls: BTreeMap::new(),
         };

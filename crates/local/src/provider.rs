@@ -75,6 +75,7 @@ impl Platform for Machine {
                 .iter()
                 .map(|(node, c)| (node.clone(), c.calls.without_rules()))
                 .collect(),
+            standbys: prepared.scenario.standbys(&prepared.plan.inventory),
             drives: prepared.scenario.drives(&prepared.plan),
         })?))
     }

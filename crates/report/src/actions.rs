@@ -19,6 +19,9 @@ pub fn describe(action: &Action) -> String {
             format!("{by} requests {name} as fault {}", number(fault))
         }
         ActionKind::Heal { fault } => format!("{by} heals fault {}", number(fault)),
+        ActionKind::Confirm { fault } => {
+            format!("{by} confirms the step of fault {}", number(fault))
+        }
         ActionKind::Finish => format!("{by} finishes the drill"),
         ActionKind::Stop => format!("{by} heals everything and stops the drill"),
         ActionKind::Note { text } => format!("{by}: {text}"),

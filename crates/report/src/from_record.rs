@@ -89,6 +89,11 @@ impl RunReport {
             report.events.extend(events(&group.events));
         }
         report.events.extend(crate::actions::events(run));
+        report.events.extend(run.runbooks.steps.iter().filter_map(|step| {
+            let what =
+                crate::causes::first_clause(&firedrill_judge::runbooks::describe_step(step)).0;
+            Some(EventReport { at_s: step.to?.as_secs_f64(), what })
+        }));
         report.events.sort_by(|a, b| a.at_s.total_cmp(&b.at_s));
         report
     }

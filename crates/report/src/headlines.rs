@@ -4,6 +4,7 @@
 use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
+use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_judge::deploys::in_steps;
 use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric};
@@ -94,7 +95,7 @@ fn outage(
     let steps = in_steps(run, record, Since::Injection);
     let in_steps = steps.as_ref().unwrap_or(record);
     let mut figure = match has_clients && *rule != of_all_faults {
-        true => key_figures::longest_recovery(in_steps, &of_all_faults),
+        true => key_figures::longest_recovery_in(run, in_steps, &of_all_faults),
         false => all.get(Metric::Recovery),
     };
     let mut note = match has_clients {
@@ -114,9 +115,14 @@ fn outage(
             };
         }
     }
-    let times = key_figures::recovery_times(in_steps, &of_all_faults);
+    let times = key_figures::recovery_times_in(run, in_steps, &of_all_faults);
     let worst = times.iter().find(|time| Some(time.figure.value) == figure.map(|f| f.value));
     let served_percent = worst.and_then(|time| time.served_percent);
+    if worst.is_some_and(|time| {
+        time.since == Since::Heal && time.figure.value >= OUTAGE_MIN.as_secs_f64() * 1e3
+    }) {
+        note = "on the way back, after the heal";
+    }
     let format = |ms| Metric::Recovery.format(ms);
     // Probes have no figure from the injection unless a check measures it.
     let mut limits = judged.iter().filter_map(|(check, _)| time_limit(check));

@@ -63,6 +63,6 @@ pub(crate) fn copies(scenario: &Scenario) -> BTreeMap<&String, &Baseline> {
 
 /// Takes the baselines from the copies in a run's folder. A check without its copy is inconclusive.
 pub(crate) fn load_copies(scenario: &mut Scenario, folder: &Path) {
-    let copies: BTreeMap<String, Baseline> = crate::folder::read_or_warn(&folder.join(FILE));
+    let copies: BTreeMap<String, Baseline> = crate::optional_file::read_or_warn(&folder.join(FILE));
     checks(scenario).for_each(|(.., check)| check.contents = copies.get(&check.baseline).cloned());
 }

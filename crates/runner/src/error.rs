@@ -161,6 +161,16 @@ pub(crate) enum Abort {
     WatchdogLost,
     #[error("the agent of the nodes' disks has ended")]
     DiskAgentLost,
+    #[error("{0} has failed")]
+    StepFailed(String),
+    #[error("{step}: cannot find the program `{program}` {place}; install it, or give its path")]
+    MissingProgram { step: String, program: String, place: String },
+    #[error("nobody has confirmed {0} within its `timeout`")]
+    StepUnconfirmed(String),
+    #[error("a person healed fault {0} before its failover had ended")]
+    FailoverCutShort(u32),
+    #[error("the failover of fault {0} has not ended; if it needs more time, raise `max_hold`")]
+    FailoverOverdue(u32),
     #[error("cannot write the history: {0}")]
     RecordIncomplete(String),
     #[error("initialize: {0}")]
@@ -234,6 +244,10 @@ impl Abort {
 /// Why the leader or the members of a group are unknown, or why a command for its nodes failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum GroupError {
+    #[error("the cold standby {0} has no address before its start; use its name")]
+    StandbyWithoutAddress(NodeId),
+    #[error("interrupted")]
+    Interrupted,
     #[error("no leader is known")]
     NoLeader,
     #[error(
@@ -377,6 +391,9 @@ pub struct JournalError {
 /// Why a change in the journal was not reverted.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RevertError {
+    /// It is reported once, and then leaves the journal.
+    #[error("only a person can finish it")]
+    NeedsPerson,
     #[error("cannot kill processes {0}")]
     ProcessesRemain(String),
     #[error("interrupted")]

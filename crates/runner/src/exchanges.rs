@@ -73,7 +73,7 @@ impl Exchanges {
 
 /// The exchanges in a run's folder.
 pub(crate) fn read(folder: &Path) -> BTreeMap<u64, Exchange> {
-    crate::folder::read_or_warn(&folder.join(FILE))
+    crate::optional_file::read_or_warn(&folder.join(FILE))
 }
 
 #[cfg(test)]

@@ -4,9 +4,8 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 
-use serde::de::DeserializeOwned;
-
 use crate::error::Error;
+use crate::optional_file::{read_json, read_or_warn};
 use crate::{baseline, operator};
 use firedrill_core::secret::{files, scrub};
 use firedrill_report::Origin;
@@ -56,23 +55,9 @@ pub(crate) fn create(prepared: &Prepared, out: &Path, binary: &Path) -> Result<R
     Ok(RunPaths { run, folder, data, binary: binary.to_path_buf() })
 }
 
-/// The overrides of the run in this folder. Empty if they cannot be read.
+/// The overrides of the run in this folder.
 pub(crate) fn overrides(folder: &Path) -> Result<Vec<(String, String)>, String> {
     read_json(&folder.join(OVERRIDES_FILE))
-}
-
-/// Reads a file that not each run has. The error names a damaged one.
-fn read_json<T: DeserializeOwned + Default>(path: &Path) -> Result<T, String> {
-    match firedrill_record::history::encoding::read(path) {
-        Err(_) if !path.exists() => Ok(T::default()),
-        text => serde_json::from_str(&text.map_err(|e| e.to_string())?)
-            .map_err(|e| format!("{}: the file is damaged: {e}", path.display())),
-    }
-}
-
-/// The same for a file whose loss cannot cause a pass. It only warns.
-pub(crate) fn read_or_warn<T: DeserializeOwned + Default>(path: &Path) -> T {
-    read_json(path).inspect_err(|error| tracing::warn!("{error}")).unwrap_or_default()
 }
 
 /// Who ran the drill in this folder. Earlier releases have only the machine, in the journal.

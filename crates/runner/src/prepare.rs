@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::consent::Programs;
 use crate::error::InvalidScenario;
+use crate::programs::is_installed;
 use crate::{Runner, assemble, baseline, config, secrets};
 use firedrill_agent::command::quote;
 use firedrill_core::condition::Condition;
@@ -143,6 +144,7 @@ fn accept(
     let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
     accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     prepared.notes.extend(other_changes(&prepared.scenario));
+    prepared.notes.extend(crate::runbook_notes::all(&prepared.scenario, &prepared.plan));
     Ok(prepared)
 }
 
@@ -321,7 +323,7 @@ fn find_certificates(scenario: &mut Scenario, file: &Path) {
     probes.flat_map(|probe| probe.value.paths()).for_each(find);
 }
 
-/// Does the same for the programs of backups and restores.
+/// Does the same for the programs of backups, restores and runbooks.
 fn find_programs(scenario: &mut Scenario, file: &Path) {
     for command in scenario.local_recovery_commands() {
         let mut argv = command.to_vec();
@@ -333,8 +335,8 @@ fn find_programs(scenario: &mut Scenario, file: &Path) {
     }
 }
 
-/// Refuses a program of a backup or a restore that does not exist, unless `setup` may create it. Otherwise the drill
-/// would fail only after its disaster.
+/// Refuses a program of one of these that does not exist, unless `setup` may create it. Otherwise the drill would fail
+/// only after its fault.
 fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
     let (sources, has_setup) = (scenario.sources.clone(), !scenario.setup.is_empty());
     let commands = scenario.local_recovery_commands().into_iter().filter(|_| !has_setup);
@@ -356,14 +358,6 @@ fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
 pub fn missing_program(prepared: &Prepared) -> Option<String> {
     let missing = prepared.scenario.requires.iter().find(|program| !is_installed(program))?;
     Some(format!("`{missing}` is not installed"))
-}
-
-fn is_installed(program: &str) -> bool {
-    match program.contains('/') {
-        true => Path::new(program).exists(),
-        false => std::env::var_os("PATH")
-            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file())),
-    }
 }
 
 #[cfg(test)]

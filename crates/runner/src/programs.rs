@@ -1,6 +1,8 @@
 //! Finds the external programs that a scenario needs. Images that `firedrill image` builds contain only firedrill,
 //! not even a shell.
 
+use std::path::Path;
+
 use firedrill_judge as check;
 use firedrill_scenario::fault::{At, Place, Spec};
 use firedrill_scenario::{ClientSpec, LeaderQuery, NodeCommands, Scenario, Target};
@@ -49,6 +51,14 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         .chain(faults)
         .chain(checks);
     all.min_by_key(|(place, _)| *place)
+}
+
+pub(crate) fn is_installed(program: &str) -> bool {
+    match program.contains('/') {
+        true => Path::new(program).exists(),
+        false => std::env::var_os("PATH")
+            .is_some_and(|path| std::env::split_paths(&path).any(|p| p.join(program).is_file())),
+    }
 }
 
 #[cfg(test)]

@@ -69,6 +69,7 @@ impl Recorder {
             EventKind::Traffic(observation) => self.append(Entry::Traffic(observation)),
             EventKind::Disk(observation) => self.append(Entry::Disk(observation)),
             EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
+            EventKind::Runbook(fact) => self.append(Entry::Runbook(fact)),
             EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::Spared(spared) => self.append(Entry::Spared(spared)),

@@ -222,7 +222,7 @@ fn add_planned_changes(run: &mut Run, folder: &Path) {
     if !run.changes.is_empty() {
         return;
     }
-    let mut plan: Value = folder::read_or_warn(&folder.join(PLAN_FILE));
+    let mut plan: Value = crate::optional_file::read_or_warn(&folder.join(PLAN_FILE));
     for fault in run.record.faults.iter().filter(|fault| fault.injected.is_some()) {
         let planned = plan.pointer_mut(&format!("/faults/{}/effect/known/conditions", fault.id));
         let conditions = planned.and_then(|all| serde_json::from_value(all.take()).ok());

@@ -169,7 +169,11 @@ impl Runner {
         let rules = Rules {
             ignores_calendar: options.override_reason.is_some(),
             wait: options.wait,
-            length: if is_open_ended { Duration::ZERO } else { prepared.plan.load },
+            length: if is_open_ended {
+                Duration::ZERO
+            } else {
+                prepared.plan.load + prepared.plan.runbook_time()[0]
+            },
             takes_any_fault: options.takes_any_fault || !options.agents_for.is_empty(),
             stop: &commands.stop,
         };

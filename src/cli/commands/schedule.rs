@@ -16,7 +16,7 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, current_binary, terminal};
 use firedrill_record::shell::shell_quote;
 use firedrill_runner::{check_unread_rules, read_scenario};
-use firedrill_scenario::{After, Scenario, Target, When};
+use firedrill_scenario::{Scenario, Target};
 
 /// The name and the text of a file.
 pub type File = (String, String);
@@ -50,12 +50,8 @@ pub fn schedule(args: &ScheduleArgs) -> Result<Exit, CliError> {
             .and_then(|()| read_scenario(file, args.config.as_deref(), &[]))
             .inspect_err(output::print_errors);
         let Ok(scenario) = read else { return Ok(Exit::Invalid) };
-        if scenario
-            .faults
-            .iter()
-            .any(|step| matches!(step.when, When::After { condition: After::Confirm, .. }))
-        {
-            return Err(UsageError::NobodyConfirms(file.display().to_string()).into());
+        if let Some(field) = scenario.waits_for_person() {
+            return Err(UsageError::NobodyConfirms(file.display().to_string(), field).into());
         }
         scenarios.push(scenario);
     }

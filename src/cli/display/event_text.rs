@@ -6,6 +6,7 @@ use firedrill_core::event::{EventKind, Start};
 use firedrill_core::secret::scrub;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Stage;
+use firedrill_record::history::runbook::{RunbookFact, StepState};
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
 };
@@ -29,7 +30,7 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
     let load = if real_traffic { "observation" } else { "load" };
     let (severity, text) = match event {
         EventKind::Started(start) => (Severity::Plain, describe_start(start)),
-        EventKind::Step(step) if step.ended_at.is_none() => {
+        EventKind::Step(step) if step.ended_at.is_none() && step.stage != Stage::Runbook => {
             (Severity::Plain, format!("{}: {}", hook_name(step.stage), step.command))
         }
         EventKind::NodesReady(inventory) => {
@@ -83,7 +84,9 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::Injected { fault, .. } => {
             describe_change("injected", fault, fault.injected.as_ref()?)
         }
-        EventKind::Healed(fault) => describe_change("healed", fault, fault.healed.as_ref()?),
+        EventKind::Healed(fault) if fault.fault != "switchover" => {
+            describe_change("healed", fault, fault.healed.as_ref()?)
+        }
         EventKind::Node(event) | EventKind::GroupMember { event, is_change: true, .. } => {
             describe_node(event)
         }
@@ -104,6 +107,15 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
                     (Severity::Plain, format!("step `{name}` took {}", millis(to.since(*from))))
                 }
             }
+        }
+        EventKind::Runbook(RunbookFact::Step(step)) => {
+            let severity = match step.state {
+                StepState::Planned => return None,
+                StepState::Running if step.by.is_some() => return None,
+                StepState::Failed(_) | StepState::Asking(_) => Severity::Alarm,
+                _ => Severity::Plain,
+            };
+            (severity, firedrill_judge::runbooks::describe_step(step))
         }
         EventKind::Deploy(step) => {
             let (text, has_failed) = firedrill_judge::deploys::describe_step(step)?;

@@ -95,7 +95,9 @@ impl State {
         match kind {
             EventKind::Started(start) => self.start(start),
             EventKind::Admitted(span) => self.faults.push(Fault::planned(span)),
-            EventKind::Step(step) => self.phase = hook_name(step.stage),
+            EventKind::Step(step) if step.stage != Stage::Runbook => {
+                self.phase = hook_name(step.stage)
+            }
             EventKind::NodesReady(inventory) => {
                 for node in inventory.nodes() {
                     let known = self.nodes.entry(node.id.clone()).or_default();

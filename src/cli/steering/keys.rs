@@ -88,7 +88,10 @@ impl Keyboard for Keys {
             if self.session.state.borrow().status.is_open_ended { "  x finish" } else { "" };
         match (&self.prompt, self.remark.lock().as_str()) {
             (Some((_, text, answer)), _) => [text.clone(), format!("Enter or Esc > {answer}")],
-            (None, "") => [HELP[0].into(), format!("{}{finish}", HELP[1])],
+            (None, "") => match self.session.state.borrow().question() {
+                Some((_, text)) => [HELP[0].into(), format!("press a when this is done: {text}")],
+                None => [HELP[0].into(), format!("{}{finish}", HELP[1])],
+            },
             (None, remark) => [HELP[0].into(), format!("not done: {remark}")],
         }
     }
@@ -139,6 +142,13 @@ impl Keys {
             'q' => return self.act(ActionKind::Stop),
             'x' => {
                 (Question::Confirm(ActionKind::Finish), "[y/N] Heal all faults, and finish?".into())
+            }
+            'a' => {
+                let (fault, text) = state.question().ok_or("no step asks anything")?;
+                (
+                    Question::Confirm(ActionKind::Confirm { fault }),
+                    format!("[y/N] Is this done? {text}"),
+                )
             }
             'n' => (Question::Note, "Note".into()),
             's' => next().map(|(fault, what)| {

@@ -19,8 +19,15 @@ use firedrill_scenario::{FaultRequest, OnDemand, Scenario, plan};
 const NAME_MAX: usize = 100;
 const NOTE_MAX: usize = 1_000;
 /// The faults whose end belongs to the event, so that a caller expects them to end by themselves.
-const SELF_ENDING: [&str; 6] =
-    ["damage", "restart", "rolling-restart", "rollout-restart", "disaster", "restore-copy"];
+const SELF_ENDING: [&str; 7] = [
+    "damage",
+    "restart",
+    "rolling-restart",
+    "rollout-restart",
+    "disaster",
+    "restore-copy",
+    "switchover",
+];
 
 /// Why a request is not carried out.
 #[derive(Debug, thiserror::Error)]
@@ -149,7 +156,7 @@ impl Session {
                     "this drill takes only its faults `on_demand`; send no fault",
                 ));
             }
-            (Some(spec), _) if matches!(spec.value, Spec::Command(_)) => {
+            (Some(spec), _) if matches!(spec.value, Spec::Command(_) | Spec::Switchover(_)) => {
                 return Err(RequestError::Forbidden(
                     "the API runs no commands; list this fault `on_demand`",
                 ));

@@ -12,6 +12,7 @@ use firedrill_core::event::{Event, EventKind, Progress};
 use firedrill_core::status::Status;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::{NodeState, Stage};
+use firedrill_record::history::runbook::{RunbookFact, StepState};
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Time};
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 use firedrill_report::changes;
@@ -48,6 +49,8 @@ pub struct Fault {
     pub name: Option<String>,
     pub expect: Option<String>,
     pub confirmed: Option<bool>,
+    /// The text of the step `ask` that waits for a person.
+    pub question: Option<String>,
     /// What it requests for each node, until it is healed.
     conditions: BTreeMap<NodeId, Condition>,
 }
@@ -61,6 +64,7 @@ impl Fault {
             name: None,
             expect: None,
             confirmed: None,
+            question: None,
             conditions,
         }
     }
@@ -85,6 +89,7 @@ impl Fault {
             "state": self.state,
             "expect": self.expect,
             "confirmed": self.confirmed,
+            "question": self.question,
             "injected": self.span.injected.as_ref().map(change),
             "healed": self.span.healed.as_ref().map(change),
         })
@@ -130,6 +135,11 @@ pub struct State {
 impl State {
     pub fn new(inventory: Inventory, groups: Groups) -> State {
         State { inventory, groups, ..State::default() }
+    }
+
+    /// The first fault whose runbook waits for a person, and the text of that step.
+    pub fn question(&self) -> Option<(u32, &str)> {
+        self.faults.iter().find_map(|(id, fault)| Some((*id, fault.question.as_deref()?)))
     }
 
     pub fn update(&mut self, Event { at, kind }: Event) {
@@ -186,6 +196,11 @@ impl State {
                 return ("healed", self.change(id, |f| (f.state, f.span, f.conditions) = new));
             }
             EventKind::Action(action) => return ("action", self.act(action.kind)),
+            EventKind::Runbook(RunbookFact::Step(step)) => {
+                let question =
+                    if let StepState::Asking(text) = step.state { Some(text) } else { None };
+                self.change(step.fault, |fault| fault.question = question);
+            }
             EventKind::Status(status) => self.status = *status,
             EventKind::Progress(progress) => self.progress = Some(progress),
             EventKind::ProbeProgress { latest, .. } if !latest.is_empty() => {

@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring,
+    monitoring, runbooks,
 };
 use super::store;
 
@@ -23,6 +23,7 @@ pub enum Defect {
     Devices(devices::Defect),
     Gateways(gateways::Defect),
     SlowerRelease,
+    Runbooks(runbooks::Defect),
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
@@ -42,10 +43,12 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                 ];
                 [of_store(store::found_by(spec)), late.map(Defect::Disks).into()].concat()
             }
-            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => {
-                [of_store(store::found_by(spec)), deploys::DEFECTS.map(Defect::Deploys).into()]
-                    .concat()
-            }
+            spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
+                of_store(store::found_by(spec)),
+                deploys::DEFECTS.map(Defect::Deploys).into(),
+                runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
+            ]
+            .concat(),
             spec => of_store(store::found_by(spec)),
         },
         RunCheck::Protection(check, _) => {
@@ -60,7 +63,14 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                 ],
                 name => panic!("{name} needs a defect"),
             };
-            defects.iter().copied().map(Defect::Backups).collect()
+            let of_runbooks =
+                runbooks::DATA_DEFECTS.into_iter().filter(|_| check.name() == "data-loss");
+            defects
+                .iter()
+                .copied()
+                .map(Defect::Backups)
+                .chain(of_runbooks.map(Defect::Runbooks))
+                .collect()
         }
         RunCheck::Messages(MessageCheck::Delivery(_), _) => {
             let of_brokers = broker::DELIVERY_DEFECTS.map(Defect::Broker);

@@ -134,3 +134,4 @@ laws!(disks: services::disks::Setup, seeds 150, if firedrill_testkit::may_mount(
 laws!(gateways: services::gateways::Setup, seeds 30);
 laws!(monitoring: services::monitoring::Setup, seeds 100, rare [1_125]);
 laws!(releases: services::releases::Setup, seeds 60);
+laws!(runbooks: services::runbooks::Setup, seeds 200);

@@ -150,6 +150,7 @@ pub fn options(count: usize) -> (Options, tempfile::TempDir) {
         }],
         binary: env!("CARGO_BIN_EXE_firedrill").into(),
         drives: Default::default(),
+        standbys: Default::default(),
         hosts: Default::default(),
         calls: Default::default(),
     };

@@ -129,8 +129,8 @@ pub enum Order {
         /// Whether to include the calls that have not ended.
         is_last: bool,
     },
-    /// Records the calls that this node gets from callers without a proxy, and requests the facts since the previous such
-    /// order.
+    /// Records the calls that this node gets from callers without a proxy, and requests the facts since the previous
+    /// such order.
     Receive {
         /// What to record, with the node's own addresses.
         rules: Rules,

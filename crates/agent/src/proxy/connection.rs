@@ -113,7 +113,8 @@ pub(super) async fn relay(mut dialer: TcpStream, mut node: TcpStream, path: Path
     }
 }
 
-/// Ends a connection whose other end has lost power. Its peer learns that only from the reset of a packet that it sends.
+/// Ends a connection whose other end has lost power. Its peer learns that only from the reset of a packet that it
+/// sends.
 async fn abandon(survivor: TcpStream, path: Path) {
     if await_handshake(&survivor, path).await {
         let has_sent = recv(&survivor, &mut [0], RecvFlags::PEEK).is_ok();

@@ -58,6 +58,9 @@ pub struct Condition {
     /// Whether it returns in a new container, at another address.
     #[serde(default, skip_serializing_if = "is_false")]
     pub recreate: bool,
+    /// Whether a runbook keeps it down. The target then never starts it, not even at the end of the drill.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_fenced: bool,
     /// The version that it runs.
     #[serde(default, skip_serializing_if = "Version::is_original")]
     pub version: Version,
@@ -139,6 +142,9 @@ pub struct UserCommand {
     pub prove: Vec<String>,
     /// Heals the fault. Must also work if `inject` never ran, or ran only partly.
     pub heal: Vec<String>,
+    /// The time limit of `inject` and of `heal`, if the user has set one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<std::time::Duration>,
 }
 
 impl Condition {
@@ -150,6 +156,7 @@ impl Condition {
             life: self.life.max(other.life),
             expect_refusal: self.expect_refusal || other.expect_refusal,
             recreate: self.recreate || other.recreate,
+            is_fenced: self.is_fenced || other.is_fenced,
             version: self.version.join(other.version),
             links: self.links.join(other.links),
             load: self.load.join(other.load),

@@ -107,6 +107,7 @@ fn condition() -> impl Strategy<Value = Condition> {
     ];
     let argv = |text: &str| vec![text.to_string()];
     let command = (0..3).prop_map(move |n| UserCommand {
+        timeout: None,
         inject: argv(&format!("inject{n}")),
         prove: argv("prove"),
         heal: argv("heal"),
@@ -136,7 +137,7 @@ fn condition() -> impl Strategy<Value = Condition> {
     let release =
         prop::option::of("[ab]").prop_map(|image| Release { image, ..Release::default() });
     let version = prop::collection::btree_set((0..2_u32, release), 0..3).prop_map(Version);
-    let life = (life, any::<bool>(), any::<bool>(), version, calls());
+    let life = (life, any::<bool>(), any::<bool>(), version, calls(), any::<bool>());
     (life, links, load(), node_faults, machine(), controller()).prop_map(
         |(life, links, load, (disk, drive, clock, dns, commands), machine, controller)| Condition {
             life: life.0,
@@ -144,6 +145,7 @@ fn condition() -> impl Strategy<Value = Condition> {
             recreate: life.2,
             version: life.3,
             calls: life.4,
+            is_fenced: life.5,
             links,
             load,
             disk,

@@ -78,21 +78,33 @@ impl Docker {
             let mut isolated = compose.isolated().await?;
             options.mount_backups(&mut isolated.model).map_err(TargetError::platform)?;
             disks::label(options, &mut isolated.model);
-            let up = |mode: &'static [&'static str]| {
+            let up = |mode: &[&str]| {
+                let mode = Vec::from_iter(mode.iter().map(ToString::to_string));
                 let (compose, project) = (compose.clone(), project.clone());
                 let (isolated, guard) = (isolated.clone(), options.binary.clone());
                 wait::announce("Compose to start the project".into(), async move {
                     let progress = wait::Reason::current();
-                    blocking(move || compose.up((&project, &isolated), mode, &guard, &progress))
-                        .await
+                    blocking(move || {
+                        let mode = Vec::from_iter(mode.iter().map(String::as_str));
+                        compose.up((&project, &isolated), &mode, &guard, &progress)
+                    })
+                    .await
                 })
             };
-            let started = if options.drives.is_empty() {
+            let services =
+                isolated.model["services"].as_object().into_iter().flat_map(|all| all.keys());
+            let (cold, warm): (Vec<_>, Vec<_>) = services
+                .map(String::as_str)
+                .partition(|name| options.is_standby(&NodeId::new(*name)));
+            let started = if options.drives.is_empty() && cold.is_empty() {
                 up(&["--detach"]).await
             } else {
                 up(&["--no-start"]).await?;
-                self.drives.attach((&api, &image), options, (compose, project)).await?;
-                up(&["--detach", "--no-recreate"]).await
+                if !options.drives.is_empty() {
+                    self.drives.attach((&api, &image), options, (compose, project)).await?;
+                }
+                let named = if cold.is_empty() { &[] } else { &warm[..] };
+                up(&[&["--detach", "--no-recreate"], named].concat()).await
             };
             if started.is_err() {
                 logs::save_unstarted(&api, options).await;
@@ -168,6 +180,7 @@ impl Docker {
             }
             state.resource_agents.forget();
             if keeps_containers
+                && !state.is_fenced
                 && let Err(e) = member.set_life(&target.context, &mut state, Life::Running).await
             {
                 if state.is_changed_externally(&target.context.api).await {
@@ -316,6 +329,7 @@ impl Target for Docker {
                     target.context.now_ms().filter(|_| state.life == Life::Running);
             }
             let life = left.and_then(|left| self.life_change(condition.life, &state, left));
+            let life = life.filter(|_| !condition.is_fenced);
             let devices = self.device_change(&target, condition, &state);
             let limits = target.limits_to_restore(member, &mut state, condition).await;
             let change = life.into_iter().chain(devices).chain(limits);

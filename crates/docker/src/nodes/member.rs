@@ -95,6 +95,10 @@ pub(crate) struct NodeState {
     pub ready: bool,
     /// Whether its syncs are delayed or fail.
     pub is_stalled: bool,
+    /// Whether a runbook keeps it down.
+    pub is_fenced: bool,
+    /// Whether it was down when the drill began, as a cold standby.
+    pub is_found_stopped: bool,
     /// It exited with code 0 before the load began, as a migration does, and is not a node.
     pub has_completed: bool,
     pub replacement: crate::nodes::replacement::Replacement,

@@ -58,6 +58,12 @@ impl RunningTarget {
         let nodes = self.context.agents.addresses.listed();
         let ready = self.members.values().map(|member| async {
             let mut state = member.state.lock().await;
+            let is_down = !state.observed.running && !state.observed.restarting;
+            if is_down && self.context.options.may_be_stopped(&member.id) {
+                (state.ready, state.is_found_stopped) = (false, true);
+                member.exit_reported.store(true, Ordering::Release);
+                return Ok(());
+            }
             if let Err(error) = member.await_ready(&self.context, &mut state, true, true).await {
                 // The drill removes its own containers, so `docker logs` would come too late.
                 let is_own = self.context.options.compose.is_some();
@@ -148,7 +154,11 @@ impl RunningTarget {
             // calls is in those of all possible callers.
             let (links, calls) = Default::default();
             let node_faults = Condition { links, calls, ..condition.clone() };
-            if member.state.lock().await.has_completed && !node_faults.is_healthy() {
+            let (state, options) = (member.state.lock().await, &self.context.options);
+            // The heal would start a container that the drill has found stopped.
+            if (state.has_completed || state.is_found_stopped && !options.is_standby(id))
+                && !node_faults.is_healthy()
+            {
                 return Err(member.error(NodeError::Completed));
             }
         }
@@ -161,6 +171,9 @@ impl RunningTarget {
             let state = member.state.lock().await;
             let endpoints = member.endpoints(&state);
             self.book.write(&member.id, endpoints.clone());
+            if state.is_found_stopped {
+                self.book.add_standby(&member.id, member.ports.keys());
+            }
             self.locate(member, &state);
             let (id, zone) = (member.id.clone(), member.zone.clone());
             nodes.push(Node { id, zone, endpoints });
@@ -188,6 +201,7 @@ impl RunningTarget {
             member.refresh(&self.context, &mut state).await?;
         }
         state.is_stalled = !condition.drive.stall.is_healthy();
+        state.is_fenced = condition.is_fenced;
         let before = state.life;
         let silenced = match condition.drive.is_off {
             true => self.silence(member, &mut state).await,

@@ -202,6 +202,12 @@ pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure
     slowest(times.map(|time| Some(time?.figure)))
 }
 
+/// Like [`longest_recovery`], with the further facts of a run.
+pub fn longest_recovery_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
+    let times = Recovery(rule.clone()).times(record, &Heals::of(run)).into_iter();
+    slowest(times.map(|time| Some(time?.figure)))
+}
+
 /// The last answer before each outage, and the first one after it or the end of the load.
 pub fn outages(record: &Record) -> Vec<(Time, Time)> {
     let Some(load) = Load::from_record(record) else { return vec![] };

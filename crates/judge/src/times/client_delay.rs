@@ -1,7 +1,7 @@
 //! The times in which the program of an `exec` client, a generator or a relay pod was slow or did not run.
 //!
-//! Such a program also causes timeouts, which look like an outage of the system. As with [`crate::times::saturation`], a
-//! failed check of service counts only if it also fails on the best record that a faster program could have made.
+//! Such a program also causes timeouts, which look like an outage of the system. As with [`crate::times::saturation`],
+//! a failed check of service counts only if it also fails on the best record that a faster program could have made.
 
 use std::time::Duration;
 

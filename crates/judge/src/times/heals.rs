@@ -43,7 +43,10 @@ pub fn heal_takes_effect<'a, T: Ord>(
 
 /// When the heals of a run took effect. The default is for a record without its run, in which all do so at once.
 #[derive(Debug, Default)]
-pub struct Heals(BTreeMap<u32, Time>);
+pub struct Heals {
+    effects: BTreeMap<u32, Time>,
+    failbacks: BTreeMap<u32, Time>,
+}
 
 impl Heals {
     pub fn of(run: &Run) -> Heals {
@@ -63,12 +66,23 @@ impl Heals {
                 heal_takes_effect(&fault.fault, times.keys().copied(), links, runs_at)?,
             ))
         };
-        Heals(run.record.faults.iter().filter_map(time).collect())
+        let faults = run.record.faults.iter();
+        let failback = |fault: &FaultSpan| Some((fault.id, run.runbooks.failback_end(fault.id)?));
+        Heals {
+            effects: faults.clone().filter_map(time).collect(),
+            failbacks: faults.filter_map(failback).collect(),
+        }
+    }
+
+    /// When the steps of a fault's `failback` ended.
+    pub fn failback_end(&self, fault: &FaultSpan) -> Option<Time> {
+        self.failbacks.get(&fault.id).copied()
     }
 
     /// When the heal of a fault, which began at `issued`, took effect. `None`: it never did.
     pub fn effect(&self, fault: &FaultSpan, issued: Time) -> Option<Time> {
-        Some(self.0.get(&fault.id).map_or(issued, |at| issued.max(*at))).filter(|at| *at < NEVER)
+        Some(self.effects.get(&fault.id).map_or(issued, |at| issued.max(*at)))
+            .filter(|at| *at < NEVER)
     }
 }
 

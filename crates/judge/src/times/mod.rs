@@ -3,6 +3,7 @@
 //! May use `spec`.
 
 pub(crate) mod client_delay;
+pub(crate) mod disturbances;
 pub(crate) mod heals;
 pub(crate) mod intervals;
 pub(crate) mod load;

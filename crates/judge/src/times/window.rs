@@ -14,7 +14,9 @@ const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
 /// such a fault is no help that a real incident would lack.
 pub fn ends_by_itself(fault: &str, target: &str) -> bool {
     match fault {
-        "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" => true,
+        "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" | "switchover" => {
+            true
+        }
         // The cluster replaces a pod at once, and the heal only waits for that.
         "kill" | "stop" | "crash" => Abilities::of(target).has_orchestrator,
         _ => RESTORES.contains(&fault),
@@ -95,6 +97,8 @@ impl<'a> Window<'a> {
     /// Whether an operation was sent while the fault was certainly in effect.
     pub fn has_witness(&self, load: &Load) -> bool {
         let (from, to) = match &self.fault.healed {
+            // What it has moved stays there.
+            _ if self.fault.fault == "switchover" => (self.injected.issued, load.ended_at),
             Some(heal) if !self.ends_by_itself() => (self.injected.effective, heal.issued),
             _ => (self.injected.issued, self.end()),
         };

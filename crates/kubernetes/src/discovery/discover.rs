@@ -95,10 +95,12 @@ pub(crate) async fn find(
         let lookup_failed = |lookup, e| lookup_error(selection, site, lookup, e);
         let mut labels =
             if let PodSelector::Labels(text) = selector { text.clone() } else { String::new() };
+        let mut is_standby = false;
         if let Some(id) = source.controller() {
             let found = cluster.controller(id.kind, &id.name).await;
             let Controller { metadata, spec, .. } = found
                 .map_err(|e| lookup_failed(Lookup::Controller(id.kind, id.name.clone()), e))?;
+            is_standby = selection.may_scale_to_zero && spec.replicas == Some(0);
             rollout_blockers.extend(rollout_blocker(&spec).map(|blocker| (id.clone(), blocker)));
             managers.extend(managers::reconciler(&metadata).map(|name| (id, name)));
             // The API server accepts only valid selectors.
@@ -111,6 +113,7 @@ pub(crate) async fn find(
         let (ended, live): (Vec<Pod>, Vec<Pod>) = listed.into_iter().partition(is_terminating);
         if let Some(error) =
             missing_pods_error(selector, &live, &site.namespace, runner_pod.as_deref())
+                .filter(|_| !is_standby)
         {
             return Err(error);
         }
@@ -348,7 +351,12 @@ mod tests {
     }
 
     fn only(selector: PodSelector) -> PodSelection {
-        PodSelection { sources: vec![selector.into()], zone_label: "zone".into(), zones: [].into() }
+        PodSelection {
+            sources: vec![selector.into()],
+            zone_label: "zone".into(),
+            zones: [].into(),
+            may_scale_to_zero: false,
+        }
     }
 
     #[test]

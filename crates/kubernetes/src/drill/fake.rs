@@ -127,6 +127,7 @@ fn target_of(
         folder: "/nowhere".into(),
         cluster: Which::default(),
         pods: PodSelection {
+            may_scale_to_zero: false,
             sources: vec![PodSelector::Names(vec![]).into()],
             zone_label: "zone".into(),
             zones: Default::default(),

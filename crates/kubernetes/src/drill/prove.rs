@@ -77,6 +77,9 @@ async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Ve
                 if has_pod { format!("pod {pod} runs") } else { "it has no pod".into() };
             vec![confirmed(format!("{description}; a fault allows the cluster to remove it"))]
         }
+        Life::Running if state.current.uid.is_empty() && context.options.pods.may_scale_to_zero => {
+            vec![confirmed("it has no pod; the runbook may have scaled its controller".into())]
+        }
         Life::Running if state.current.uid.is_empty() => {
             vec![refuted("it has no pod: nothing took its place".into())]
         }

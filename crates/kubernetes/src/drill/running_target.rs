@@ -179,7 +179,11 @@ impl RunningTarget {
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
         member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;
         let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
-        if condition.life == Life::Running && !may_be_absent && condition.machine.is_healthy() {
+        if condition.life == Life::Running
+            && !may_be_absent
+            && condition.machine.is_healthy()
+            && !member.is_scaled_away(&self.context).await
+        {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);
             if before == Life::Running

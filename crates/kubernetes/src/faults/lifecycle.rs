@@ -95,6 +95,19 @@ impl Member {
             .map_err(|error| self.failed(error))
     }
 
+    /// Whether a runbook has removed the node's pod for good. A controller would replace it within a moment.
+    pub async fn is_scaled_away(&self, context: &Context) -> bool {
+        const REPLACEMENT_TIME: std::time::Duration = std::time::Duration::from_secs(5);
+        if !context.options.pods.may_scale_to_zero {
+            return false;
+        }
+        let mut current = self.current.subscribe();
+        let has_ended = current.wait_for(|pod| pod.uid.is_empty() || !pod.terminating);
+        drop(timeout_at(Instant::now() + context.options.ready_timeout, has_ended).await);
+        let has_pod = current.wait_for(|pod| !pod.uid.is_empty());
+        timeout_at(Instant::now() + REPLACEMENT_TIME, has_pod).await.is_err()
+    }
+
     /// Waits until the node is ready: the cluster reports it as ready, and its ready port accepts connections.
     /// `since` is the start of the timeout.
     pub async fn await_ready(

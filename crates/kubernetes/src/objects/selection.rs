@@ -111,6 +111,8 @@ pub struct PodSelection {
     pub zone_label: String,
     /// Zones by the name of a node or its pod. These override the labels.
     pub zones: BTreeMap<String, String>,
+    /// Whether the commands of a runbook may scale controllers, so that a controller or a node may have no pod.
+    pub may_scale_to_zero: bool,
 }
 
 /// How the scenario selects a node. It stays the same if the node's pod is replaced.

@@ -60,4 +60,6 @@ pub enum ActionKind {
     WaitEnded { fault: u32, is_met: bool, why: String },
     /// A requested fault had ended at its time limit while its caller still relied on it.
     Expired { fault: u32 },
+    /// The step `ask` of a fault's runbook is answered.
+    Confirm { fault: u32 },
 }

@@ -25,6 +25,7 @@ pub mod protection;
 mod rate_curve;
 mod record;
 pub mod run;
+pub mod runbook;
 mod sample;
 pub mod scaling;
 pub mod spared;

@@ -202,7 +202,7 @@ impl FaultSpan {
 
     /// Returns when a change of this fault was complete, if it takes effect with its first node, as a deploy does.
     pub fn late_completion(&self, change: &Change) -> Option<Time> {
-        (self.fault == "deploy").then_some(change.measured)
+        matches!(self.fault.as_str(), "deploy" | "switchover").then_some(change.measured)
     }
 }
 

@@ -21,6 +21,7 @@ use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
 use super::protection::{AccessCall, Observation};
+use super::runbook::{RunbookFact, Runbooks};
 use super::scaling::SizeSample;
 use super::spared::Spared;
 use super::traffic::{Traffic, TrafficObservation};
@@ -77,6 +78,8 @@ pub struct Run {
     pub calls: Calls,
     /// The longest stall of the runner that the user accepts in a pass.
     pub tolerated_stall: Duration,
+    /// The steps of failovers, switchovers and failbacks.
+    pub runbooks: Runbooks,
 }
 
 /// What a fault changed on one node.
@@ -192,6 +195,8 @@ pub enum Stage {
     Teardown,
     /// A command of a deploy's `before` runs, during the load. Only steps have this stage.
     Migration,
+    /// A command of a runbook runs, during the load. Only steps have this stage.
+    Runbook,
 }
 
 /// A command of the scenario.
@@ -208,7 +213,7 @@ pub struct Step {
     pub ended_at: Option<Time>,
     /// Why it failed, if it did.
     pub error: Option<String>,
-    /// The end of what a command of a backup or a restore has printed, if it succeeded.
+    /// The end of what a command of a backup, a restore or a runbook has printed, if it succeeded.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub output: String,
 }
@@ -278,6 +283,8 @@ pub enum Entry {
     Calls(CallObservation),
     /// See [`Run::tolerated_stall`].
     ToleratedStall(Span),
+    /// A fact about a failover.
+    Runbook(RunbookFact),
 }
 
 impl From<Record> for Run {
@@ -302,6 +309,7 @@ impl From<Record> for Run {
             deploys: vec![],
             calls: Calls::default(),
             tolerated_stall: Duration::ZERO,
+            runbooks: Runbooks::default(),
         }
     }
 }
@@ -357,9 +365,10 @@ impl Run {
         match entry {
             Entry::Stage { at, name } => self.stages.push((at, name)),
             Entry::Step(step) => {
-                self.steps.pop_if(|last| last.started_at == step.started_at);
+                self.steps.retain(|other| other.started_at != step.started_at);
                 self.steps.push(step);
             }
+            Entry::Runbook(fact) => self.runbooks.add(fact),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -104,6 +104,9 @@ struct Entries {
     /// See [`AddressBook::route_indirectly`].
     #[serde(skip)]
     indirect: BTreeSet<NodeId>,
+    /// See [`AddressBook::add_standby`].
+    #[serde(default)]
+    standbys: BTreeSet<NodeId>,
 }
 
 impl AddressBook {
@@ -185,6 +188,27 @@ impl AddressBook {
     pub fn backends(&self) -> Option<Arc<[Backend]>> {
         let backends = self.0.read().backends.clone()?;
         self.1.as_ref().map_or(Some(backends.clone()), |view| view.backends(backends))
+    }
+
+    /// Notes that a node starts only during the drill. Until then, each of these ports that has no address gets one
+    /// that refuses connections, because clients choose their servers at their start.
+    pub fn add_standby<'a>(&self, node: &NodeId, ports: impl IntoIterator<Item = &'a String>) {
+        let entries = &mut *self.0.write();
+        entries.standbys.insert(node.clone());
+        let number = entries.standbys.len();
+        let endpoints = entries.nodes.entry(node.clone()).or_default();
+        for port in ports {
+            endpoints.entry(port.clone()).or_insert(format!(
+                "127.1.{}.{}:0",
+                number / 256,
+                number % 256
+            ));
+        }
+    }
+
+    /// Whether a node need not answer before the load.
+    pub fn is_standby(&self, node: &NodeId) -> bool {
+        self.0.read().standbys.contains(node)
     }
 
     /// Adds the nodes of the inventory that are missing.

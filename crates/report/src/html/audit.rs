@@ -86,7 +86,8 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         },
         "changes": changes.map(|change| [change.node.as_str(), &change.what]).collect::<Vec<_>>(),
         "injected": fault.injected.as_ref().map(applied),
-        "healed": fault.healed.as_ref().map(applied),
+        "has_heal": fault.fault != "switchover",
+    "healed": fault.healed.as_ref().map(applied),
         "noticed": fault.noticed,
     })
 }

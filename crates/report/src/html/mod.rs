@@ -31,6 +31,7 @@ mod probes;
 mod rates;
 mod restores;
 mod row;
+mod runbooks;
 mod sizes;
 mod summary;
 #[cfg(test)]
@@ -110,7 +111,8 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "responses": page.run.map(people::responses),
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
-            "audit": audit::audit(page, limit),
+            "runbooks": page.run.map(runbooks::tables),
+        "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;
         if text.len() <= SIZE_MAX {

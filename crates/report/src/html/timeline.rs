@@ -44,6 +44,7 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     let mut rows = Vec::from_iter(charts.next());
     rows.extend(lanes("Faults", faults));
     rows.extend(lanes("Service", recoveries.collect()));
+    rows.extend(super::runbooks::lanes(&axis, run).take(limit).map(Row::Lane));
     rows.extend(lanes("Problems", problems(&axis, page, run)));
     let marks = page.diagnosis.map(|found| super::diagnosis::marks(&axis, found));
     let marks = marks.filter(|marks| !marks.is_empty());

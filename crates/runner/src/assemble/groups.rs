@@ -20,8 +20,10 @@ const STORE_KEY: u32 = u32::MAX;
 /// The options of all groups.
 pub(super) fn options(prepared: &Prepared, run: &str) -> Vec<Arc<Group>> {
     let Prepared { scenario, plan, .. } = prepared;
+    let selections = scenario.runbook_steps().flat_map(|(.., step)| step.selections());
+    let of_steps = selections.flat_map(|nodes| nodes.leaders());
     let leaders: BTreeSet<String> =
-        plan.faults.iter().flat_map(|f| f.leaders()).flatten().collect();
+        plan.faults.iter().flat_map(|f| f.leaders()).chain(of_steps).flatten().collect();
     let group = |(name, nodes): (&String, &Vec<_>)| {
         let settings = scenario.groups.get(name).map(|at| at.value.clone()).unwrap_or_default();
         let scope = Scope::Group(name.clone());

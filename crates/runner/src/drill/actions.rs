@@ -4,6 +4,7 @@
 
 use super::admission::Admission;
 use super::context::Context;
+use super::runbook::Questions;
 use super::timeline::{Ending, Timeline};
 use crate::error::Rejection;
 use firedrill_record::history::Time;
@@ -13,6 +14,7 @@ use firedrill_scenario::plan::{NotAdmitted, PlannedFault};
 pub(super) struct Actions<'a> {
     pub context: &'a Context,
     pub admission: &'a Admission<'a>,
+    pub questions: &'a Questions,
 }
 
 impl Actions<'_> {
@@ -69,6 +71,11 @@ impl Actions<'_> {
             ActionKind::Fixed => {
                 let has_fault = timeline.all_spans().iter().any(|span| span.injected.is_some());
                 require(has_fault, "there was no fault to fix yet")?;
+            }
+            ActionKind::Confirm { fault } => {
+                self.questions
+                    .answer(fault, by)
+                    .ok_or(Rejection::Fault { id: fault, state: "asks nothing" })?;
             }
             ActionKind::Noticed | ActionKind::Note { .. } => {}
             _ => return Err(Rejection::Plan("only the drill itself takes this action")),

@@ -17,7 +17,7 @@ use firedrill_core::event::EventKind;
 use firedrill_record::history::Time;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::Spec;
+use firedrill_scenario::fault::{Runbook, Spec};
 use firedrill_scenario::plan::{self, Plan, PlanError, PlannedFault, Unplanned};
 use firedrill_target::provider::Prepared;
 use firedrill_target::{Target, TargetError};
@@ -90,7 +90,18 @@ impl Admission<'_> {
                 all.map(|other| PlannedFault { at, length, ..other.clone() }).collect()
             }
         };
-        for fault in plan_fault(prepared, &others, &Unplanned { spec, id, at, length })? {
+        let length = if matches!(spec, Spec::Switchover(_)) { Duration::ZERO } else { length };
+        let mut faults = plan_fault(prepared, &others, &Unplanned { spec, id, at, length })?;
+        let mut listed =
+            prepared.scenario.on_demand.iter().filter(|entry| entry.inject.value == *spec);
+        if let Some(entry) =
+            demand.as_ref().and_then(|demand| listed.find(|entry| entry.name == demand.name))
+        {
+            Runbook { failover: entry.failover.clone(), failback: entry.failback.clone() }
+                .assign(&mut faults);
+        }
+        for fault in faults {
+            super::runbook::announce(self.context, &fault);
             self.context.emit(EventKind::Admitted(Box::new(planned_span(&fault))));
             if let Some(Demand { name, by, expect }) = &demand {
                 timeline.mark_steered();

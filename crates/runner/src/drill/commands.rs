@@ -1,10 +1,11 @@
-//! Runs the scenario's commands for nodes: those of `initialize`, of `backup`, of restores, and of migrations.
+//! Runs the scenario's commands: those of `initialize`, of `backup`, and of restores, migrations and runbooks.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
 use super::groups::Systems;
@@ -15,12 +16,16 @@ use firedrill_core::event::EventKind;
 use firedrill_core::wait;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::{Leaders, SeededRng, Selector};
+use firedrill_scenario::fault::{Effect, Leaders, Nodes, SeededRng, Selector};
 use firedrill_scenario::{Initialize, Variable, placeholders_in, replace_placeholders};
 use firedrill_target::Target;
 
 /// The pause before another attempt.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The same in a runbook, where it adds to the outage.
+const RUNBOOK_PAUSE: Duration = Duration::from_millis(250);
+/// How long a custom fault waits for the leader that a placeholder names.
+const LEADER_LIMIT: Duration = Duration::from_secs(5);
 
 /// What a command is for.
 #[derive(Clone, Copy)]
@@ -45,6 +50,8 @@ pub(super) struct CommandRunner<'a> {
     pub backups: Option<PathBuf>,
     /// Whether the record may have the standard output of a backup, which may be the backup itself.
     pub keeps_backup_stdout: bool,
+    /// Cancelled when the drill ends. A runbook then starts no further attempt.
+    pub ending: CancellationToken,
 }
 
 impl CommandRunner<'_> {
@@ -100,6 +107,55 @@ impl CommandRunner<'_> {
         result
     }
 
+    /// Runs a command that only asks something, without recording it.
+    pub async fn query(
+        &self,
+        command: &Initialize,
+        purpose: Purpose<'_>,
+    ) -> Result<String, GroupError> {
+        self.run_for_nodes(command, purpose, self.context.command_env(&self.context.run)).await
+    }
+
+    /// Waits for a future. In a runbook, that fails if the drill ends first.
+    async fn wait<T>(
+        &self,
+        purpose: Purpose<'_>,
+        future: impl Future<Output = T>,
+    ) -> Result<T, GroupError> {
+        match purpose.stage {
+            Stage::Runbook => {
+                self.ending.run_until_cancelled(future).await.ok_or(GroupError::Interrupted)
+            }
+            _ => Ok(future.await),
+        }
+    }
+
+    /// Replaces the placeholders in the commands of a fault `command`. Those without a value are text.
+    pub async fn fill_custom_fault(&self, mut effect: Effect) -> Result<Effect, GroupError> {
+        let (placeholders, mut leaders) = (&self.systems.placeholders, Leaders::new());
+        for (node, condition) in &mut effect.conditions {
+            let node = Some(node).filter(|node| effect.victims.contains(node));
+            for mut command in std::mem::take(&mut condition.commands) {
+                for argv in [&mut command.inject, &mut command.prove, &mut command.heal] {
+                    for group in placeholders.leaders(argv).map(Some) {
+                        let system =
+                            self.systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
+                        leaders.insert(group, system.await_leader(LEADER_LIMIT).await?.into());
+                    }
+                    *argv = placeholders.fill(argv, &leaders)?;
+                    if let Ok(filled) = self
+                        .fill_for_node(argv, node, self.purpose(Stage::Runbook, &[]), false)
+                        .await
+                    {
+                        *argv = filled;
+                    }
+                }
+                condition.commands.insert(command);
+            }
+        }
+        Ok(effect)
+    }
+
     /// Returns the output that the record keeps.
     async fn run_for_nodes(
         &self,
@@ -114,12 +170,14 @@ impl CommandRunner<'_> {
         let mut leaders = Leaders::new();
         for group in placeholders.leaders(&command.run).map(Some).chain(selected) {
             let system = systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
-            leaders.insert(group, system.await_leader(remaining()).await?.into());
+            leaders
+                .insert(group, self.wait(purpose, system.await_leader(remaining())).await??.into());
         }
         let argv = placeholders.fill(&command.run, &leaders)?;
         let is_inside = command.nodes.is_some();
         let purpose = if is_inside { Purpose { target: self.target, ..purpose } } else { purpose };
         let mut kept = String::new();
+        let pause = if purpose.stage == Stage::Runbook { RUNBOOK_PAUSE } else { PAUSE };
         for node in self.command_nodes(command, purpose, &leaders)? {
             let argv = self.fill_for_node(&argv, node.as_ref(), purpose, is_inside).await?;
             let inside = node.as_ref().filter(|_| is_inside);
@@ -127,14 +185,14 @@ impl CommandRunner<'_> {
                 match self.execute(inside, &argv, purpose, remaining(), &env).await {
                     Ok(output) => break output,
                     // An attempt that the deadline cuts short would hide why the earlier ones failed.
-                    Err(error) if !command.retry || remaining() < 3 * PAUSE => return Err(error),
+                    Err(error) if !command.retry || remaining() < 3 * pause => return Err(error),
                     Err(error) => wait::report(error),
                 }
-                sleep(PAUSE).await;
+                self.wait(purpose, sleep(pause)).await?;
             };
             let text = match purpose.stage {
                 Stage::Backup if !self.keeps_backup_stdout => output.stderr,
-                Stage::Backup | Stage::Recovery => output.text(),
+                Stage::Backup | Stage::Recovery | Stage::Runbook => output.text(),
                 _ => continue,
             };
             let prefix = node.map(|node| format!("{node}: ")).unwrap_or_default();
@@ -156,6 +214,11 @@ impl CommandRunner<'_> {
             let nodes = Some(purpose.nodes).filter(|nodes| is_for_each && !nodes.is_empty());
             return Ok(nodes.map_or(vec![None], |nodes| nodes.iter().cloned().map(Some).collect()));
         };
+        Ok(self.select(nodes, leaders)?.into_iter().map(Some).collect())
+    }
+
+    /// The nodes of a selection.
+    pub fn select(&self, nodes: &Nodes, leaders: &Leaders) -> Result<Vec<NodeId>, GroupError> {
         let (inventory, groups) =
             (&self.systems.placeholders.inventory, self.systems.placeholders.groups.iter());
         let groups = &groups.map(|group| (group.name.clone(), group.nodes.clone())).collect();
@@ -168,7 +231,7 @@ impl CommandRunner<'_> {
             clients_in: None,
             draw,
         };
-        Ok(selector.choose(nodes)?.into_iter().map(Some).collect())
+        Ok(selector.choose(nodes)?)
     }
 
     /// Replaces `{backups}`, and the placeholders of the node. In `initialize`, the latter are text unless the command

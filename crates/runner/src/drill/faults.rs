@@ -13,13 +13,15 @@ use super::pace::LoadRate;
 use super::probing::Probes;
 use super::protection::{Reads, Restores, Search};
 use super::reconcile::Reconciler;
+use super::runbook::{PrimaryCount, Runbooks};
 use super::subscribers::Audience;
 use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::Change;
-use firedrill_record::inventory::Inventory;
+use firedrill_record::history::runbook::Phase;
+use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::{Effect, Leaders, Procedure, Spec};
 use firedrill_scenario::plan::PlannedFault;
 
@@ -30,15 +32,18 @@ const LEADER_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct CompletedChange {
     id: u32,
     kind: Kind,
-    change: Change,
+    /// `Err`: a runbook has ended the drill.
+    result: Result<(), Abort>,
 }
 
 enum Kind {
     /// A fault was injected, with this effect.
-    Injection(Effect),
+    Injection(Effect, Change),
     /// The fault's target nodes could not be determined.
-    Unbound,
-    Heal,
+    Unbound(Change),
+    Heal(Change),
+    /// A failover or a failback has ended.
+    Steps,
 }
 
 /// The parts that carry faults out.
@@ -50,6 +55,7 @@ pub(super) struct Faults<'a> {
     pub deploys: Deploys<'a>,
     pub disks: DiskFaults<'a>,
     pub restores: Restores<'a>,
+    pub runbooks: Runbooks<'a>,
     pub reads: &'a Reads<'a>,
     /// It carries out a `surge`.
     pub rate: &'a LoadRate<'a>,
@@ -64,6 +70,7 @@ pub(super) struct Observers<'a> {
     pub traffic: &'a TrafficRecorder<'a>,
     pub calls: &'a Calls<'a>,
     pub search: &'a Search,
+    pub primaries: &'a PrimaryCount<'a>,
 }
 
 impl Faults<'_> {
@@ -71,6 +78,7 @@ impl Faults<'_> {
     pub fn inject(&self, fault: PlannedFault) -> impl Future<Output = CompletedChange> + Send {
         self.observers.probes.all().for_each(|probe| probe.mark_faults_started());
         self.observers.search.measure_output();
+        self.observers.primaries.has_faults.cancel();
         self.systems.workload.driver.note_fault();
         self.observers.source.during(Box::pin(self.bind_and_inject(fault)))
     }
@@ -91,7 +99,7 @@ impl Faults<'_> {
                 let (effective, unproven) = (self.context.now(), Some(reason));
                 let change =
                     Change { issued, effective, measured: effective, evidence: vec![], unproven };
-                return CompletedChange { id, kind: Kind::Unbound, change };
+                return CompletedChange { id, kind: Kind::Unbound(change), result: Ok(()) };
             }
         };
         let inventory = self.inventory.moved(&reconciler.moved_zones());
@@ -100,11 +108,18 @@ impl Faults<'_> {
         }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
+        let mut result = Ok(());
         let change = match Procedure::of(fault.by_runner.as_deref()) {
             Procedure::Conditions => reconciler.inject(id, effect.clone()).await,
             Procedure::Surge(surge) => {
                 let change = reconciler.inject(id, effect.clone()).await;
                 self.rate.begin_surge(id, surge.factor, fault.length, change).await
+            }
+            Procedure::Switchover(spec) => {
+                reconciler.inject(id, effect.clone()).await;
+                let change;
+                (change, result) = Box::pin(self.runbooks.switch_over(&fault, spec)).await;
+                change
             }
             Procedure::Deploy(spec) => {
                 Box::pin(self.deploys.inject(id, spec.clone(), effect.clone())).await
@@ -116,7 +131,17 @@ impl Faults<'_> {
                 Box::pin(self.restores.inject(id, spec.clone(), effect.clone())).await
             }
         };
-        CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect)), change }
+        self.runbooks.note_injection(&fault, &effect, &change);
+        CompletedChange { id, kind: Kind::Injection(reconciler.observed(effect), change), result }
+    }
+
+    /// Runs the failover or the failback of a fault.
+    pub async fn run_steps(&self, fault: PlannedFault, phase: Phase) -> CompletedChange {
+        let result = self.runbooks.run(&fault, phase).await;
+        if phase == Phase::Failback {
+            self.reads.healed.notify_one();
+        }
+        CompletedChange { id: fault.id, kind: Kind::Steps, result }
     }
 
     /// Determines the nodes of a fault, which may depend on the current leaders and zones.
@@ -132,14 +157,15 @@ impl Faults<'_> {
         self.systems.all().for_each(|system| system.roster.freeze());
         let inventory = self.inventory.moved(&self.reconciler.moved_zones());
         let leaders = leaders.map_err(|abort| abort.to_string())?;
-        fault.bind(&inventory, &leaders).map_err(|error| error.to_string())
+        let effect = fault.bind(&inventory, &leaders).map_err(|error| error.to_string())?;
+        self.runbooks.commands.fill_custom_fault(effect).await.map_err(|error| error.to_string())
     }
 
     pub async fn heal(&self, fault: PlannedFault) -> CompletedChange {
         let id = fault.id;
         self.context.emit(EventKind::Healing { id });
         let change = match Procedure::of(fault.by_runner.as_deref()) {
-            Procedure::Conditions => None,
+            Procedure::Conditions | Procedure::Switchover(_) => None,
             Procedure::Surge(_) => Some(self.rate.end_surge(id, self.lift(id).await).await),
             Procedure::Deploy(_) => Box::pin(self.deploys.heal(id)).await,
             Procedure::Disk(_) => Box::pin(self.disks.heal(id)).await,
@@ -150,7 +176,7 @@ impl Faults<'_> {
             None => self.lift(id).await,
         };
         self.observers.probes.all().for_each(|probe| probe.mark_fault(false));
-        CompletedChange { id, kind: Kind::Heal, change }
+        CompletedChange { id, kind: Kind::Heal(change), result: Ok(()) }
     }
 
     /// Removes the conditions of a fault.
@@ -166,16 +192,56 @@ impl Faults<'_> {
         self.deploys.review(None).await;
     }
 
-    /// Records a completed change, and schedules the heal after an injection.
-    pub fn complete(&self, timeline: &mut Timeline, done: CompletedChange) {
-        let CompletedChange { id, kind, change } = done;
+    /// Records a completed change, and schedules the heal after an injection. Returns its fault if steps may follow.
+    pub fn complete(
+        &self,
+        timeline: &mut Timeline,
+        done: CompletedChange,
+    ) -> Result<Option<u32>, Abort> {
+        let CompletedChange { id, kind, result } = done;
+        let is_change = !matches!(kind, Kind::Steps);
+        self.record(timeline, id, kind);
+        result.map(|()| is_change.then_some(id))
+    }
+
+    /// Sends new subscribers to the nodes of a fault, or else to all, unless a runbook keeps them down.
+    fn test_restored(&self, nodes: &[NodeId]) {
+        let down = self.reconciler.states.kept_down();
+        if down.is_empty() {
+            return self.observers.audience.test_restored(nodes);
+        }
+        let all = self.inventory.ids().filter(|node| nodes.is_empty() || nodes.contains(node));
+        let up = Vec::from_iter(all.filter(|node| !down.contains(*node)).cloned());
+        if !up.is_empty() {
+            self.observers.audience.test_restored(&up);
+        }
+    }
+
+    fn record(&self, timeline: &mut Timeline, id: u32, kind: Kind) {
         match kind {
-            Kind::Heal => {
+            Kind::Steps => {
+                if let Some(span) =
+                    timeline.end_steps(id, self.context.now()).and_then(|()| timeline.span(id))
+                {
+                    self.test_restored(&span.nodes);
+                }
+            }
+            Kind::Heal(mut change) => {
+                // A switchover has no heal that could split its outage.
+                let switchover = timeline.span(id).filter(|span| span.fault == "switchover");
+                if let Some(injected) = switchover.and_then(|span| span.injected.as_ref()) {
+                    change.issued = injected.issued;
+                }
+                let has_failback = timeline
+                    .active()
+                    .any(|fault| fault.id == id && fault.has_steps(Phase::Failback));
                 let Some(span) = timeline.end_heal(id, change) else { return };
-                self.observers.audience.test_restored(&span.nodes);
+                if !has_failback {
+                    self.test_restored(&span.nodes);
+                }
                 self.context.emit(EventKind::Healed(Box::new(span)));
             }
-            Kind::Injection(effect) => {
+            Kind::Injection(effect, change) => {
                 let (lead, has_failed) = (self.rate.heal_lead(id), self.deploys.has_stopped(id));
                 let Some(span) = timeline.end_injection(id, change, &effect, lead, has_failed)
                 else {
@@ -187,7 +253,7 @@ impl Faults<'_> {
                 let (fault, conditions) = (Box::new(span), Some(effect.conditions));
                 self.context.emit(EventKind::Injected { fault, conditions });
             }
-            Kind::Unbound => {
+            Kind::Unbound(change) => {
                 let Some(span) = timeline.abandon_injection(id, change) else { return };
                 self.context.emit(EventKind::Injected { fault: Box::new(span), conditions: None });
             }

@@ -62,8 +62,8 @@ impl FinalReads<'_> {
                 tokio::time::sleep(LEADER_PERIOD / 5).await;
             }
             tokio::time::sleep(self.options.settle).await;
-            // Skip crashed nodes, because each read from them would time out.
-            let dead = self.nodes.dead.lock().clone();
+            // Skip crashed and fenced nodes, because each read from them would time out.
+            let dead = self.nodes.down();
             let nodes = book.serving("client").into_iter();
             let nodes = nodes.filter(|id| roster.of(id).is_none_or(|m| m == Membership::Replica));
             let is_down = !dead.is_empty() && book.read().1.keys().all(|id| dead.contains(id));

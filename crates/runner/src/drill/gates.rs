@@ -28,7 +28,10 @@ impl Gates<'_> {
         let is_before =
             |other: &&PlannedFault| timeline.is_planned(other.id) && other.end() <= fault.at;
         let before = timeline.active().find(is_before).map(|other| other.id);
+        let runbook = timeline.unfinished_runbook(fault, now);
         let why = match (&fault.gate, before) {
+            _ if runbook.is_some() => runbook
+                .map(|id| format!("the runbook of fault {} and the recovery come first", id + 1)),
             (Some(_), Some(before)) => Some(format!("fault {} is not healed yet", before + 1)),
             (Some(gate), None) => {
                 let why = self.unmet(&gate.condition, timeline, now);

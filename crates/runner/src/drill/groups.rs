@@ -99,6 +99,8 @@ pub(super) struct System {
     pub driver: Arc<dyn Driver>,
     pub roster: Arc<Roster>,
     finder: Option<Arc<leader::Finder>>,
+    /// The leader that was found last.
+    pub last_leader: Arc<parking_lot::Mutex<Option<NodeId>>>,
 }
 
 impl System {
@@ -158,9 +160,24 @@ impl System {
             None => self.driver.leader().await.ok_or(GroupError::NoLeader)?,
         };
         match self.group.as_ref().is_none_or(|group| group.nodes.contains(&leader)) {
-            true => Ok(leader),
+            true => Ok(self.last_leader.lock().insert(leader).clone()),
             false => Err(GroupError::LeaderOutside(leader)),
         }
+    }
+
+    /// Returns the members that act as a primary. `None`: nothing can tell, or another system's client does.
+    pub async fn primaries(&self) -> Option<std::collections::BTreeSet<NodeId>> {
+        let client = self.driver.leadership().filter(|_| self.has_client());
+        let of_client =
+            futures::future::OptionFuture::from(client.map(|client| client.primaries())).await;
+        Some(
+            match of_client.flatten() {
+                Some(all) => all,
+                None => self.finder.as_ref()?.primaries().await?,
+            }
+            .into_iter()
+            .collect(),
+        )
     }
 
     /// Like [`System::leader`], but asks the members why there is none.
@@ -261,6 +278,7 @@ impl Systems {
             book: workload_book,
             roster: Arc::default(),
             finder: None,
+            last_leader: Arc::default(),
         };
         // A standby is a member, although no load balancer sends clients to it.
         let book = book.direct();
@@ -276,6 +294,7 @@ impl Systems {
                 group: Some(group.clone()),
                 book: book.view(Some(&group.nodes), &group.port),
                 finder: group.leader.as_ref().map(finder).transpose()?.map(Arc::new),
+                last_leader: Arc::default(),
                 ..workload.clone()
             };
             if let Some(client) = &group.client {

@@ -15,7 +15,7 @@
 //! | the clients | [`load`], [`subscribers`], `reach`, `monitor`, [`live_checker`], [`final_reads`], `cleanup` |
 //! | observing the system | `nodes`, [`groups`], `members`, [`probing`], [`traffic`], `calls`, [`scaling`] |
 //! | waiting for evidence | `extension`, `recovery`, [`observation`], `catch_up` |
-//! | the user's commands | [`hooks`], `commands`, `step` |
+//! | the user's commands | [`hooks`], `commands`, `step`, `runbook` |
 
 mod actions;
 mod admission;
@@ -51,6 +51,7 @@ mod reach;
 pub mod readiness;
 mod reconcile;
 mod recovery;
+mod runbook;
 mod samples;
 pub mod scaling;
 mod schedule;
@@ -188,7 +189,8 @@ fn close(safety: Safety, hard: &CancellationToken) -> Vec<String> {
     let Safety { journal, watchdog, guard, providers } = safety;
     let finish = |journal: Arc<Journal>| journal.finish(&providers, guard, &|| hard.is_cancelled());
     let replayed = journal.map(finish).unwrap_or_default();
-    let retries = hard.is_cancelled() || replayed.is_worth_retrying();
+    let retries =
+        hard.is_cancelled() && replayed.has_open_changes() || replayed.is_worth_retrying();
     let mut left = replayed.left;
     match watchdog {
         Some(watchdog) if !left.is_empty() && retries && !watchdog.is_lost() => {

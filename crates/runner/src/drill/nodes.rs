@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::context::Context;
+use firedrill_core::condition::Life;
 use firedrill_core::event::EventKind;
 use firedrill_core::runtime;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
@@ -24,6 +25,12 @@ pub(super) struct NodeStates {
     /// The nodes on which custom faults are active or being healed, by the faults' IDs. Their commands may stop the
     /// nodes. An empty list stands for all nodes.
     pub command_targets: Mutex<BTreeMap<u32, Vec<NodeId>>>,
+    /// Until when the commands of each fault's runbook may stop any node.
+    pub runbook_commands: Mutex<BTreeMap<u32, Time>>,
+    /// The nodes that such a command has stopped, or has yet to start.
+    pub stopped: Mutex<BTreeSet<NodeId>>,
+    /// The nodes that stay down until a step `start`, and how they end.
+    pub fenced: Mutex<BTreeMap<NodeId, Life>>,
     /// The last replacement of each node by a deploy.
     pub replaced: Mutex<BTreeMap<NodeId, Replacement>>,
 }
@@ -45,12 +52,33 @@ impl Replacement {
 }
 
 impl NodeStates {
+    /// The nodes that are down, and that no heal will start.
+    pub fn down(&self) -> BTreeSet<NodeId> {
+        &self.kept_down() | &self.dead.lock()
+    }
+
+    /// Those of them that a runbook has stopped, or not started.
+    pub fn kept_down(&self) -> BTreeSet<NodeId> {
+        let mut all = self.stopped.lock().clone();
+        all.extend(self.fenced.lock().keys().cloned());
+        all
+    }
+
     pub fn is_dead(&self, node: &NodeId) -> bool {
         self.dead.lock().contains(node)
     }
 
     pub fn is_excused(&self, node: &NodeId) -> bool {
         self.excused.lock().iter().any(|(other, _)| other == node)
+            || self.stopped.lock().contains(node)
+    }
+
+    /// Records that the nodes are down which wait for a step of a runbook.
+    pub fn record_standbys(&self, context: &Context) {
+        for node in self.kept_down() {
+            let kind = NodeEventKind::Ended("it is a cold standby".into());
+            context.emit(EventKind::Node(NodeEvent { at: context.now(), node, kind }));
+        }
     }
 
     /// Records the events of the nodes' processes until the target stops sending them.
@@ -68,14 +96,22 @@ impl NodeStates {
         match &kind {
             NodeEventKind::Died(how) => {
                 let is_requested = exit.is_some_and(|exit| self.is_requested(&node, exit));
-                if !is_requested {
+                let has_runbook = self.runbook_commands.lock().values().any(|until| at <= *until);
+                if !is_requested
+                    && has_runbook
+                    && exit.is_some_and(|exit| looks_requested(exit, true))
+                {
+                    self.stopped.lock().insert(node.clone());
+                } else if !is_requested {
                     self.dead.lock().insert(node.clone());
                 }
                 if is_requested || self.is_excused(&node) {
                     kind = NodeEventKind::Ended(how.clone());
                 }
             }
-            NodeEventKind::Started => drop(self.dead.lock().remove(&node)),
+            NodeEventKind::Started => {
+                [&self.dead, &self.stopped].iter().for_each(|all| _ = all.lock().remove(&node))
+            }
             _ => {}
         }
         if matches!(exit, Some(Exit::Deleted | Exit::Drained))

@@ -12,6 +12,8 @@
 //!
 //! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 
+mod fences;
+
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
 use super::nodes::NodeStates;
-use crate::error::{ApplyError, JournalError};
+use crate::error::{ApplyError, Cause, JournalError};
 use crate::journal::{Journal, Undo};
 use firedrill_agent::command::{self, CommandEnv, CommandError};
 use firedrill_agent::disks::protocol::Order;
@@ -38,8 +40,10 @@ use firedrill_workload::Clock;
 const PROOFS_MAX: u32 = 5;
 /// Timeout of a measurement, so that an unresponsive target does not block the drill.
 const PROOF_LIMIT: Duration = Duration::from_secs(60);
-/// How long a node may take to accept connections again after a custom fault is healed.
+/// How long a custom fault or its heal may take to show: in its `prove`, or in a node that accepts connections.
 const RESTART_LIMIT: Duration = Duration::from_secs(10);
+/// The default time limit of a custom fault's `inject` and `heal`.
+const COMMAND_LIMIT: Duration = Duration::from_secs(600);
 /// Pause between two measurements during this time.
 const PROOF_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a custom fault's heal waits for the `prove` command to report whether the fault is still active.
@@ -49,6 +53,7 @@ const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
 pub(super) struct Reconciler {
     target: Arc<dyn Target>,
     clock: Clock,
+    stop: tokio_util::sync::CancellationToken,
     journal: Option<Arc<Journal>>,
     /// Environment of the user's `inject` commands: their processes are marked as part of the run.
     marked: CommandEnv,
@@ -73,6 +78,8 @@ struct Applied {
     refused: BTreeSet<u32>,
     /// The active custom faults, with their journal IDs.
     commands: BTreeMap<UserCommand, Option<u32>>,
+    /// Those whose `inject` still runs.
+    injecting: BTreeSet<UserCommand>,
     /// What the target has to restore, with journal IDs.
     restores: BTreeMap<Restore, Option<u32>>,
     /// Custom faults that were healed, but whose heal is not proven yet.
@@ -95,6 +102,7 @@ impl Reconciler {
         Reconciler {
             target,
             clock: context.clock,
+            stop: context.stop.soft.clone(),
             journal: context.journal.clone(),
             marked: context.command_env(&context.run),
             active: Mutex::default(),
@@ -115,7 +123,7 @@ impl Reconciler {
         let active = self.active();
         let accepted = active.iter().filter(|(id, _)| !refused.contains(id));
         let conditions = accepted.filter_map(|(_, e)| e.conditions.get(node)).cloned();
-        conditions.fold(Condition::default(), Condition::join)
+        conditions.fold(self.fence_of(node), Condition::join)
     }
 
     /// Whether no active fault has paused or ended the node.
@@ -162,11 +170,19 @@ impl Reconciler {
     /// Injects a fault and measures its effect.
     pub async fn inject(&self, id: u32, effect: Effect) -> Change {
         let nodes: Vec<NodeId> = effect.conditions.keys().cloned().collect();
-        if effect.conditions.values().any(|condition| !condition.commands.is_empty()) {
+        let is_custom = effect.conditions.values().any(|condition| !condition.commands.is_empty());
+        if is_custom {
             self.states.command_targets.lock().insert(id, effect.victims.clone());
         }
         self.active().insert(id, effect);
-        self.change(&nodes, Some(id)).await
+        let mut change = self.change(&nodes, Some(id)).await;
+        if is_custom
+            && change.unproven.is_none()
+            && change.measured.since(change.effective) > 5 * PROOF_INTERVAL
+        {
+            change.effective = change.measured; // its `prove` has succeeded only now
+        }
+        change
     }
 
     /// Sets the effect of a fault that proceeds in steps, and applies it to the nodes of this step.
@@ -260,7 +276,34 @@ impl Reconciler {
         if applied.condition == desired && !applied.failed {
             return Ok(());
         }
-        let commands = self.apply_commands(&mut applied, &desired).await;
+        let mut failures = self.heal_commands(&mut applied, &desired).await?;
+        let new = Vec::from_iter(
+            desired.commands.into_iter().filter(|new| !applied.commands.contains_key(new)),
+        );
+        for new in &new {
+            let argv = new.heal.clone();
+            let undo = match new.timeout {
+                Some(limit) => Undo::Teardown { argv, limit, removes: None },
+                None => Undo::Command(argv),
+            };
+            applied.commands.insert(new.clone(), self.record(vec![undo]).await?.pop());
+            applied.injecting.insert(new.clone());
+        }
+        for new in new {
+            drop(applied); // the heal of another fault must not wait for a long command
+            let result = command::run(
+                new.inject.clone(),
+                new.timeout.unwrap_or(COMMAND_LIMIT),
+                self.marked.clone(),
+            )
+            .await;
+            failures.extend(result.err().map(Into::into));
+            applied = state.lock().await;
+            applied.injecting.remove(&new);
+        }
+        let commands =
+            if failures.is_empty() { Ok(()) } else { Err(ApplyError::Commands(failures)) };
+        let desired = self.condition(node, &applied.refused);
         let target = self.apply_target(node, &mut applied, &desired).await;
         applied.failed = target.is_err() || commands.is_err();
         match applied.failed {
@@ -307,13 +350,12 @@ impl Reconciler {
         Ok(())
     }
 
-    /// Runs the `inject` commands of new custom faults and the `heal` commands of removed ones. The journal contains
-    /// a fault's `heal` command before `inject` runs.
-    async fn apply_commands(
+    /// Runs the `heal` commands of the custom faults that are removed, and returns their errors.
+    async fn heal_commands(
         &self,
         applied: &mut Applied,
         desired: &Condition,
-    ) -> Result<(), ApplyError> {
+    ) -> Result<Vec<Cause>, ApplyError> {
         let mut failures = vec![];
         let removed: Vec<UserCommand> =
             applied.commands.keys().filter(|c| !desired.commands.contains(*c)).cloned().collect();
@@ -326,7 +368,7 @@ impl Reconciler {
                         .push(format!("the fault ended early: before its heal, {e}"));
                 }
             }
-            match self.run_apart(&removed.heal, command::HEAL_LIMIT).await {
+            match self.run_apart(&removed.heal, removed.timeout.unwrap_or(COMMAND_LIMIT)).await {
                 Ok(()) => {
                     if let Some(id) = applied.commands.remove(&removed).flatten() {
                         self.done(id)?;
@@ -336,17 +378,25 @@ impl Reconciler {
                 Err(e) => failures.push(e.into()), // its journal entry is retried later
             }
         }
-        for new in &desired.commands {
-            if applied.commands.contains_key(new) {
-                continue;
+        Ok(failures)
+    }
+
+    /// Runs the `prove` of a custom fault until it has the expected result, because a command may act a moment later.
+    async fn await_proof(
+        &self,
+        custom: &UserCommand,
+        is_active: bool,
+        until: Instant,
+    ) -> Result<(), CommandError> {
+        loop {
+            let result = self.run_apart(&custom.prove, command::HEAL_LIMIT).await;
+            let is_final =
+                matches!(result, Err(CommandError::Start { .. })) || self.stop.is_cancelled();
+            if result.is_ok() == is_active || is_final || Instant::now() >= until {
+                return result;
             }
-            let id = self.record(vec![Undo::Command(new.heal.clone())]).await?.pop();
-            applied.commands.insert(new.clone(), id);
-            let inject = new.inject.clone();
-            let result = command::run(inject, command::HEAL_LIMIT, self.marked.clone()).await;
-            failures.extend(result.err().map(Into::into));
+            sleep(PROOF_INTERVAL).await;
         }
-        if failures.is_empty() { Ok(()) } else { Err(ApplyError::Commands(failures)) }
     }
 
     /// Runs a `prove` or `heal` command. Its processes belong to the user once it has ended.
@@ -413,7 +463,11 @@ impl Reconciler {
         let Some(state) = self.nodes.get(node) else { return proof };
         let (condition, active, healed, ended_early) = {
             let mut state = state.lock().await;
-            let active: Vec<UserCommand> = state.commands.keys().cloned().collect();
+            let active = state.commands.keys().filter(|custom| !state.injecting.contains(custom));
+            let active =
+                Vec::from_iter(active.map(|custom| {
+                    (custom.clone(), !state.failed && !state.proven.contains(custom))
+                }));
             let healed = std::mem::take(&mut state.healed);
             (state.condition.clone(), active, healed, std::mem::take(&mut state.ended_early))
         };
@@ -427,7 +481,7 @@ impl Reconciler {
         measured.extend(ended_early);
         for custom in healed {
             let line = command::quote(&custom.prove);
-            match self.run_apart(&custom.prove, command::HEAL_LIMIT).await {
+            match self.await_proof(&custom, false, until).await {
                 Ok(()) => {
                     why = why.or(Some(format!("`{line}` reports that the fault is still active")))
                 }
@@ -442,8 +496,9 @@ impl Reconciler {
             measured
                 .extend(reason.filter(|reason| !measured.iter().any(|text| reason.contains(text))));
         }
-        for custom in active {
-            match self.run_apart(&custom.prove, command::HEAL_LIMIT).await {
+        for (custom, is_new) in active {
+            match self.await_proof(&custom, true, if is_new { until } else { Instant::now() }).await
+            {
                 Ok(()) => {
                     let line = command::quote(&custom.prove);
                     measured.insert(0, format!("`{line}` reports that the fault is active"));

@@ -33,7 +33,7 @@ pub(super) struct Schedule<'a> {
     pub context: &'a Context,
     pub timeline: &'a mut Timeline,
     pub faults: &'a Faults<'a>,
-    /// The injections and heals in progress.
+    /// The injections, heals and runbooks in progress.
     pub changes: FuturesUnordered<BoxFuture<'a, CompletedChange>>,
     pub admission: &'a Admission<'a>,
     pub steady: &'a SteadyGate<'a>,
@@ -63,19 +63,21 @@ impl Schedule<'_> {
         }
         let result = self.follow_plan(commands, alarm).await;
         faults.deploys.ending.cancel();
+        faults.runbooks.commands.ending.cancel();
         if let (Err(Abort::Interrupted), Some((_, Some(by)))) = (&result, context.stop.cause.get())
         {
             context.record_action(Some(by), ActionKind::Stop);
         }
-        // Changes in progress are completed first, then all active faults are healed.
+        // A change in progress is completed, but no other fault waits for that: a command may take long.
         let heal = async {
-            while let Some(done) = self.changes.next().await {
-                faults.complete(self.timeline, done);
-            }
-            for id in faults.reconciler.active_faults() {
-                if let Some(fault) = self.timeline.begin_heal(id) {
-                    faults.complete(self.timeline, faults.heal(fault).await);
+            loop {
+                let active = faults.reconciler.active_faults().into_iter();
+                for fault in active.filter_map(|id| self.timeline.begin_heal(id)) {
+                    self.changes.push(Box::pin(faults.heal(fault)));
                 }
+                let Some(done) = self.changes.next().await else { break };
+                // The drill already has a reason to end.
+                let _ = faults.complete(self.timeline, done);
             }
         };
         tokio::select! {
@@ -111,11 +113,16 @@ impl Schedule<'_> {
                     }
                 }
                 Some(done) = self.changes.next(), if !self.changes.is_empty() => {
-                    self.faults.complete(self.timeline, done);
+                    if let Some(id) = self.faults.complete(self.timeline, done)?
+                        && let Some((fault, phase)) = self.timeline.begin_steps(id)
+                    {
+                        self.changes.push(Box::pin(self.faults.run_steps(fault, phase)));
+                    }
                 }
                 Some(Request { kind, by, reply }) = commands.requests.recv() => {
                     if !reply.is_closed() {
-                        let actions = Actions { context, admission };
+                        let questions = &self.faults.runbooks.questions;
+                        let actions = Actions { context, admission, questions };
                         let _ = reply.send(actions.apply(self.timeline, kind, &by));
                     }
                 }
@@ -175,6 +182,7 @@ impl Schedule<'_> {
             self.stalls.delay_fault(timeline, id, due);
         }
         for (_, id) in timeline.heal_times().into_iter().filter(|(at, _)| *at <= now) {
+            timeline.check_heal(id)?;
             let Some(fault) = timeline.begin_heal(id) else { continue };
             if timeline.is_held(id) {
                 context.record_action(None, ActionKind::HoldExpired { fault: id });

@@ -42,6 +42,7 @@ use super::protection::{self, Backups, Credentials, Reads, Restores, Search};
 use super::reach::ReachTest;
 use super::readiness::Readiness;
 use super::reconcile::Reconciler;
+use super::runbook::{self, PrimaryCount, Runbooks};
 use super::scaling::Sizes;
 use super::schedule::Schedule;
 use super::stalls::Stalls;
@@ -209,6 +210,10 @@ impl Drill {
         let (target, has_clients) = (self.target.as_ref(), options.load.workload.is_some());
         let (workload, end) = (&options.record.header.workload, CancellationToken::new());
 
+        let runbooks = Runbooks::new(&clients.commands, reconciler, self.scenario());
+        context.unless_stopped(runbooks.find_programs()).await??;
+        options.plan.faults.iter().for_each(|fault| runbook::announce(context, fault));
+
         // Prepare all that measures.
         let subscribers = (audience, monitor, &self.reach());
         let mut load =
@@ -247,6 +252,7 @@ impl Drill {
         let steady = &SteadyGate { context, readiness, audience, driver, nodes };
         let backups = &Backups::new(options.protection.as_ref(), &clients.commands, search);
         let source = load.source.clone();
+        let primaries = &PrimaryCount::new(context, systems);
         let faults = &Faults {
             context,
             reconciler,
@@ -254,10 +260,11 @@ impl Drill {
             inventory,
             deploys: Deploys::new(&clients.commands, reconciler, traffic, audience),
             disks,
+            runbooks,
             restores: Restores::new(reconciler, backups, reads, &self.safety.providers),
             reads,
             rate,
-            observers: Observers { source, audience, probes, traffic, calls, search },
+            observers: Observers { source, audience, probes, traffic, calls, search, primaries },
         };
         let schedule = async {
             let mut timeline = Timeline::new(&options.plan, start);
@@ -277,6 +284,10 @@ impl Drill {
             context.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(context.now()) }));
             *healed = timeline.last_heal();
             faults.review().await;
+            faults.runbooks.note_fences();
+            if result.is_ok() && healed.is_some() {
+                context.unless_stopped(primaries.count_at_end()).await?;
+            }
             result
         };
         let protection = async {
@@ -291,6 +302,7 @@ impl Drill {
             Box::pin(hard.run_until_cancelled(sizes.follow(&end))),
             Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
             Box::pin(hard.run_until_cancelled(calls.follow(&end))),
+            Box::pin(end.run_until_cancelled(primaries.count_at_start())),
         );
         let summary = load.finish().await;
         driver.notes().into_iter().for_each(|note| context.emit(EventKind::Note(note)));
@@ -429,6 +441,9 @@ impl Drill {
         context.unless_stopped(agents).await?.map_err(Abort::failed)?;
         context.emit(EventKind::NodesReady(inventory.clone()));
         self.options.book.complete(&inventory);
+        for node in self.scenario().iter().flat_map(|scenario| scenario.standbys(&inventory)) {
+            self.options.book.add_standby(&node, []);
+        }
         Ok(inventory)
     }
 
@@ -451,6 +466,12 @@ impl Drill {
     ) -> Result<Clients<'a>, Abort> {
         let Drill { context, options, target, monitor, .. } = self;
         let reconciler = Reconciler::new(context, target.clone(), inventory, self.nodes.clone());
+        if let Some(scenario) = self.scenario().filter(|scenario| scenario.has_runbook()) {
+            reconciler
+                .keep_standbys(scenario.standbys(inventory), scenario.target.is_created())
+                .await?;
+            self.nodes.record_standbys(context);
+        }
         let mark = systems.workload.driver.mark().unwrap_or_else(|| protection::mark(&context.run));
         let calls = Calls::new(context, target.network(), monitor, self.scenario());
         calls.watch(&reconciler, options.plan.watched.clone(), mark.clone()).await?;
@@ -535,7 +556,15 @@ impl Drill {
         let (context, target, seed) = (&self.context, self.target.as_ref(), self.options.plan.seed);
         let backups = self.options.protection.as_ref().map(protection::Options::backups);
         let keeps_backup_stdout = self.scenario().is_some_and(Scenario::shows_logs);
-        CommandRunner { context, target, systems, seed, backups, keeps_backup_stdout }
+        CommandRunner {
+            context,
+            target,
+            systems,
+            seed,
+            backups,
+            keeps_backup_stdout,
+            ending: context.stop.soft.child_token(),
+        }
     }
 
     pub fn health(&self) -> Health<'_> {

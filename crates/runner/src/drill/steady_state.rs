@@ -43,7 +43,10 @@ impl SteadyGate<'_> {
         why: String,
     ) -> Result<(), Abort> {
         if timeline.waited() >= self.readiness.longest_wait()
-            && self.readiness.time_to_recover(&timeline.all_spans(), self.context.now()).is_none()
+            && self
+                .readiness
+                .time_to_recover(&timeline.spans_to_recover(), self.context.now())
+                .is_none()
         {
             return Err(Abort::WaitedTooLong { id, waited: timeline.waited(), objection: why });
         }

@@ -63,6 +63,8 @@ pub enum Undo {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         removes: Option<String>,
     },
+    /// Tell a person how far a runbook has come. Nothing reverts it, because a failback may destroy writes.
+    Runbook(String),
     /// Revert a change on the target's platform. Only the target knows which one; its entries have names of their own.
     #[serde(untagged)]
     Platform(PlatformChange),
@@ -97,6 +99,7 @@ impl Undo {
             Undo::RemoveFolder(path) => format!("delete the run's own data in {}", path.display()),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => command::quote(argv),
             Undo::Platform(change) => change.by_hand(),
+            Undo::Runbook(progress) => progress.clone(),
         }
     }
 

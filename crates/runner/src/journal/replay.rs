@@ -67,13 +67,17 @@ impl Journal {
                     replayed.undone.extend(what);
                     self.warn_on_error(self.done(id));
                 }
+                Err(RevertError::NeedsPerson) => {
+                    replayed.left.push(how.by_hand());
+                    self.warn_on_error(self.done(id));
+                }
                 Err(why) => {
                     replayed.left.push(format!("{} ({why})", how.by_hand()));
                     replayed.open.push((id, how, why.to_string()));
                 }
             }
         }
-        if replayed.left.is_empty() {
+        if replayed.open.is_empty() {
             self.warn_on_error(self.state().put(&Line::Closed).map_err(|e| self.fail(e)));
         }
         replayed
@@ -99,6 +103,11 @@ pub struct Replayed {
 }
 
 impl Replayed {
+    /// Whether the journal still has changes.
+    pub fn has_open_changes(&self) -> bool {
+        !self.open.is_empty()
+    }
+
     /// Whether a later attempt may succeed without user action, because a platform was unavailable.
     pub fn is_worth_retrying(&self) -> bool {
         self.open.iter().any(|(_, how, _)| how.is_worth_retrying())
@@ -115,7 +124,8 @@ pub fn replay(
     replay_with_retries(providers, folder, limit, Duration::ZERO)
 }
 
-/// Like [`replay`], but retries the changes of unavailable platforms until `retry_for` has passed.
+/// Like [`replay`], but retries the changes of unavailable platforms until `retry_for` has passed. This is for the
+/// watchdog, whose output nobody may read, so an unfinished runbook stays in the journal.
 pub fn replay_with_retries(
     providers: &Providers,
     folder: &Path,
@@ -128,6 +138,8 @@ pub fn replay_with_retries(
     for (id, how) in &found.open {
         if let Some(why) = found.refuses(how) {
             journal.failed(*id, why);
+        } else if matches!(how, Undo::Runbook(_)) && !retry_for.is_zero() {
+            journal.failed(*id, "`firedrill heal` shows this again".into());
         }
     }
     let env = CommandEnv { folder: found.started_in, ..Default::default() };
@@ -222,6 +234,7 @@ fn undo(
             Ok(tree::remove(path)?.then(|| format!("removed {}", path.display())))
         }
         Undo::Platform(change) => providers.revert(&[change]).pop().unwrap_or(Ok(None)),
+        Undo::Runbook(_) => Err(RevertError::NeedsPerson),
         Undo::Command(argv) => run_command(argv, command::HEAL_LIMIT, env, give_up),
         Undo::Teardown { argv, limit, .. } => run_command(argv, *limit, env, give_up),
     }

@@ -289,7 +289,7 @@ impl Change {
         match undo {
             Undo::ReapProcesses { run } => Change::Processes(run.clone()),
             Undo::RemoveFolder(path) => Change::Folder(path.clone()),
-            Undo::Teardown { removes: Some(text), .. } => manual(text),
+            Undo::Teardown { removes: Some(text), .. } | Undo::Runbook(text) => manual(text),
             Undo::Command(argv) | Undo::Teardown { argv, .. } => named(&public_text::command(argv)),
             Undo::Platform(change) => named(&scrub(&change.by_hand())),
         }

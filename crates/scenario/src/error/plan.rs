@@ -180,6 +180,9 @@ pub enum NotAdmitted {
     /// Only planning checks what a restore may destroy.
     #[error("a fault with a restore must be in the scenario; add it to `on_demand`")]
     UnlistedRestore,
+    /// A switchover runs programs.
+    #[error("a switchover must be in the scenario; add it to `on_demand`")]
+    UnlistedSwitchover,
     /// A deploy runs programs, and only planning checks what it may replace.
     #[error("a fault that replaces nodes must be in the scenario; add it to `on_demand`")]
     UnlistedReplacement,

@@ -168,6 +168,22 @@ pub enum RuleError {
     NothingObserved,
     #[error("another fault on demand has the name `{0}`")]
     DuplicateOnDemand(String),
+    #[error("expected one of `run`, `wait`, `ask`, `stop` and `start`; write a step for each")]
+    OneActionPerStep,
+    #[error("`{0}` has no effect without {1}; remove it")]
+    UnusedInStep(&'static str, &'static str),
+    #[error(
+        "pods have no `stop` and `start`; use `run` with your own command, such as `kubectl scale`"
+    )]
+    FenceOfPods,
+    #[error("nothing would show its effect; add `moves: GROUP/leader`, or `until` to a step")]
+    SwitchoverWithoutEvidence,
+    #[error("expected `leader` or `GROUP/leader` in `moves`")]
+    MovesNoLeader,
+    #[error("a switchover needs at least one entry in `steps`")]
+    SwitchoverWithoutSteps,
+    #[error("expected a `timeout` above 0s")]
+    ZeroTimeout,
     #[error("expected either `probe` with its limits, or `webhook`")]
     ProbeOrWebhook,
     /// The message of `firedrill_judge`.

@@ -79,6 +79,8 @@ pub enum ValueError {
     ZeroLength(SpanRange),
     #[error("missing field `for`")]
     MissingLength,
+    #[error("a switchover has no heal; remove `for`")]
+    SwitchoverWithLength,
     #[error("missing field `inject` (or `choose`)")]
     MissingFault,
     #[error("expected either `inject` or `choose`, found both")]

@@ -14,9 +14,10 @@ use crate::error::FaultError;
 use crate::values::argv::Argv;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_core::secret::scrub;
+use firedrill_record::quantity::Span;
 
-/// Run your own commands as a fault. Each is a program with its arguments. With `nodes`, `{name}` is replaced with
-/// the node's name and `{zone}` with its zone.
+/// Run your own commands as a fault. Each is a program with its arguments. It has the placeholders of a restore;
+/// those of a node, such as `{name}` and `{zone}`, need `nodes`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Command {
@@ -29,6 +30,9 @@ pub struct Command {
     /// Run the commands once for each of these nodes. Default: run them once in total.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,
+    /// The time limit of `inject`, and of `heal`. Default: 10m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<Span>,
 }
 
 impl Command {
@@ -68,6 +72,7 @@ impl Command {
             inject: fill(&self.inject),
             prove: fill(&self.prove),
             heal: fill(&self.heal),
+            timeout: self.timeout.map(|timeout| timeout.0),
         };
         Condition { commands: BTreeSet::from([command]), ..Condition::default() }
     }

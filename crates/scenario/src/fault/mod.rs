@@ -34,7 +34,9 @@ mod process;
 mod resources;
 pub(crate) mod restore;
 mod rng;
+pub(crate) mod runbook;
 mod selection;
+mod step_list;
 mod surge;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,6 +67,7 @@ pub use resources::{
 };
 pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy, RestorePhase, RestoreStep};
 pub use rng::SeededRng;
+pub use runbook::{Runbook, RunbookStep, RunbookSteps, Switchover};
 pub use selection::{Leader, Leaders, Selector};
 pub use surge::Surge;
 
@@ -175,6 +178,8 @@ pub enum Spec {
     RestoreCopy(RestoreCopy),
     /// Multiply the rate of the workload.
     Surge(Surge),
+    /// Move a role on purpose, such as that of the primary, with your own steps. It has no heal.
+    Switchover(Switchover),
     /// Run your own commands to inject, prove and heal a fault.
     Command(Command),
 }
@@ -334,6 +339,12 @@ impl Spec {
                 Parts::new("restore-copy", &[], c.effect().what, |_| Ok(c.effect()))
             }
             Spec::Surge(s) => Parts::new("surge", &[], s.effect().what, |_| Ok(s.effect())),
+            Spec::Switchover(s) => {
+                let description = Switchover::describe(s.moves.as_ref().map(Nodes::to_string));
+                Parts::new("switchover", s.moves.as_slice(), description, |selector| {
+                    s.effect(selector)
+                })
+            }
             Spec::Command(c) => {
                 let description = c.describe(c.nodes.as_ref().map(Nodes::to_string));
                 Parts::new("command", c.nodes.as_slice(), description, |s| c.effect(s))

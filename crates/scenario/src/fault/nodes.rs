@@ -88,6 +88,13 @@ impl Nodes {
             _ => BTreeSet::new(),
         }
     }
+    /// Whether it selects a leader, and nothing else.
+    pub fn is_leader(&self) -> bool {
+        match self {
+            Nodes::InGroup(_, nodes) => nodes.is_leader(),
+            other => *other == Nodes::Leader,
+        }
+    }
     /// The groups that the selection names.
     pub fn groups(&self) -> BTreeSet<String> {
         let mut groups: BTreeSet<String> = self.leaders().into_iter().flatten().collect();

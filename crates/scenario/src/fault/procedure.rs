@@ -1,6 +1,6 @@
 //! How a drill carries out each kind of fault.
 
-use super::{Deploy, Loss, Spec, Surge};
+use super::{Deploy, Loss, Spec, Surge, Switchover};
 
 /// What a drill does for a fault, in addition to applying its conditions.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -15,6 +15,8 @@ pub enum Procedure<'a> {
     Disk(&'a Spec),
     /// It restores a backup.
     Restore(&'a Spec),
+    /// It runs the steps of a runbook.
+    Switchover(&'a Switchover),
 }
 
 impl<'a> Procedure<'a> {
@@ -24,6 +26,7 @@ impl<'a> Procedure<'a> {
         let Some(spec) = spec else { return Procedure::Conditions };
         match spec {
             Spec::Surge(surge) => Procedure::Surge(surge),
+            Spec::Switchover(switchover) => Procedure::Switchover(switchover),
             Spec::Deploy(deploy) => Procedure::Deploy(deploy),
             PowerLoss(_) | DiskStall(_) | Damage(_) => Procedure::Disk(spec),
             DatacenterLoss(loss) if loss.how == self::Loss::Power => Procedure::Disk(spec),

@@ -5,13 +5,10 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, Visitor};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Argv, At, Effect, Nodes, Spec};
-use crate::error::ProtectionError;
+use super::{Argv, At, Effect, Nodes, Spec, step_list};
 use crate::values::bounds;
 use firedrill_record::quantity::Span;
 
@@ -134,59 +131,14 @@ pub(crate) fn timeout_default() -> Span {
     Span::secs(3_600)
 }
 
-/// An entry of a restore's list.
-enum Item {
-    Argument(String),
-    Step(RestoreStep),
-}
-
-impl<'de> Deserialize<'de> for Item {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Item, D::Error> {
-        deserializer.deserialize_any(ItemVisitor)
-    }
-}
-
-struct ItemVisitor;
-
-impl<'de> Visitor<'de> for ItemVisitor {
-    type Value = Item;
-
-    fn expecting(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("an argument in quotes, or a step with `name` and `run`")
-    }
-    fn visit_str<E: Error>(self, text: &str) -> Result<Item, E> {
-        Ok(Item::Argument(text.into()))
-    }
-    fn visit_bool<E: Error>(self, value: bool) -> Result<Item, E> {
-        Ok(Item::Argument(value.to_string()))
-    }
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Item, E> {
-        Ok(Item::Argument(value.to_string()))
-    }
-    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Item, A::Error> {
-        RestoreStep::deserialize(MapAccessDeserializer::new(map)).map(Item::Step)
-    }
-}
-
 impl<'de> Deserialize<'de> for Restore {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Restore, D::Error> {
-        let At { value: items, place } = At::<Vec<Item>>::deserialize(deserializer)?;
-        let (mut arguments, mut steps) = (vec![], vec![]);
-        for item in items {
-            match item {
-                Item::Argument(argument) => arguments.push(argument),
-                Item::Step(step) => steps.push(step),
-            }
-        }
-        if steps.is_empty() {
-            let run = At { value: arguments.try_into().map_err(D::Error::custom)?, place };
+        let steps = step_list::read(deserializer, false, |run| {
             let (name, when, timeout) =
                 (name_default(), RestorePhase::default(), timeout_default());
-            steps.push(RestoreStep { name, run, nodes: None, when, retry: false, timeout });
-        } else if !arguments.is_empty() {
-            return Err(D::Error::custom(ProtectionError::ArgumentsAndSteps));
-        }
-        Ok(Restore(steps))
+            RestoreStep { name, run, nodes: None, when, retry: false, timeout }
+        })?;
+        Ok(Restore(steps.into_iter().map(|step| step.value).collect()))
     }
 }
 
@@ -195,9 +147,7 @@ impl JsonSchema for Restore {
         "Restore".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        let (argv, step) =
-            (generator.subschema_for::<Argv>(), generator.subschema_for::<RestoreStep>());
-        json_schema!({"anyOf": [argv, {"type": "array", "minItems": 1, "items": step}]})
+        step_list::schema::<RestoreStep>(generator, 1)
     }
 }
 
@@ -228,7 +178,9 @@ impl Spec {
 
     /// Whether it needs a duration.
     pub fn needs_length(&self) -> bool {
-        !self.is_restore() && !matches!(self, Spec::Deploy(deploy) if !deploy.rollback)
+        !self.is_restore()
+            && !matches!(self, Spec::Switchover(_))
+            && !matches!(self, Spec::Deploy(deploy) if !deploy.rollback)
     }
 
     /// Whether it restores a backup.
@@ -236,7 +188,7 @@ impl Spec {
         !self.restore_steps().is_empty()
     }
 
-    /// The commands of its restore or migration that run on this machine, to change them. `is_local`: so do the nodes.
+    /// The commands of its steps that run on this machine, to change them. `is_local`: so do the nodes.
     pub fn restore_commands(&mut self, is_local: bool) -> Vec<&mut At<Argv>> {
         let (restore, cleanup) = match self {
             Spec::Disaster(disaster) => (&mut disaster.restore, None),
@@ -245,6 +197,7 @@ impl Spec {
                 Some(before) => (before, None),
                 None => return vec![],
             },
+            Spec::Switchover(switchover) => return switchover.steps.local_commands(is_local),
             _ => return vec![],
         };
         let steps = restore.0.iter_mut().filter(|step| is_local || step.nodes.is_none());

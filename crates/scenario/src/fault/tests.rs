@@ -287,7 +287,7 @@ fn faults_round_trip_through_json() {
 #[test]
 fn catalogue_lists_all_faults_and_parameters() {
     let catalogue = catalogue();
-    assert_eq!(catalogue.len(), 43);
+    assert_eq!(catalogue.len(), 44);
     for entry in &catalogue {
         assert!(!entry.summary.is_empty(), "{entry:?}");
         assert!(!entry.parameters.is_empty() || entry.name == "rollout-restart", "{entry:?}");

@@ -22,7 +22,8 @@ use firedrill_record::history::{RateCurve, Time};
 use firedrill_record::quantity::Span;
 
 /// The faults whose own work takes an unknown time in addition to their `for`.
-const OUTLASTS_PLAN: [&str; 4] = ["deploy", "rollout-restart", "disaster", "restore-copy"];
+const OUTLASTS_PLAN: [&str; 5] =
+    ["switchover", "deploy", "rollout-restart", "disaster", "restore-copy"];
 /// With fewer planned operations, a fault may meet none.
 const OPERATIONS_MIN: f64 = 2.0;
 /// With fewer registers, the load cannot keep one unchanged across a fault.
@@ -119,6 +120,8 @@ fn is_healed_early(
     let limit = fault.at.saturating_add(rule.within.0);
     rule.from == Since::Injection
         && healed.end() <= limit
+// The heal waits for a failover.
+&& healed.runbook.failover.0.is_empty()
         && heals::needs_heal(healed, plan)
         && heals::effect_time(healed, plan, &scenario.members) <= limit
 }
@@ -198,7 +201,10 @@ fn no_time_for_window(
         let waits = |next: &PlannedFault| {
             next.gate.is_some() || scenario.steady_state.before == Before::Each
         };
-        if next.is_some_and(waits) || OUTLASTS_PLAN.contains(&fault.fault.as_str()) {
+        if next.is_some_and(waits)
+            || fault.steps().next().is_some()
+            || OUTLASTS_PLAN.contains(&fault.fault.as_str())
+        {
             return None;
         }
         let origin = if rule.from == Since::Heal { fault.end() } else { fault.at };

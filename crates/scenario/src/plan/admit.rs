@@ -44,6 +44,7 @@ pub fn admit(
     match spec {
         _ if is_listed => {}
         _ if spec.is_restore() => return Err(NotAdmitted::UnlistedRestore),
+        Spec::Switchover(_) => return Err(NotAdmitted::UnlistedSwitchover),
         Spec::Deploy(_) | Spec::Restart(Restart { recreate: true, .. }) => {
             return Err(NotAdmitted::UnlistedReplacement);
         }

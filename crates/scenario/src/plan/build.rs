@@ -38,7 +38,9 @@ pub fn build(
     let mut builder = Builder::new(scenario, &inventory, seed, unsupported);
     builder.target();
     builder.clients();
-    builder.errors.extend(groups::check(scenario, &inventory));
+    for (place, error) in groups::check(scenario, &inventory) {
+        builder.refuse(place, error);
+    }
     for (index, step) in scenario.faults.iter().enumerate() {
         builder.step(index, step);
     }
@@ -242,7 +244,11 @@ impl<'a> Builder<'a> {
             let Some(spec) = choice.one_of(&step.faults) else { continue };
             let line = spec.place.file_line().or(step.place.file_line()).unwrap_or(1);
             let order = (index, turn);
+            let length =
+                if matches!(spec.value, Spec::Switchover(_)) { Duration::ZERO } else { length };
+            let first = self.planned.len();
             self.occurrence(Occurrence { order, at, length, spec, line, is_random });
+            step.runbook.assign(self.planned[first..].iter_mut().map(|planned| &mut planned.fault));
         }
         let of_step = self.planned.iter_mut().filter(|planned| planned.order.0 == index);
         for (turn, Planned { fault, .. }) in of_step.enumerate() {
@@ -392,6 +398,7 @@ impl<'a> Builder<'a> {
             after,
             gate,
             expect,
+            runbook: Default::default(),
             by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)
                 .then(|| spec.value.clone().into()),
         };

@@ -60,7 +60,10 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         commands.iter().flat_map(|c| leaders_in(&c.run, c.run.place)).collect();
     errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));
     named.extend(leaders.iter().filter_map(|(group, place)| Some((group.clone()?, *place))));
-    let selections = || commands.iter().filter_map(|command| command.nodes.as_ref());
+    let fences =
+        || scenario.runbook_steps().flat_map(|(.., step)| step.stop.iter().chain(&step.start));
+    let selections =
+        || commands.iter().filter_map(|command| command.nodes.as_ref()).chain(fences());
     for nodes in selections() {
         leaders.extend(nodes.leaders().into_iter().map(|group| (group, nodes.place)));
     }

@@ -31,8 +31,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fault::{Effect, Leaders, SeededRng, Selector, Spec};
+use crate::fault::{At, Effect, Leaders, Runbook, RunbookStep, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
+use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
 pub use crate::error::{BindError, NotAdmitted, PlanError};
@@ -99,9 +100,12 @@ pub struct PlannedFault {
     /// Its hypothesis.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<String>,
-    /// The fault as written, if the runner itself carries it out: a restore, a surge, a deploy, or a fault of a drive.
+    /// The fault as written, if the runner itself carries it out; see [`Procedure`](crate::fault::Procedure).
     #[serde(skip)]
     pub by_runner: Option<Box<Spec>>,
+    /// The answer to it.
+    #[serde(skip)]
+    pub runbook: Runbook,
 }
 
 /// A fault as written in the scenario.
@@ -220,9 +224,32 @@ impl PlannedFault {
         }
     }
 
+    /// The steps of its switchover, failover and failback, each with its list and its number there.
+    pub fn steps(&self) -> impl Iterator<Item = (Phase, usize, &At<RunbookStep>)> {
+        runbook::numbered(
+            self.by_runner.as_deref(),
+            [&self.runbook.failover, &self.runbook.failback],
+        )
+    }
+
+    /// Whether it has steps in this list.
+    pub fn has_steps(&self, phase: Phase) -> bool {
+        self.steps().any(|(own, ..)| own == phase)
+    }
+
     /// The planned time of the heal.
     pub fn end(&self) -> Duration {
         self.at + self.length
+    }
+}
+
+impl Runbook {
+    /// Gives the failover to the first injection of a fault, and the failback to the last. A rolling restart has
+    /// several.
+    pub fn assign<'a>(&self, injections: impl IntoIterator<Item = &'a mut PlannedFault>) {
+        let mut all = Vec::from_iter(injections.into_iter().map(|fault| &mut fault.runbook));
+        all.first_mut().into_iter().for_each(|first| first.failover = self.failover.clone());
+        all.last_mut().into_iter().for_each(|last| last.failback = self.failback.clone());
     }
 }
 
@@ -252,6 +279,20 @@ impl Plan {
             }
         }
         all
+    }
+
+    /// The least and the most time that runbooks add to the load.
+    pub fn runbook_time(&self) -> [Duration; 2] {
+        let steps = || self.faults.iter().flat_map(PlannedFault::steps);
+        let later = steps().filter(|(phase, ..)| *phase != Phase::Failover);
+        [
+            later
+                .filter_map(|(.., step)| Some(step.wait?.0))
+                .fold(Duration::ZERO, Duration::saturating_add),
+            steps()
+                .map(|(.., step)| step.wait.unwrap_or(step.timeout).0)
+                .fold(Duration::ZERO, Duration::saturating_add),
+        ]
     }
 
     /// A hash of the plan as 16 hexadecimal digits (FNV-1a of its JSON). It distinguishes plans, but is not

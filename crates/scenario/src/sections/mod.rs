@@ -13,6 +13,7 @@ pub(crate) mod limits;
 pub(crate) mod notify;
 pub(crate) mod probes;
 pub(crate) mod protection;
+mod runbook;
 pub(crate) mod secrets;
 pub(crate) mod steering;
 pub(crate) mod step;

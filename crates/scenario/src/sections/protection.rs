@@ -109,23 +109,32 @@ impl Target {
 }
 
 impl Scenario {
-    /// The commands of `backup`, of all restores, and of all migrations.
+    /// The commands of `backup`, and of all restores, migrations and runbooks.
     pub fn recovery_commands(&self) -> Vec<Initialize> {
         let faults = self.all_faults().map(|(_, fault)| &fault.value);
         let steps =
             faults.flat_map(|fault| fault.restore_steps().iter().chain(fault.migration_steps()));
         let backup = self.backup.iter().map(|backup| backup.command());
-        backup.chain(steps.map(RestoreStep::command)).collect()
+        let runbooks = self.runbook_steps().flat_map(|(.., step)| step.commands()).flatten();
+        backup.chain(steps.map(RestoreStep::command)).chain(runbooks).collect()
     }
 
-    /// The commands of backups and restores that run on this machine, to change them.
+    /// Those of them that run on this machine, to change them.
     pub fn local_recovery_commands(&mut self) -> Vec<&mut At<Argv>> {
         let is_local = !self.target.abilities().has_containers;
-        let planned = self.faults.iter_mut().flat_map(|step| &mut step.value.faults);
-        let faults = planned.chain(self.on_demand.iter_mut().map(|entry| &mut entry.value.inject));
+        let planned = self.faults.iter_mut().map(|At { value: step, .. }| {
+            (&mut step.faults[..], [&mut step.runbook.failover, &mut step.runbook.failback])
+        });
+        let on_demand = self.on_demand.iter_mut().map(|At { value: entry, .. }| {
+            (std::slice::from_mut(&mut entry.inject), [&mut entry.failover, &mut entry.failback])
+        });
         let backup = self.backup.iter_mut().filter(|backup| is_local || backup.nodes.is_none());
-        let restores = faults.flat_map(|fault| fault.value.restore_commands(is_local));
-        backup.map(|backup| &mut backup.value.run).chain(restores).collect()
+        let mut all = Vec::from_iter(backup.map(|backup| &mut backup.value.run));
+        for (faults, lists) in planned.chain(on_demand) {
+            all.extend(faults.iter_mut().flat_map(|fault| fault.value.restore_commands(is_local)));
+            all.extend(lists.into_iter().flat_map(|steps| steps.local_commands(is_local)));
+        }
+        all
     }
 
     /// Whether a fault destroys data.

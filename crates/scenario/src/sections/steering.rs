@@ -10,7 +10,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::fault::{At, Spec};
+use crate::fault::{At, RunbookSteps, Spec};
 use crate::sections::probes::{Auth, SteadyProbe};
 use crate::values::bounds;
 use crate::values::tls::TlsOptions;
@@ -31,6 +31,12 @@ pub struct OnDemand {
     pub length: Option<Span>,
     /// A hypothesis, which people mark as confirmed or refuted.
     pub expect: Option<String>,
+    /// The steps with which the team answers the fault, while it lasts: a command, or a list of steps.
+    #[serde(default)]
+    pub failover: RunbookSteps,
+    /// The steps that lead back, after the heal.
+    #[serde(default)]
+    pub failback: RunbookSteps,
 }
 
 /// The body of a request for a fault.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::error::ValueError;
-use crate::fault::{At, Spec};
+use crate::fault::{At, Runbook, RunbookSteps, Spec};
 use crate::sections::steering::After;
 use firedrill_record::quantity::{Span, SpanRange};
 
@@ -24,6 +24,8 @@ pub struct Step {
     pub faults: Vec<At<Spec>>,
     /// The hypothesis.
     pub expect: Option<String>,
+    /// The answer to each injection.
+    pub runbook: Runbook,
 }
 
 impl JsonSchema for Step {
@@ -86,13 +88,31 @@ struct RawStep {
     inject: Option<At<Spec>>,
     /// Several possible faults. Each injection selects one of them randomly.
     choose: Option<Vec<At<Spec>>>,
+    /// The steps with which the team answers the fault, while it lasts: a command, or a list of steps.
+    #[serde(default)]
+    failover: RunbookSteps,
+    /// The steps that lead back, after the heal.
+    #[serde(default)]
+    failback: RunbookSteps,
 }
 
 impl TryFrom<RawStep> for Step {
     type Error = ValueError;
     fn try_from(raw: RawStep) -> Result<Self, ValueError> {
-        let RawStep { at, after, timeout, expect, every, until, from, length, inject, choose } =
-            raw;
+        let RawStep {
+            at,
+            after,
+            timeout,
+            expect,
+            every,
+            until,
+            from,
+            length,
+            inject,
+            choose,
+            failover,
+            failback,
+        } = raw;
         let when = match (at, every, until, from) {
             (None, None, None, None) if after.is_some() => {
                 let condition = after.unwrap_or(After::Previous);
@@ -122,6 +142,10 @@ impl TryFrom<RawStep> for Step {
             (Some(_), Some(_)) => return Err(ValueError::BothInjectAndChoose),
             (None, None) => return Err(ValueError::MissingFault),
         };
+        if length.is_some() && faults.iter().all(|fault| matches!(fault.value, Spec::Switchover(_)))
+        {
+            return Err(ValueError::SwitchoverWithLength);
+        }
         let is_optional = faults.iter().all(|fault| !fault.needs_length());
         let none = SpanRange { low: Span::secs(0), high: Span::secs(0) };
         let length = length.or(is_optional.then_some(none)).ok_or(ValueError::MissingLength)?;
@@ -131,6 +155,6 @@ impl TryFrom<RawStep> for Step {
         if matches!(when, When::Every { every, .. } if every.low < Span::millis(10)) {
             return Err(ValueError::IntervalTooShort);
         }
-        Ok(Step { when, length, faults, expect })
+        Ok(Step { when, length, faults, expect, runbook: Runbook { failover, failback } })
     }
 }

@@ -68,7 +68,7 @@ fn messages_name_only_fields_that_exist() {
     for folder in [
         "scenario/src",
         "core/src/condition",
-        "target/src",
+        "platform/src",
         "local/src",
         "docker/src",
         "kubernetes/src",

@@ -11,6 +11,7 @@ mod operations;
 mod pods;
 mod probes;
 mod protection;
+mod runbooks;
 mod steering;
 mod traffic;
 
@@ -44,6 +45,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.steering();
     rules.protection();
     rules.deploys();
+    rules.runbooks();
     rules.dependencies();
     rules.surges();
     rules.errors.sort_by_key(|(place, _)| *place);

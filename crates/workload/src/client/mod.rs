@@ -249,6 +249,10 @@ impl dyn Driver + '_ {
 pub trait Leadership: Send + Sync {
     /// Returns the current leader according to a majority of the reachable nodes, or `None` if it is unknown.
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>>;
+    /// Returns the nodes that act as a primary. `None`: this system elects one leader, or has several by design.
+    fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {
+        Box::pin(async { None })
+    }
 }
 
 /// A client that asks single members of its system.

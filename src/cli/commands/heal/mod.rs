@@ -302,10 +302,12 @@ pub fn heal_one(folder: &Path, consent: Consent) -> Result<Option<Exit>, CliErro
     for what in &replayed.undone {
         terminal::data(&format!("{name}: {what}\n"))?;
     }
+    let advice = match replayed.has_open_changes() {
+        true => "run `firedrill heal` again, or restore it by hand: ",
+        false => "",
+    };
     for what in &replayed.left {
-        terminal::say(&format!(
-            "{name}: not restored; run `firedrill heal` again, or restore it by hand: {what}"
-        ));
+        terminal::say(&format!("{name}: not restored; {advice}{what}"));
     }
     Ok(Some(match replayed.left.is_empty() {
         true => {

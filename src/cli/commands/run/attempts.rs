@@ -18,10 +18,15 @@ pub async fn run<'a>(
     let mut notes = vec![];
     loop {
         let attempt = launch(notes.clone());
-        let controller = attempt.controller;
+        let (controller, scenario) = (attempt.controller, &attempt.drill.scenario);
         let (report, ()) = attempt.run(commands, vec![], async |_, _| ()).await?;
         let may_repeat = notes.len() < retries as usize && !controller.is_stopped();
         let Some(trouble) = report.own_trouble().filter(|_| may_repeat) else { return Ok(report) };
+        let has_begun = report.faults.iter().any(|fault| fault.injected.is_some());
+        if has_begun && scenario.has_runbook() && !scenario.target.is_created() {
+            terminal::say("not repeating the drill: its runbook has changed a running system");
+            return Ok(report);
+        }
         terminal::data(&output::text(&report, verbosity))?;
         let (number, run) = (notes.len() + 1, report.run.as_deref().unwrap_or_default());
         notes.push(format!(

@@ -12,7 +12,7 @@ use firedrill_report::ask_text::{self, Impact};
 use firedrill_runner::consent::Programs;
 use firedrill_runner::shared::HandoverRules;
 use firedrill_runner::{InvalidScenario, Overrides, Prepared, not_run};
-use firedrill_scenario::plan::{self, GateCondition, PlannedFault};
+use firedrill_scenario::plan::{self, PlannedFault};
 use firedrill_scenario::{GuardSpec, Scenario};
 
 /// Whether to ask the user before a drill.
@@ -51,10 +51,9 @@ pub fn restore_nodes(
 
 /// Fails if a step of the drill waits for a person.
 pub fn needs_nobody(prepared: &Prepared) -> Result<(), CliError> {
-    let mut gates = prepared.plan.faults.iter().filter_map(|fault| fault.gate.as_ref());
-    match gates.any(|gate| gate.condition == GateCondition::Confirm) {
-        true => Err(UsageError::NobodyConfirms(prepared.file.clone()).into()),
-        false => Ok(()),
+    match prepared.scenario.waits_for_person() {
+        Some(field) => Err(UsageError::NobodyConfirms(prepared.file.clone(), field).into()),
+        None => Ok(()),
     }
 }
 
@@ -113,6 +112,9 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
     let planned = |fault: &PlannedFault| {
         let start =
             fault.gate.as_ref().map_or(format!("at {}", Span(fault.at)), ToString::to_string);
+        if fault.fault == "switchover" {
+            return format!("{}: {start}", fault.what());
+        }
         format!(
             "{}: {start}, for {}{}",
             fault.what(),
@@ -121,7 +123,9 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
         )
     };
     let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
-    let duration = format!("{}{}", Span(plan.load), if has_gates { ", and the waits" } else { "" });
+    let waits = if has_gates { ", and the waits" } else { "" };
+    let steps = if scenario.has_runbook() { ", and the steps" } else { "" };
+    let duration = format!("{}{waits}{steps}", Span(plan.load));
     Impact {
         scenario: prepared.scenario.name.clone(),
         file: prepared.file.clone(),

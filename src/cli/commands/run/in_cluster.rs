@@ -125,7 +125,8 @@ fn run_job(
     fs::create_dir_all(&args.out).map_err(|e| CliError::write(&args.out, e))?;
     let account = args.service_account.clone();
     let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
-    let load = prepared.plan.load + prepared.scenario.steady_state.wait.0;
+    let [_, runbooks] = prepared.plan.runbook_time();
+    let load = prepared.plan.load + runbooks + prepared.scenario.steady_state.wait.0;
     let limit =
         (load + EXTRA_TIME).saturating_mul(args.repeat * (args.retries + 1)) + JOB_RETENTION;
     let lease = prepared.scenario.lease.0.max(LEASE_MIN);

@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, and releases. They share their platform. Most also share their faults,
-//! which never overlap.
+//! dependencies, deploys, devices, gateways, releases, and runbooks. They share their platform. Most also share their
+//! faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -14,6 +14,7 @@ pub mod gateways;
 pub mod monitoring;
 mod platform;
 pub mod releases;
+pub mod runbooks;
 
 use firedrill::history::run::Run;
 

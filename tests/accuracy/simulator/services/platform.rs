@@ -122,6 +122,10 @@ pub trait Behavior: Send + Sync {
         None
     }
 
+    fn leader(&self) -> Option<NodeId> {
+        None
+    }
+
     fn has_disks(&self) -> bool {
         false
     }
@@ -383,7 +387,7 @@ impl Driver for Platform {
 
 impl Leadership for Platform {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async { None })
+        Box::pin(async { self.behavior.leader() })
     }
 }
 

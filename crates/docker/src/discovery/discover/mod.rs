@@ -75,6 +75,8 @@ pub struct Zones {
     pub label: Option<String>,
     /// Zones by node name. They take precedence over the label.
     pub by_node: BTreeMap<String, String>,
+    /// The nodes and services that keep their zones, and so stay nodes, if their containers have exited.
+    pub standbys: BTreeSet<String>,
 }
 
 impl Zones {
@@ -250,7 +252,9 @@ pub(crate) async fn find_all(
         };
         // The container may have been removed since the engine listed it.
         let Some(state) = inspect(api, &id).await? else { continue };
-        if state.has_completed && !selector.is_explicit() {
+        let is_standby =
+            state.service.iter().chain([&node]).any(|name| zones.standbys.contains(name));
+        if state.has_completed && !selector.is_explicit() && !is_standby {
             notes.push(format!(
                 "container {container_name} has exited with code 0, so it is not a node; to \
                  include it in the drill, start it"

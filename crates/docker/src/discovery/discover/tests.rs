@@ -17,7 +17,11 @@ fn service(name: &str, containers: u32, dc: &str) -> Service {
 #[test]
 fn scaled_service_has_one_node_per_container() {
     let services = [service("db", 2, "dc1"), service("queue", 1, "dc2"), service("web", 1, "x")];
-    let zones = Zones { label: Some("dc".into()), by_node: [("db-2".into(), "dc3".into())].into() };
+    let zones = Zones {
+        label: Some("dc".into()),
+        by_node: [("db-2".into(), "dc3".into())].into(),
+        ..Zones::default()
+    };
     let selected = ["db", "queue"].map(String::from);
     let nodes = planned(&services, &selected, &zones).unwrap();
     let names: Vec<String> = nodes.iter().map(|n| format!("{} {}", n.id, n.zone)).collect();

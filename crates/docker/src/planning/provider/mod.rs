@@ -100,7 +100,8 @@ async fn inspect(
     binary: &Path,
 ) -> Result<Inspection, Refused> {
     let compose = compose(spec, file)?;
-    let (selector, zones) = (selector(spec, compose.as_ref(), "")?, zones(spec));
+    let (selector, zones) =
+        (selector(spec, compose.as_ref(), "")?, zones(spec, scenario.names_in_runbooks()));
     let discovery = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &selector, &zones);
     let (nodes, mut notes) = discovery.await?;
     // These notes may explain why a service with a port is not a node.
@@ -182,7 +183,7 @@ fn follow_moved_ports(
 /// Queries the engine for the containers that the scenario names.
 fn survey(spec: &scenario::Docker) -> Result<Survey, Error> {
     let selector = selector(spec, None, "")?;
-    let zones = zones(spec);
+    let zones = zones(spec, BTreeSet::new());
     block_on(|| survey::survey(spec.engine.as_deref(), &selector, &zones))?
 }
 
@@ -207,7 +208,11 @@ fn target(
         engine: spec.engine.clone(),
         compose: compose.map(|compose| (compose, spec.keep)),
         selector,
-        zones: zones(spec),
+        zones: zones(spec, prepared.scenario.names_in_runbooks()),
+        standbys: prepared
+            .scenario
+            .has_runbook()
+            .then(|| prepared.scenario.standbys(&prepared.plan.inventory)),
         nodes: nodes.collect(),
         ports: groups::ports(spec, prepared.scenario.numbered_ports(), &prepared.scenario.members),
         needed_ports: client_ports::needed(spec, prepared),
@@ -252,8 +257,8 @@ fn selector(
     })
 }
 
-fn zones(spec: &scenario::Docker) -> Zones {
-    Zones { label: spec.zone_label.clone(), by_node: spec.zones.clone() }
+fn zones(spec: &scenario::Docker, standbys: BTreeSet<String>) -> Zones {
+    Zones { label: spec.zone_label.clone(), by_node: spec.zones.clone(), standbys }
 }
 
 /// Describes the scenario's engine, and the containers to create there, for the user.

@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use super::facts::{self, Cause, Loss, UnluckyLoss};
-use super::restores;
 use super::writes::{self, Missing, Write, Writes};
 use super::{DataLoss, Injected, injected, text};
+use super::{failback, restores};
 use crate::claims::claim::Claim;
 use crate::{Code, Measurement};
 use firedrill_record::history::protection::Observation;
@@ -33,7 +33,20 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
     }
     let judge = |fault: &Injected| match fault.is_copy() {
         true => judge(run, &writes::follow(run, &faults, Some(*fault)), *fault, spec),
-        false => judge(run, &of_system, *fault, spec),
+        false => {
+            let measured = judge(run, &of_system, *fault, spec);
+            match &failback::lost_writes(run, &faults, &of_system, *fault)[..] {
+                [] => measured,
+                lost @ [first, ..] => {
+                    let mut failed = Measurement::new(
+                        Code::LostInFailback,
+                        text::lost_in_failback(*fault, lost.len(), first),
+                    );
+                    failed.figures = measured.figures;
+                    failed.during(Some(fault.span)).with_operations(&run.record, [first.operation])
+                }
+            }
+        }
     };
     let results: Vec<Measurement> = faults.iter().map(judge).collect();
     let figure = |measured: &Measurement, name| measured.figures.get(name).copied();

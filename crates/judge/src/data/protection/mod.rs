@@ -10,6 +10,7 @@
 mod data_loss;
 mod erasure;
 mod facts;
+mod failback;
 mod plaintext;
 mod remains;
 pub mod restores;

@@ -2,13 +2,14 @@
 
 use super::{Deploy, text};
 use crate::spec::Since;
+use crate::times::disturbances;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 
 /// Returns a record in which each further replacement is a fault with the number of its deploy, so that a recovery time
 /// includes no pause. The start of the rollback is the heal of those of the rollout. `record` is that of the run, or a
-/// part of it. `None`: it needs no change.
+/// part of it. A slow `command` starts when it takes effect. `None`: it needs no change.
 pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
     let mut faults = record.faults.clone();
     for deploy in Deploy::all(run).filter(|_| since == Since::Injection) {
@@ -36,6 +37,11 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
         faults.extend(
             rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)),
         );
+    }
+    for (id, at) in disturbances::command_starts(record) {
+        let own =
+            faults.iter_mut().filter(|fault| fault.id == id).flat_map(|fault| &mut fault.injected);
+        own.for_each(|change| (change.issued, change.effective) = (at, at));
     }
     faults.sort_by_key(|fault| fault.id);
     (faults != record.faults).then(|| Record { faults, ..record.clone() })

@@ -88,7 +88,7 @@ fn each_kind_of_facts_has_its_verdict() {
     ok: flipped a bit at byte 17 of 900 in 1.blk, and n1 refuses to run
     data-unreadable: the system runs, but at the end it answers each read of k1 with an error: database disk image is malformed
     ");
-    assert_eq!(cases(&run(&[DiskFact::Usage { has_written: true, elsewhere: vec![] }])), []);
+    assert_eq!(cases(&run(&[DiskFact::Usage { has_written: true, elsewhere: vec![] }]), true), []);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn damaged_replica_must_have_the_data_of_the_system() {
         let mut run = run(&[damaged()]);
         read(&mut run, Stage::Final, &[1]);
         read(&mut run, Stage::Replica, elements);
-        assert_eq!(cases(&run)[0].finding.verdict, verdict);
+        assert_eq!(cases(&run, true)[0].finding.verdict, verdict);
         assert!(unread_nodes(&run, false).is_empty());
     }
 }

@@ -8,8 +8,8 @@ use crate::{Case, CaseKind, Code, Finding, RunCheck};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan};
 
-/// Returns the two cases of a fault: its injection and its heal. Without checks, a fault may end at any time.
-pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> [Case; 2] {
+/// Returns the cases of a fault: its injection, and any heal. Without checks, a fault may end at any time.
+pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool) -> Vec<Case> {
     let case = |kind, change: Option<&Change>, interference| {
         let summary = text::summary(fault, kind, change);
         let unproven = missing_proof(fault, change).map(|code| (code, summary.clone()));
@@ -37,7 +37,9 @@ pub fn cases(run: &Run, fault: &FaultSpan, checks: &[RunCheck], has_checks: bool
     }
     let ended_early =
         crate::judgement::early_end::ended_early(run, fault, checks).filter(|_| has_checks);
-    [injected, case(CaseKind::Heal, fault.healed.as_ref(), ended_early)]
+    let healed = (fault.fault != "switchover")
+        .then(|| case(CaseKind::Heal, fault.healed.as_ref(), ended_early));
+    [injected].into_iter().chain(healed).collect()
 }
 
 fn missing_proof(fault: &FaultSpan, change: Option<&Change>) -> Option<Code> {

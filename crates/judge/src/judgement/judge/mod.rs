@@ -12,6 +12,7 @@ use crate::drill::doubts::decide;
 use crate::drill::validity;
 use crate::faults::deploys;
 use crate::faults::disks;
+use crate::faults::runbooks;
 use crate::faults::scaling::Demand;
 use crate::judgement::injection;
 use crate::judgement::key_figures::KeyFigures;
@@ -29,7 +30,11 @@ pub fn judge_all(
 ) -> Judgement {
     let has_data_loss_check =
         checks.iter().any(|c| matches!(c, RunCheck::Protection(ProtectionCheck::DataLoss(_), _)));
-    let (record, drill) = (&run.record, Drill { has_data_loss_check, budget, ..Drill::of(run) });
+    let whole = runbooks::through_failbacks(run);
+    let (record, drill) = (
+        &run.record,
+        Drill { has_data_loss_check, budget, ..Drill::of(whole.as_ref().unwrap_or(run)) },
+    );
     let hypotheses = actions::hypothesis_cases(run);
     let mut cases = cases_of_drill(run, checks, !checks.is_empty() || !hypotheses.is_empty());
     let first_check = cases.len();
@@ -78,6 +83,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
     ];
+    cases.extend(runbooks::cases(run));
     cases.extend(deploys::cases(run, has_checks, has_deaths_check));
     cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
     if record.header.workload.has_clients() {

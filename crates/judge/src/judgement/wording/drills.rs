@@ -91,7 +91,10 @@ fn drill_is_described() {
 fn faults() -> Vec<Finding> {
     let check = |change: fn(&mut Record)| {
         let run = Run::from(changed(change));
-        injection::cases(&run, &run.record.faults[0], &[], true).map(|case| case.finding)
+        injection::cases(&run, &run.record.faults[0], &[], true)
+            .into_iter()
+            .map(|case| case.finding)
+            .collect::<Vec<_>>()
     };
     let all = [
         check(|_| {}),

@@ -2,7 +2,7 @@
 //!
 //! `return_time` says from when the time counts. It ends when service is back and stays back, as `service` defines it.
 //! If service was back before the heal, a disturbance caused by the heal is measured from the end of the heal, or from
-//! the first failure during it. It has the same limit and is reported separately.
+//! the first failure during it. It has the same limit and is reported separately; see `failback`.
 //!
 //! The resolution is the time between the last operation that shows an outage and the first answer that shows
 //! service, plus the duration of the injection (`issued` to `effective`). Service that returns only after a heal has no
@@ -11,6 +11,7 @@
 //! Service is back only when each kind of operation is, see `kinds`, and when no partial outage may continue, see
 //! `partial`. Outages always count from the injection.
 
+mod failback;
 mod kinds;
 mod observer;
 mod partial;
@@ -30,6 +31,7 @@ use crate::times::load::Load;
 use crate::times::service::{self, Rule, ServiceReturn};
 use crate::times::window::Window;
 use crate::{Code, Measurement};
+use failback::Failback;
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
 use kinds::Kinds;
 pub(crate) use kinds::WAIT;
@@ -61,6 +63,8 @@ struct FaultResult<'a> {
     after_heal: Option<AfterHeal>,
     /// The time from which `after_heal` counts.
     disturbed_at: Option<Time>,
+    /// Whether steps have followed its heal.
+    has_failback: bool,
     /// The total duration, the longest outage, and the resolution.
     outage: Option<(Duration, Duration, Duration)>,
     /// See [`RecoveryTime::served_percent`].
@@ -209,6 +213,7 @@ impl Recovery {
             partial: None,
             after_heal: None,
             disturbed_at: None,
+            has_failback: false,
             outage: None,
             served: None,
         };
@@ -225,26 +230,23 @@ impl Recovery {
             Since::Injection => window.injected.effective.since(window.injected.issued),
             Since::Heal => Duration::ZERO,
         };
+        let end = heals.failback_end(fault);
+        let failback = fault.healed.as_ref().map(|heal| Failback { service, heal, end });
         let time = period.time_until_back(service.within, |origin, next| {
-            let heal = fault.healed.as_ref().filter(|h| h.issued > origin && h.issued < next);
-            let before_heal = heal.map(|heal| (heal, service.back(origin, heal.issued)));
-            let before_heal = before_heal
-                .filter(|(_, status)| matches!(status.found, ServiceReturn::Back { .. }));
-            let status = before_heal.map_or_else(|| service.back(origin, next), |(_, found)| found);
+            let (status, until) =
+                failback.and_then(|failback| failback.return_before(origin, next)).unzip();
+            let status = status.unwrap_or_else(|| service.back(origin, next));
             let seen = service.observe(status, [origin, next], injection_time);
-            seen.map(|outcome| (outcome, status.lagging, before_heal.map(|(heal, _)| heal)))
+            seen.map(|outcome| (outcome, status.lagging, until))
         });
         let (origin, next, (outcome, lagging, later_heal)) = (time.origin, time.end, time.detail);
-        let disturbed = |heal: &Change| {
-            let failed = load.between(heal.issued, heal.effective).iter().find(|p| !p.is_ok());
-            failed.map_or(heal.effective, |point| point.at())
-        };
+
         let own_change = fault.healed.as_ref().filter(|_| self.0.from == Since::Heal);
         let own_end = load.next_fault(own_change.map_or(origin, |heal| heal.issued));
         let mut result = FaultResult {
             lagging: lagging.map(|kind| service.name(kind)),
             origin,
-            disturbed_at: later_heal.map(disturbed),
+            has_failback: end.is_some(),
             outage: Some(outage(service, window.injected, own_end)),
             ..without_figures(Code::Undecided, outcome)
         };
@@ -257,7 +259,7 @@ impl Recovery {
                     |heal| heal <= back + resolution && service.may_be_down(origin, heal, back),
                 );
             }
-            let [first, whole] = [later_heal.map_or(next, |heal| heal.issued), next].map(|to| {
+            let [first, whole] = [later_heal.unwrap_or(next), next].map(|to| {
                 PartialOutage::find(load, &service.rule, [origin, back, to])
                     .filter(|outage| outage.may_outlast(origin + service.within))
             });
@@ -285,10 +287,8 @@ impl Recovery {
             )
             .without_witnesses((!has_witness).then_some(Code::NoWitness))
             .judge(if back.is_some() { Code::RecoveryTooSlow } else { Code::NotRecovered });
-        if let Some((evaluation, after)) =
-            result.disturbed_at.and_then(|at| service.after_heal(at, next))
-        {
-            result.after_heal = Some(after);
+        if let Some((at, evaluation, after)) = later_heal.and_then(|at| failback?.judge(at, next)) {
+            (result.disturbed_at, result.after_heal) = (Some(at), Some(after));
             if evaluation.rank() > result.evaluation.rank() {
                 result.evaluation = evaluation;
             }

@@ -149,14 +149,15 @@ fn line(result: &FaultResult) -> String {
 }
 
 fn after_the_heal(result: &FaultResult) -> String {
+    let when = if result.has_failback { "in the failback" } else { "after the heal" };
     match &result.after_heal {
         None => String::new(),
-        Some(AfterHeal::Back(elapsed)) => format!("; after the heal {}", ms(*elapsed)),
+        Some(AfterHeal::Back(elapsed)) => format!("; {when} {}", ms(*elapsed)),
         Some(AfterHeal::Uncertain(kind)) => {
-            format!("; after the heal too uncertain for a verdict; {}", too_rare(kind))
+            format!("; {when} too uncertain for a verdict; {}", too_rare(kind))
         }
         Some(AfterHeal::NotBack(waited)) => {
-            format!("; after the heal not back within {}", ms(*waited))
+            format!("; {when} not back within {}", ms(*waited))
         }
     }
 }

@@ -55,7 +55,8 @@ impl Provider for KubernetesProvider {
         let (scenario, file) = (request.scenario, request.file.to_path_buf());
         let (which, mut ports) =
             (may_log_in(spec, &file, request.login)?, ports::read(scenario, spec));
-        let (pods, needs) = (settings::pods(spec, &ports), settings::needs(scenario, spec, &ports));
+        let (pods, needs) =
+            (settings::pods(scenario, spec, &ports), settings::needs(scenario, spec, &ports));
         let survey = runtime()?.block_on(crate::planning::survey::survey(&which, &pods, needs))?;
         let (inventory, groups) = (survey.inventory(), survey.groups());
         ports::assign(&mut ports, scenario, spec, &inventory, groups.clone())?;
@@ -68,7 +69,7 @@ impl Provider for KubernetesProvider {
         let scenario::Target::Kubernetes(spec) = &request.scenario.target.value else {
             return Ok(BTreeSet::new());
         };
-        let pods = settings::pods(spec, &ports::read(request.scenario, spec));
+        let pods = settings::pods(request.scenario, spec, &ports::read(request.scenario, spec));
         runtime()?
             .block_on(resources::resources(&may_log_in(spec, request.file, request.login)?, &pods))
     }
@@ -287,7 +288,7 @@ fn target(
         run: paths.run.clone(),
         folder: paths.folder.clone(),
         cluster: which(spec, Path::new(&prepared.file)),
-        pods: settings::pods(spec, ports),
+        pods: settings::pods(&prepared.scenario, spec, ports),
         nodes: nodes.collect(),
         forwarded: survey.forwarded(),
         ports: ports.clone(),

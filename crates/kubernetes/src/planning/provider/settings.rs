@@ -7,7 +7,7 @@ use crate::{ClientAccess, PodSelection, PodSelector, PodSource, Ports};
 use firedrill_scenario::fault::Spec;
 use firedrill_scenario::{Kubernetes, LeaderQuery, PodClients, PodSet, Scenario};
 
-pub(super) fn pods(spec: &Kubernetes, ports: &Ports) -> PodSelection {
+pub(super) fn pods(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> PodSelection {
     let source = |(group, set): (Option<&str>, PodSet)| {
         let site = Site::new(spec.namespace_of(&set));
         let selector = match (set.statefulset, set.deployment, set.daemonset, set.pods) {
@@ -36,6 +36,7 @@ pub(super) fn pods(spec: &Kubernetes, ports: &Ports) -> PodSelection {
         sources: spec.pod_sets().into_iter().map(source).collect(),
         zone_label: spec.zone_label.clone(),
         zones: spec.zones.clone(),
+        may_scale_to_zero: scenario.has_runbook(),
     }
 }
 

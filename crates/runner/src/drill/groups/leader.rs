@@ -89,6 +89,26 @@ impl Finder {
         }
     }
 
+    /// All members that claim to lead. `None`: this query names only one.
+    pub async fn primaries(&self) -> Option<Vec<NodeId>> {
+        match self {
+            Finder::Label { target, selector, nodes } => {
+                target.orchestrator()?.labelled(nodes, selector).ok()
+            }
+            Finder::Http { .. } => match self.find().await {
+                Err(GroupError::Answers { answers, .. }) => Some(
+                    answers
+                        .into_iter()
+                        .filter(|(_, status)| *status == Ok(200))
+                        .map(|(node, _)| node)
+                        .collect(),
+                ),
+                found => Some(vec![found.ok()?]),
+            },
+            Finder::Command { .. } | Finder::Lease { .. } => None,
+        }
+    }
+
     pub async fn find(&self) -> Result<NodeId, GroupError> {
         match self {
             Finder::Command { argv, env, placeholders, book } => {

@@ -93,7 +93,7 @@ pub(in crate::drill) async fn read(context: &Context, states: &NodeStates, syste
         context.emit(EventKind::GroupOperation { group: group.into(), operation });
     };
     record(None, context.now(), call, Outcome::Ok(Reply::Done));
-    let (dead, mut nodes) = (states.dead.lock().clone(), system.book.serving("client"));
+    let (dead, mut nodes) = (states.down(), system.book.serving("client"));
     nodes.retain(|node| system.roster.of(node).is_none_or(|m| m == Membership::Replica));
     nodes.retain(|node| !dead.contains(node));
     let (calls, deadline) = (vec![Call::Elements { key }], context.now() + LIMIT);

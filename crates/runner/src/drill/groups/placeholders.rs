@@ -62,6 +62,9 @@ impl Placeholders {
             return Err(GroupError::NoPort { node, port: port.clone(), known });
         };
         let (host, number) = address.rsplit_once(':').unwrap_or((&address, ""));
+        if number == "0" {
+            return Err(GroupError::StandbyWithoutAddress(node));
+        }
         Ok(match part {
             Part::Whole => address.clone(),
             Part::Host => host.trim_matches(['[', ']']).into(),

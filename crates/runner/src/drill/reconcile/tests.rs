@@ -39,8 +39,12 @@ async fn custom_fault_that_ends_before_its_heal_is_reported() {
     let argv = |line: &str| -> Vec<String> {
         line.split(' ').map(String::from).chain([file.display().to_string()]).collect()
     };
-    let command =
-        UserCommand { inject: argv("touch"), prove: argv("test -e"), heal: argv("rm -f") };
+    let command = UserCommand {
+        inject: argv("touch"),
+        prove: argv("test -e"),
+        heal: argv("rm -f"),
+        timeout: None,
+    };
     let effect = effect(&["a"], |c| c.commands = [command].into());
     let (_fixture, reconciler) = new_reconciler();
     reconciler.inject(0, effect.clone()).await;

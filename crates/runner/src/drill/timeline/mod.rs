@@ -2,6 +2,7 @@
 //!
 //! Invariant: each fault has one `State`, which only its transitions change.
 
+mod runbook;
 mod state;
 
 use std::collections::BTreeMap;
@@ -23,11 +24,19 @@ struct Entry {
     span: FaultSpan,
     /// When it is due, if it does not follow the plan's time: it is unplanned, or a person has started it.
     requested: Option<Time>,
+    /// The end of its failback as a fault without a length, from which the system has to recover, too.
+    failback: Option<FaultSpan>,
 }
 
 impl Entry {
     fn new(fault: PlannedFault, requested: Option<Time>) -> Entry {
-        Entry { span: planned_span(&fault), fault, state: State::Pending, requested }
+        Entry {
+            span: planned_span(&fault),
+            fault,
+            state: State::Pending,
+            requested,
+            failback: None,
+        }
     }
 
     fn injected_at(&self) -> Option<Time> {
@@ -301,7 +310,7 @@ impl Timeline {
 
     fn heals(&self) -> impl Iterator<Item = (&Entry, Time)> {
         self.entries.values().filter_map(|entry| match entry.state {
-            State::Active(at, _) => Some((entry, at)),
+            State::Active(at, _) | State::FailingOver(at, _) => Some((entry, at)),
             _ => None,
         })
     }
@@ -315,7 +324,8 @@ impl Timeline {
     pub fn heal_times(&self) -> Vec<(Time, u32)> {
         let mut times = Vec::from_iter(self.heals().map(|(entry, at)| {
             let id = entry.fault.id;
-            (if self.is_held(id) { self.heal_limit(entry) } else { at }, id)
+            let waits = matches!(entry.state, State::FailingOver(_, end) if !end.is_released);
+            (if waits || self.is_held(id) { self.heal_limit(entry) } else { at }, id)
         }));
         times.sort_unstable();
         times

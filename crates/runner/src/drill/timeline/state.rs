@@ -2,6 +2,8 @@
 //!
 //! ```text
 //! Waiting <-> Pending -> Injecting -> Active -> Healing -> Finished
+//!                                      ^ v                   ^ v
+//!                                   FailingOver           FailingBack
 //! ```
 //!
 //! A fault that is skipped, or whose nodes cannot be determined, finishes early.
@@ -17,7 +19,11 @@ pub(super) enum State {
     Injecting(EarlyEnd),
     /// It is healed at this time, unless the plan is held.
     Active(Time, EarlyEnd),
+    /// It is active, and its heal waits for the steps of its failover.
+    FailingOver(Time, EarlyEnd),
     Healing(EarlyEnd),
+    /// It is healed, and the steps of its failback run.
+    FailingBack(EarlyEnd),
     Finished(EarlyEnd),
 }
 
@@ -48,6 +54,9 @@ pub(super) enum Transition {
     MoveHeal(Time),
     Heal,
     Healed,
+    BeginSteps,
+    /// After a failover, the heal is due at this time at the earliest.
+    EndSteps(Time),
 }
 
 impl State {
@@ -64,11 +73,19 @@ impl State {
                 Active(heal_at, EarlyEnd { has_failed, ..end })
             }
             (Active(_, end), MoveHeal(at)) => Active(at, end),
-            (Active(_, end), Heal) => Healing(end),
+            (Active(at, end), BeginSteps) | (FailingOver(_, end), MoveHeal(at)) => {
+                FailingOver(at, end)
+            }
+            (FailingOver(at, end), EndSteps(_)) if end.is_released => Active(at, end),
+            (FailingOver(at, end), EndSteps(earliest)) => Active(at.max(earliest), end),
+            (Finished(end), BeginSteps) => FailingBack(end),
+            (FailingBack(end), EndSteps(_)) => Finished(end),
+            (Active(_, end) | FailingOver(_, end), Heal) => Healing(end),
             (Injecting(end), Unbound) | (Healing(end), Healed) => Finished(end),
             (_, Release(_)) if self.early_end().is_released => return None,
             (Injecting(_), Release(_)) => Injecting(released),
             (Active(..), Release(now)) => Active(now, released),
+            (FailingOver(..), Release(now)) => FailingOver(now, released),
             (Healing(_), Release(_)) => Healing(released),
             (Finished(_), Release(_)) => Finished(released),
             _ => return None,
@@ -90,6 +107,7 @@ impl State {
         match self {
             Pending | Waiting => EarlyEnd::default(),
             Injecting(end) | Active(_, end) | Healing(end) | Finished(end) => end,
+            FailingOver(_, end) | FailingBack(end) => end,
         }
     }
 }

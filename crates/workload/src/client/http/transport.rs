@@ -321,8 +321,8 @@ impl Response {
 #[cfg(feature = "websocket")]
 pub(super) type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
 
-/// Whether HTTP/2 says that the server has not processed a request, or the connection has ended under one for which that
-/// `is_harmless`.
+/// Whether HTTP/2 says that the server has not processed a request, or the connection has ended under one for which
+/// that `is_harmless`.
 fn may_repeat(error: &hyper::Error, is_harmless: bool) -> bool {
     let cause = std::error::Error::source(error);
     let is_refused =

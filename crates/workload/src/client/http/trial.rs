@@ -357,7 +357,8 @@ impl Http {
         Ok(())
     }
 
-    /// Returns the error if the service cuts its lists at a limit, or shows new values only later, also without a fault.
+    /// Returns the error if the service cuts its lists at a limit, or shows new values only later, also without a
+    /// fault.
     ///
     /// A list that has lost values still grows, and one that is cut does not. A service that has stopped storing looks
     /// like one that returns its oldest values, so in that case the length must also look like a limit.

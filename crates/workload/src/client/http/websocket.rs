@@ -322,7 +322,10 @@ impl Link {
                 frames.send.iter().chain(frames.replies.iter().flat_map(|reply| &reply.send)),
             );
         }
-        let in_url = matches!(&service.routing, super::Routing::Url(url) if url.reveal().is_some_and(|url| url.contains("{key}")));
+        let in_url = match &service.routing {
+            super::Routing::Url(url) => url.reveal().is_some_and(|url| url.contains("{key}")),
+            _ => false,
+        };
         !in_url && !texts.iter().any(|text| text.uses("key"))
     }
 

@@ -148,7 +148,7 @@ impl Brokers {
     }
 
     async fn check_servers(&self) -> Result<(), Failure> {
-        let servers = Server::all(&self.book, None);
+        let servers = Server::without_standbys(&self.book);
         servers.first().ok_or(Error::NoNodes)?;
         for server in &servers {
             let Err(mut failure) = self.connect_once(server, "ready").await else { continue };

@@ -123,6 +123,11 @@ impl Topology {
         primaries.last().is_none_or(|(_, next)| followers(next) < followers(best.1)).then_some(best)
     }
 
+    /// Returns a node for each server or cluster that accepts writes.
+    pub(super) fn primary_nodes(&self) -> Vec<NodeId> {
+        self.primaries().into_iter().map(|(report, _)| report.node.clone()).collect()
+    }
+
     /// Returns the node of the primary.
     pub(super) fn leader(&self) -> Option<NodeId> {
         match &self.primary()?.0.identity {

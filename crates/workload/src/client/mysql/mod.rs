@@ -187,6 +187,10 @@ impl Leadership for Mysql {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { self.topology().await.leader() })
     }
+
+    fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {
+        Box::pin(async { Some(self.topology().await.primary_nodes()) })
+    }
 }
 
 impl Replicas for Mysql {

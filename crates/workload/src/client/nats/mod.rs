@@ -158,7 +158,7 @@ impl Cluster {
     }
 
     async fn prepare(&self) -> Result<(), Failure> {
-        let servers = Server::all(&self.book, None);
+        let servers = Server::without_standbys(&self.book);
         let first = servers.first().ok_or(Error::NoNodes)?;
         self.check_routes(&servers).await?;
         let Some(jetstream) = &self.options.jetstream else { return Ok(()) };

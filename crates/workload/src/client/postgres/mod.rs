@@ -150,15 +150,24 @@ impl Driver for Postgres {
     }
 }
 
+impl Postgres {
+    /// The primaries, each with its timeline.
+    async fn timelines(&self) -> Vec<(u32, NodeId)> {
+        let requests = self.servers.all().map(|server| async {
+            let status = timeout(STATUS_TIMEOUT, members::status(server)).await.ok()?.ok()?;
+            status.timeline.zip(status.server)
+        });
+        join_all(requests).await.into_iter().flatten().collect()
+    }
+}
+
 impl Leadership for Postgres {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
-        Box::pin(async {
-            let requests = self.servers.all().map(|server| async {
-                let status = timeout(STATUS_TIMEOUT, members::status(server)).await.ok()?.ok()?;
-                status.timeline.zip(status.server)
-            });
-            newest_primary(join_all(requests).await.into_iter().flatten().collect())
-        })
+        Box::pin(async { newest_primary(self.timelines().await) })
+    }
+
+    fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {
+        Box::pin(async { Some(self.timelines().await.into_iter().map(|(_, node)| node).collect()) })
     }
 }
 

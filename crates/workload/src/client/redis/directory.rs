@@ -220,6 +220,24 @@ impl Directory {
         if self.cluster.is_known() {
             return self.fetch_cluster_view(limit).await.owner(slot(0))?.node.clone();
         }
+        primary_with_most_replicas(&self.roles(limit).await)
+    }
+
+    /// Returns the servers that are primaries. `None`: this is a cluster.
+    pub(super) async fn primaries(&self, limit: Duration) -> Option<Vec<NodeId>> {
+        if self.cluster.is_known() {
+            return None;
+        }
+        let roles = self.roles(limit).await.into_iter();
+        Some(
+            roles
+                .filter(|(_, role)| matches!(role, Role::Primary(_)))
+                .map(|(node, _)| node)
+                .collect(),
+        )
+    }
+
+    async fn roles(&self, limit: Duration) -> Vec<(NodeId, Role)> {
         let deadline = Instant::now() + limit;
         let roles = self.endpoints(SERVER).into_iter().map(|(node, address)| async move {
             let identity = timeout_at(deadline, self.identify(node, &address)).await;
@@ -228,7 +246,7 @@ impl Directory {
         });
         // A server may have answered through its proxies too.
         let roles: BTreeMap<_, _> = join_all(roles).await.into_iter().flatten().collect();
-        primary_with_most_replicas(&roles.into_iter().collect::<Vec<_>>())
+        roles.into_iter().collect()
     }
 }
 

@@ -156,6 +156,7 @@ impl Redis {
             let kind = timeout(2 * STATUS_TIMEOUT, self.directory.holds_data(node)).await;
             let failure = match kind.unwrap_or_else(|_| Err(Error::ResponseTimeout.into())) {
                 Ok(holds_data) => return Ok((node.clone(), holds_data)),
+                Err(_) if self.directory.book.is_standby(node) => return Ok((node.clone(), true)),
                 Err(failure) => self.directory.explain(node, failure).await,
             };
             Err(match failure.cause {
@@ -277,6 +278,10 @@ impl Driver for Redis {
 impl Leadership for Redis {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(self.directory.leader(STATUS_TIMEOUT))
+    }
+
+    fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {
+        Box::pin(self.directory.primaries(STATUS_TIMEOUT))
     }
 }
 

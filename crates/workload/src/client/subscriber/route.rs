@@ -20,6 +20,13 @@ pub struct Server {
 }
 
 impl Server {
+    /// The servers that run before the load.
+    pub fn without_standbys(book: &AddressBook) -> Vec<Server> {
+        let mut all = Server::all(book, None);
+        all.retain(|server| !server.node.as_ref().is_some_and(|node| book.is_standby(node)));
+        all
+    }
+
     /// The platform's backends, or else the nodes. `port`: `None` for `client`, or else the first port.
     pub fn all(book: &AddressBook, port: Option<&str>) -> Vec<Server> {
         let server = |name: String, node, endpoints: &Endpoints| {

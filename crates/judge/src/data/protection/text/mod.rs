@@ -75,6 +75,17 @@ pub(super) fn lost_without_fault(write: &Write) -> String {
     )
 }
 
+pub(super) fn lost_in_failback(fault: Injected, lost: usize, first: &Write) -> String {
+    format!(
+        "lost {} that the surviving side acknowledged during {}; the first is `{}` at {}, and \
+         `at_most` allows none of them",
+        count(lost, "write"),
+        name(fault),
+        call(first),
+        first.acknowledged_at
+    )
+}
+
 pub(super) fn loss(loss: &Loss, limit: Span) -> String {
     let (fault, writes) = (name(loss.fault), count(loss.missing.len(), "acknowledged write"));
     match loss.newest_kept {

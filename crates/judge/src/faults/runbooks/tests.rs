@@ -1,0 +1,108 @@
+//! Tests of runbooks, and of the checks that judge a failback.
+
+use super::*;
+use crate::fixtures::{add, done, kill, ms, put, record, unknown, whole};
+use crate::{Budget, judge_all};
+use firedrill_record::history::{Call, Outcome, Reply, Stage};
+
+/// A minute of inserts, with a fault from 10 s to 20 s. Each element is its time in ms, and takes `latency`.
+fn drill(latency: f64, fails: impl Fn(f64) -> bool, is_lost: impl Fn(i64) -> bool) -> Run {
+    let mut record = record("set");
+    whole(&mut record, 60e3);
+    record.faults.push(kill(0, ms(10e3), ms(20e3)));
+    let elements = (0..60_000).step_by(10);
+    for element in elements.clone() {
+        let (from, to) = (element as f64, element as f64 + latency);
+        let outcome = if fails(to / 1e3) { unknown() } else { done() };
+        add(
+            &mut record,
+            element as u32,
+            Call::Insert { key: 0, element },
+            ms(from),
+            ms(to),
+            outcome,
+        );
+    }
+    let kept = Outcome::Ok(Reply::Values(elements.filter(|element| !is_lost(*element)).collect()));
+    put(&mut record, 0, Stage::Final, Call::Elements { key: 0 }, ms(65e3), Some(ms(66e3)), kept);
+    Run::from(record)
+}
+
+fn judge(run: &Run, check: &str) -> Finding {
+    let checks = [serde_json::from_str(check).unwrap()];
+    judge_all(run, &checks, Budget::default(), &|_| None).cases.pop().unwrap().finding
+}
+
+fn step(phase: Phase, state: StepState, [from, to]: [f64; 2]) -> StepRecord {
+    let mut step = StepRecord::new(0, phase, 1, "rejoin".into());
+    (step.state, step.from, step.to) = (state, Some(ms(from)), Some(ms(to)));
+    step
+}
+
+/// The writes from 12 s to 14 s are lost.
+fn loss(change: fn(&mut Run)) -> Finding {
+    let mut run = drill(2.0, |_| false, |element| (12_000..14_000).contains(&element));
+    change(&mut run);
+    judge(&run, r#"{"data-loss": {"at_most": "5s"}}"#)
+}
+
+pub(crate) fn all() -> Vec<Finding> {
+    let mut run = Run::from(record("set"));
+    let states = [StepState::Done, StepState::Failed("no quorum".into()), StepState::Planned];
+    run.runbooks.steps = states.map(|state| step(Phase::Failback, state, [0.0, 2e3])).into();
+    run.runbooks
+        .primaries
+        .push(Primaries::new(Some("db".into()), ["n1".into(), "n2".into()].into()));
+    cases(&run)
+        .map(|case| case.finding)
+        .chain([loss(|run| run.runbooks.out_of_reach = [0].into())])
+        .collect()
+}
+
+#[test]
+fn findings_are_described() {
+    let lines = all().into_iter().map(|finding| format!("{}: {}\n", finding.code, finding.summary));
+    insta::assert_snapshot!(String::from_iter(lines), @r"
+    ok: failback step `rejoin` succeeded in 2.000 s
+    runbook-failed: failback step `rejoin` failed after 2.000 s: no quorum
+    not-applicable: failback step `rejoin` did not run
+    two-primaries: group db began with one primary, and ends with 2 primaries: n1, n2
+    lost-in-failback: lost 200 writes that the surviving side acknowledged during fault 1: kill n1; the first is `insert 12000 into k0` at 12.002 s, and `at_most` allows none of them
+    ");
+}
+
+#[test]
+fn limit_covers_the_writes_of_an_old_primary_until_its_fence() {
+    fn fence(run: &mut Run, at: f64) {
+        let mut step = step(Phase::Failover, StepState::Done, [at; 2]);
+        step.fenced = vec!["n1".into()];
+        run.runbooks.steps.push(step);
+    }
+    assert_eq!(loss(|_| {}).code, Code::Ok);
+    assert_eq!(loss(|run| fence(run, 14e3)).code, Code::Ok);
+    assert_eq!(loss(|run| fence(run, 13e3)).code, Code::LostInFailback);
+}
+
+#[test]
+fn each_outage_of_the_way_back_has_its_own_limit() {
+    use Code::{NotRecovered, Ok, RecoveryTooSlow};
+    // The latency, the outages in seconds, and the codes without steps and with a failback until 45 s.
+    for (latency, outages, expected) in [
+        (1500.0, &[(20.1, 21.0)][..], [Ok, Ok]),
+        (2.0, &[(35.0, 37.0)], [Ok, Ok]),
+        (2.0, &[(21.0, 23.0), (40.0, 42.0)], [RecoveryTooSlow, Ok]),
+        (2.0, &[(30.0, 33.0), (34.5, 38.0)], [RecoveryTooSlow; 2]),
+        (2.0, &[(47.0, 48.0), (55.0, 56.0)], [RecoveryTooSlow; 2]),
+        (2.0, &[(57.0, 99.0)], [NotRecovered; 2]),
+    ] {
+        let mut run = drill(
+            latency,
+            |at| outages.iter().any(|(from, to)| (*from..*to).contains(&at)),
+            |_| false,
+        );
+        let code = |run: &Run| judge(run, r#"{"recovery": {"within": "5s"}}"#).code;
+        let automatic = code(&run);
+        run.runbooks.steps.push(step(Phase::Failback, StepState::Done, [20e3, 45e3]));
+        assert_eq!([automatic, code(&run)], expected, "{outages:?}");
+    }
+}

@@ -1,0 +1,58 @@
+//! The steps of runbooks: a bar for each on the timeline, and a table for each fault.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::axis::Axis;
+use super::lane::{Bar, Lane};
+use crate::layout::{date, millis};
+use firedrill_judge::runbooks::describe_state;
+use firedrill_record::history::Time;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
+
+/// A lane for each step that has started.
+pub(super) fn lanes(axis: &Axis, run: &Run) -> impl Iterator<Item = Lane> {
+    let lane = |step: &StepRecord| {
+        let (from, to) = (step.from?.as_secs_f64(), step.to.map_or(axis.end(), Time::as_secs_f64));
+        let (class, remark) = match step.state {
+            StepState::Failed(_) => ("problem", ", failed"),
+            StepState::Done => ("teal", ""),
+            _ => ("grey", ", not finished"),
+        };
+        let label = match step.phase {
+            _ if step.number > 1 => "",
+            Phase::Failover => "Failover",
+            Phase::Failback => "Failback",
+            _ => "Switchover",
+        };
+        let text = format!("{}: {}{remark}", step.name, millis((to - from).max(0.0) * 1e3));
+        Lane::captioned(label, vec![Bar::new(axis, (from, to), class, &text)]).pop()
+    };
+    run.runbooks.steps.iter().filter_map(lane)
+}
+
+/// An entry for each fault with steps.
+pub(super) fn tables(run: &Run) -> Vec<Value> {
+    let began = run.record.header.began.parse::<Timestamp>().ok();
+    let utc =
+        |at: Option<Time>| Some(date(&began?.checked_add(at?.since(Time::ZERO)).ok()?.to_string()));
+    let row = |step: &StepRecord| {
+        let status = match step.state {
+            StepState::Done => "pass",
+            StepState::Failed(_) => "fail",
+            _ => "skipped",
+        };
+        let (from, result) = (utc(step.from), describe_state(step));
+        json!({"step": step, "from": from, "status": status, "result": result})
+    };
+    let all = run.record.faults.iter().filter_map(|fault| {
+        let steps = run.runbooks.steps.iter().filter(|step| step.fault == fault.id);
+        let rows = Some(Vec::from_iter(steps.map(row))).filter(|rows| !rows.is_empty())?;
+        let [injected, healed] = [&fault.injected, &fault.healed]
+            .map(|change| utc(change.as_ref().map(|c| c.effective)));
+        let (number, what) = (fault.number(), &fault.what);
+        Some(json!({"number": number, "what": what, "from": injected, "to": healed, "rows": rows}))
+    });
+    all.collect()
+}

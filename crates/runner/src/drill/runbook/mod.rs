@@ -1,0 +1,194 @@
+//! Runs the steps of failovers, switchovers and failbacks.
+//!
+//! Invariant: once the drill ends, no step starts. A running command, `stop` or `start` may finish, and all waits end.
+//!
+//! On a system that outlives the drill, the journal says how far each unfinished runbook has come.
+
+mod primaries;
+mod programs;
+mod questions;
+mod reach;
+mod step;
+mod switchover;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+use super::commands::CommandRunner;
+use super::context::Context;
+use super::reconcile::Reconciler;
+use crate::error::Abort;
+use crate::journal::Undo;
+use firedrill_core::event::EventKind;
+use firedrill_core::secret::scrub;
+use firedrill_record::history::Change;
+use firedrill_record::history::runbook::{Phase, RunbookFact, StepRecord, StepState};
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::Scenario;
+use firedrill_scenario::fault::{At, Effect, Procedure, RunbookStep};
+use firedrill_scenario::plan::PlannedFault;
+pub(super) use primaries::PrimaryCount;
+pub(super) use questions::Questions;
+
+/// A node may end this long after the last step that can have stopped it.
+const STOP_DELAY: Duration = Duration::from_secs(5);
+
+pub(super) struct Runbooks<'a> {
+    context: &'a Context,
+    pub commands: &'a CommandRunner<'a>,
+    reconciler: &'a Reconciler,
+    scenario: Option<&'a Scenario>,
+    pub questions: Questions,
+    /// The nodes of each fault.
+    victims: Mutex<BTreeMap<u32, Vec<NodeId>>>,
+    /// The journal's entry for each unfinished runbook.
+    entries: Mutex<BTreeMap<u32, Option<u32>>>,
+}
+
+/// Why a step has not succeeded.
+enum Failure {
+    Failed(String),
+    Interrupted,
+    Unconfirmed,
+}
+
+/// Records the steps of a fault before they run, so that the report also has those that never do.
+pub(super) fn announce(context: &Context, fault: &PlannedFault) {
+    fault.steps().for_each(|step| record(context, &planned(fault.id, step)));
+}
+
+fn planned(fault: u32, (phase, number, step): (Phase, usize, &At<RunbookStep>)) -> StepRecord {
+    let mut record = StepRecord::new(fault, phase, number, step.name());
+    (record.what, record.line) = (step.describe(), step.place.file_line());
+    record
+}
+
+fn record(context: &Context, step: &StepRecord) {
+    context.emit(EventKind::Runbook(RunbookFact::Step(step.clone())));
+}
+
+impl<'a> Runbooks<'a> {
+    pub fn new(
+        commands: &'a CommandRunner<'a>,
+        reconciler: &'a Reconciler,
+        scenario: Option<&'a Scenario>,
+    ) -> Runbooks<'a> {
+        let (questions, victims, entries) = Default::default();
+        Runbooks {
+            context: commands.context,
+            commands,
+            reconciler,
+            scenario,
+            questions,
+            victims,
+            entries,
+        }
+    }
+
+    /// Keeps the nodes of a fault, and records whether requests can reach them.
+    pub fn note_injection(&self, fault: &PlannedFault, effect: &Effect, change: &Change) {
+        self.victims.lock().insert(fault.id, effect.victims.clone());
+        let Some(scenario) = self.scenario.filter(|_| change.unproven.is_none()) else { return };
+        let all = self.commands.nodes();
+        let group = scenario.workload.as_ref().and_then(|load| load.group.as_ref());
+        let entries = group.and_then(|name| scenario.members.get(name.as_str())).unwrap_or(&all);
+        let keeps_data = matches!(
+            Procedure::of(fault.by_runner.as_deref()),
+            Procedure::Conditions | Procedure::Disk(_)
+        );
+        if keeps_data && reach::is_out_of_reach(effect, &all, entries) {
+            self.context.emit(EventKind::Runbook(RunbookFact::OutOfReach(fault.id)));
+        }
+    }
+
+    /// Says which nodes stay down on a system that outlives the drill.
+    pub fn note_fences(&self) {
+        for node in self.reconciler.states.fenced.lock().keys().filter(|_| self.outlives_drill()) {
+            self.context.emit(EventKind::Note(format!(
+                "{node} stays down, because no step has started it"
+            )));
+        }
+    }
+
+    fn outlives_drill(&self) -> bool {
+        self.scenario.is_some_and(|scenario| !scenario.target.is_created())
+    }
+
+    /// Runs one list of steps. `Err`: the drill has to end.
+    pub async fn run(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {
+        let result = self.run_steps(fault, phase).await;
+        let end = self.context.now() + STOP_DELAY;
+        self.reconciler
+            .states
+            .runbook_commands
+            .lock()
+            .entry(fault.id)
+            .and_modify(|until| *until = end);
+        result
+    }
+
+    async fn run_steps(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {
+        let steps = Vec::from_iter(fault.steps().enumerate().filter(|(_, step)| step.0 == phase));
+        for (index, step) in steps {
+            if self.commands.ending.is_cancelled() {
+                return Err(Abort::Interrupted);
+            }
+            self.note_progress(fault, index, true).await?;
+            let mut own = planned(fault.id, step);
+            (own.state, own.from) = (StepState::Running, Some(self.context.now()));
+            let result = self.run_step(step.2, &mut own).await;
+            self.finish(own, result)?;
+            self.note_progress(fault, index + 1, false).await?;
+        }
+        Ok(())
+    }
+
+    fn finish(&self, mut step: StepRecord, result: Result<(), Failure>) -> Result<(), Abort> {
+        let name = format!("{} step `{}`", step.phase, step.name);
+        let (state, result) = match result {
+            Ok(()) => (StepState::Done, Ok(())),
+            // The early heal may be the cause.
+            Err(_) if self.commands.ending.is_cancelled() => {
+                (StepState::Interrupted, Err(Abort::Interrupted))
+            }
+            Err(Failure::Failed(why)) => (StepState::Failed(why), Err(Abort::StepFailed(name))),
+            Err(Failure::Interrupted) => (StepState::Interrupted, Err(Abort::Interrupted)),
+            Err(Failure::Unconfirmed) => {
+                (StepState::Interrupted, Err(Abort::StepUnconfirmed(name)))
+            }
+        };
+        (step.state, step.to) = (state, Some(self.context.now()));
+        record(self.context, &step);
+        result
+    }
+
+    /// Replaces the journal's entry. `done`: the number of finished steps. `has_begun`: the next one runs.
+    async fn note_progress(
+        &self,
+        fault: &PlannedFault,
+        done: usize,
+        has_begun: bool,
+    ) -> Result<(), Abort> {
+        let names = Vec::from_iter(
+            fault.steps().map(|(phase, _, step)| format!("{phase} `{}`", step.name())),
+        );
+        let (done, rest) = names.split_at(done);
+        let (begun, remaining) = rest.split_at(has_begun.into());
+        let lists = [("done", done), ("begun", begun), ("remaining", remaining)].into_iter();
+        let lists = lists
+            .filter(|(_, all)| !all.is_empty())
+            .map(|(label, all)| format!("; {label}: {}", all.join(", ")));
+        let text = format!(
+            "the runbook of fault {} is not finished{}",
+            fault.id + 1,
+            String::from_iter(lists)
+        );
+        let undo =
+            (self.outlives_drill() && !rest.is_empty()).then(|| Undo::Runbook(scrub(&text).into()));
+        let entry = self.context.journal(undo).await?.pop();
+        self.context.close_entry(self.entries.lock().insert(fault.id, entry).flatten());
+        Ok(())
+    }
+}

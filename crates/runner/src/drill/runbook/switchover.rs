@@ -1,0 +1,105 @@
+//! Runs a switchover, and waits for the evidence that it has moved something.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{Failure, Runbooks};
+use crate::drill::groups::System;
+use crate::error::Abort;
+use firedrill_agent::command::quote;
+use firedrill_record::history::run::Stage;
+use firedrill_record::history::runbook::{Phase, StepRecord};
+use firedrill_record::history::{Change, Evidence};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::quantity::Span;
+use firedrill_scenario::Initialize;
+use firedrill_scenario::fault::Switchover;
+use firedrill_scenario::plan::PlannedFault;
+
+/// How long an `until` may take before the first step.
+const FIRST_TRY_LIMIT: Span = Span(Duration::from_secs(10));
+const LEADER_PAUSE: Duration = Duration::from_millis(100);
+
+impl Runbooks<'_> {
+    /// Returns the injection, which takes effect with the first step. `Err`: the drill has to end.
+    pub async fn switch_over(
+        &self,
+        fault: &PlannedFault,
+        spec: &Switchover,
+    ) -> (Change, Result<(), Abort>) {
+        let group = spec.moves.as_ref().and_then(|moves| moves.leaders().pop_first());
+        let system = group.and_then(|group| self.commands.systems.get(group.as_deref()));
+        // The fault has just looked for it.
+        let leader = system.and_then(|system| Some((system, system.last_leader.lock().clone()?)));
+        let failing = match leader {
+            Some(_) => None,
+            None => self.wait(self.failing_condition(spec)).await.ok().flatten(),
+        };
+        let issued = self.context.now();
+        let proof = async {
+            self.run(fault, Phase::Switchover).await?;
+            match leader {
+                Some((system, old)) => self.await_move(fault.id, spec, system, old).await,
+                None => {
+                    Ok(failing.ok_or("each `until` succeeded even before the first step".into()))
+                }
+            }
+        };
+        let (proof, result) = match proof.await {
+            Ok(proof) => (proof, Ok(())),
+            Err(abort) => (Err(abort.to_string()), Err(abort)),
+        };
+        let (evidence, unproven) = (proof.iter().cloned().collect(), proof.err());
+        (
+            Change { issued, effective: issued, measured: self.context.now(), evidence, unproven },
+            result,
+        )
+    }
+
+    /// Finds an `until` that fails now, and returns what its later success shows.
+    async fn failing_condition(&self, spec: &Switchover) -> Option<Evidence> {
+        for step in &spec.steps.0 {
+            let [_, Some(until)] = step.commands() else { continue };
+            let once = Initialize { retry: false, timeout: FIRST_TRY_LIMIT, ..until };
+            if self.commands.query(&once, self.commands.purpose(Stage::Runbook, &[])).await.is_err()
+            {
+                let measured = format!("`{}` failed before, and succeeds now", quote(&once.run));
+                return Some(Evidence { node: self.commands.nodes().first()?.clone(), measured });
+            }
+        }
+        None
+    }
+
+    /// The inner error says why nothing has moved. A switchover that leaves no leader at all has failed.
+    async fn await_move(
+        &self,
+        fault: u32,
+        spec: &Switchover,
+        system: &System,
+        old: NodeId,
+    ) -> Result<Result<Evidence, String>, Abort> {
+        let (from, deadline) = (self.context.now(), Instant::now() + spec.timeout.0);
+        let error = loop {
+            match system.leader().await {
+                Ok(node) if node != old => {
+                    return Ok(Ok(Evidence { node, measured: format!("leads instead of {old}") }));
+                }
+                _ if Instant::now() < deadline => {
+                    self.wait(sleep(LEADER_PAUSE)).await.map_err(|_| Abort::Interrupted)?
+                }
+                Ok(_) => {
+                    return Ok(Err(format!(
+                        "{old} still leads {} after the last step",
+                        spec.timeout
+                    )));
+                }
+                Err(error) => break error.to_string(),
+            }
+        };
+        let mut step =
+            StepRecord::new(fault, Phase::Switchover, spec.steps.0.len() + 1, "moves".into());
+        (step.from, step.what) = (Some(from), "wait for the new leader".into());
+        self.finish(step, Err(Failure::Failed(error.clone()))).map(|()| Err(error))
+    }
+}

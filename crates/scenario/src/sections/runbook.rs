@@ -1,0 +1,93 @@
+//! What the runbooks of a scenario need: their commands, their people, and their cold standbys.
+
+use std::collections::BTreeSet;
+
+use crate::fault::runbook::numbered;
+use crate::fault::{At, Leaders, Nodes, RunbookStep, SeededRng, Spec};
+use crate::{After, Initialize, Scenario, When};
+use firedrill_record::history::runbook::Phase;
+use firedrill_record::inventory::{Inventory, NodeId};
+
+impl RunbookStep {
+    /// The commands of `run` and of `until`.
+    pub fn commands(&self) -> [Option<Initialize>; 2] {
+        [(&self.run, self.retry), (&self.until, true)].map(|(run, retry)| {
+            Some(Initialize {
+                run: run.clone()?,
+                nodes: self.nodes.clone(),
+                retry,
+                timeout: self.timeout,
+            })
+        })
+    }
+}
+
+impl Scenario {
+    /// The steps of all runbooks in their order, each with its fault and its list.
+    pub fn runbook_steps(&self) -> impl Iterator<Item = (&Spec, Phase, &At<RunbookStep>)> {
+        let planned = self.faults.iter().flat_map(|step| {
+            step.faults
+                .iter()
+                .map(|fault| (fault, [&step.runbook.failover, &step.runbook.failback]))
+        });
+        let on_demand =
+            self.on_demand.iter().map(|entry| (&entry.inject, [&entry.failover, &entry.failback]));
+        planned.chain(on_demand).flat_map(|(fault, lists)| {
+            numbered(Some(fault), lists).map(move |(phase, _, step)| (&fault.value, phase, step))
+        })
+    }
+
+    /// Whether a fault has a failover or a failback, or is a switchover.
+    pub fn has_runbook(&self) -> bool {
+        self.runbook_steps().next().is_some()
+    }
+
+    /// The field by which a planned fault waits for a person, if one does.
+    pub fn waits_for_person(&self) -> Option<&'static str> {
+        self.faults.iter().find_map(|step| {
+            let lists = [&step.runbook.failover, &step.runbook.failback];
+            let mut steps = step.faults.iter().flat_map(|fault| numbered(Some(fault), lists));
+            match step.when {
+                When::After { condition: After::Confirm, .. } => Some("after: confirm"),
+                _ => steps.any(|(.., step)| step.ask.is_some()).then_some("ask"),
+            }
+        })
+    }
+
+    /// The *cold standbys*: the nodes that a failover or a switchover starts, although neither its fault nor an earlier
+    /// `stop` names them.
+    pub fn standbys(&self, inventory: &Inventory) -> BTreeSet<NodeId> {
+        let leaders = &Leaders::new();
+        let selector = || self.selector(inventory, leaders, SeededRng::new(0, "standbys"));
+        let is_certain = |nodes: &&At<Nodes>| {
+            nodes.is_fixed()
+                || matches!(&nodes.value, Nodes::InGroup(_, all) if **all == Nodes::All)
+        };
+        let (mut standbys, mut stopped) = (BTreeSet::new(), BTreeSet::new());
+        for (fault, phase, step) in self.runbook_steps() {
+            if matches!(fault, Spec::Crash(_) | Spec::Command(_) | Spec::Kill(_) | Spec::Stop(_)) {
+                stopped.extend(
+                    fault.effect(&mut selector()).into_iter().flat_map(|effect| effect.victims),
+                );
+            }
+            // A switchover may stop the leader, and start it again by its name.
+            let all = |_| inventory.ids().cloned().collect();
+            let is_move = phase == Phase::Switchover;
+            let stops = step.stop.iter().filter(|nodes| is_move || !nodes.needs_leader());
+            stopped.extend(stops.flat_map(|nodes| selector().choose(nodes).unwrap_or_else(all)));
+            let starts = step.start.iter().filter(is_certain).filter(|_| phase != Phase::Failback);
+            let started = starts.flat_map(|nodes| selector().choose(nodes).unwrap_or_default());
+            standbys.extend(started.filter(|node| !stopped.contains(node)));
+        }
+        standbys
+    }
+
+    /// The names of nodes and groups in the selections of all steps.
+    pub fn names_in_runbooks(&self) -> BTreeSet<String> {
+        let names = |nodes: &At<Nodes>| match &nodes.value {
+            Nodes::Names(all) => all.iter().map(|name| name.value.clone()).collect(),
+            other => other.groups(),
+        };
+        self.runbook_steps().flat_map(|(.., step)| step.selections()).flat_map(names).collect()
+    }
+}

@@ -1,0 +1,54 @@
+//! Rules for the steps of runbooks, and for the faults that run the user's commands.
+
+use super::Rules;
+use crate::error::RuleError;
+use crate::fault::{RunbookStep, Spec};
+use firedrill_record::history::runbook::Phase;
+
+impl Rules<'_> {
+    pub(super) fn runbooks(&mut self) {
+        let (scenario, target) = (self.scenario, &self.scenario.target.value);
+        for (_, phase, step) in scenario.runbook_steps() {
+            let fences = step.stop.iter().chain(&step.start);
+            if let Some(nodes) = fences.last().filter(|_| target.abilities().has_orchestrator) {
+                self.refuse(nodes.place, RuleError::FenceOfPods);
+            }
+            error_of_step(step).into_iter().for_each(|error| self.refuse(step.place, error));
+            let has_nodes = phase != Phase::Switchover || step.nodes.is_some();
+            for command in step.commands().iter().flatten() {
+                self.placeholders(command, has_nodes.then_some(target), false);
+            }
+        }
+        for (entry, fault) in scenario.all_faults() {
+            error_of_fault(fault)
+                .into_iter()
+                .for_each(|error| self.refuse(fault.place.or(entry), error));
+        }
+    }
+}
+
+fn error_of_step(step: &RunbookStep) -> Option<RuleError> {
+    match (step.actions().len(), &step.run, &step.until) {
+        (0, _, None) | (2.., ..) => Some(RuleError::OneActionPerStep),
+        (_, None, None) if step.nodes.is_some() => {
+            Some(RuleError::UnusedInStep("in", "`run` or `until`"))
+        }
+        (_, None, _) if step.retry => Some(RuleError::UnusedInStep("retry", "`run`")),
+        _ => None,
+    }
+}
+
+fn error_of_fault(fault: &Spec) -> Option<RuleError> {
+    match fault {
+        Spec::Command(command) => command.timeout?.0.is_zero().then_some(RuleError::ZeroTimeout),
+        Spec::Switchover(switchover) => match (&switchover.steps.0[..], &switchover.moves) {
+            ([], _) => Some(RuleError::SwitchoverWithoutSteps),
+            (_, Some(moves)) => (!moves.is_leader()).then_some(RuleError::MovesNoLeader),
+            (steps, None) => steps
+                .iter()
+                .all(|step| step.until.is_none())
+                .then_some(RuleError::SwitchoverWithoutEvidence),
+        },
+        _ => None,
+    }
+}
