@@ -49,6 +49,36 @@ applications/grpc/server-restarted:
     healthy: {}
     abrupt-stop: {set: [target.local.env.DEFECT=abrupt-stop], fails: [availability-too-low]}
 
+# Runbooks.
+
+applications/ioredis/switchover:
+  drills:
+    healthy: {}
+    stays: {set: [target.local.env.DEFECT=stays], fails: [not-recovered]}
+chat-api/switchover:
+  place: docker
+  images: [etcd, patroni]
+  manifests: [chat=chat-api, chat-api/kubernetes]
+  drills: {healthy: {}, pods: {target: kubernetes}}
+datacenters/failover:
+  place: docker
+  images: [patroni]
+  drills:                   # a second client in tests/docker/runbooks.rs
+    healthy: {}
+    too-slow: {set: [faults.0.failover.0.wait=20s], fails: [recovery-too-slow]}
+    api-forgotten: {set: ["faults.0.failover.3={wait: 1s}"], fails: [not-recovered]}
+    no-fence:
+      set:
+        - "faults.0.failover.1={wait: 1s}"
+        - "faults.0.failback=[{wait: 10s}, {in: api1, run: [ops, use, db2]}, {stop: db1}, {in: db1, run: [ops, follow, db2]}, {start: db1}]"
+      fails: [hole-in-data, data-loss-too-high]
+    dc1-over-dc2:
+      set:
+        - "faults.0.failback=[{start: db1}]"
+        - "faults.1.inject.switchover.steps.1={wait: 1s}"
+        - checks.1.data-loss.at_most=10m
+      fails: [lost-in-failback]
+
 # The chat API and other small servers.
 
 chat-api/chat-primary-lost:

@@ -7,6 +7,7 @@ POST /rooms/ROOM/messages   stores {"text": "..."}, and answers 201 after the co
 GET  /rooms/ROOM/messages   answers {"messages": [{"id": 1, "text": "..."}]}
 GET  /health                answers 200
 
+With DATABASE_FILE, the addresses in that file replace those of the argument, for each new connection.
 With FORMAT=2, it is a second version. That stores each text in an envelope, which the first version cannot read.
 With DRAIN_SECONDS, it fails its health check for that long after SIGTERM, and ends only then.
 services.py describes its calls to other services.
@@ -41,15 +42,20 @@ class Database:
     """A pool of connections to the server that accepts writes."""
 
     def __init__(self, addresses: str) -> None:
-        # The timeouts end the wait for a server that is dead or cut off.
-        self.url = (
-            f"postgresql://chat@{addresses}/chat"
-            "?target_session_attrs=read-write&connect_timeout=2&tcp_user_timeout=2000"
-            "&keepalives_idle=1&keepalives_interval=1"
-        )
+        self.addresses = addresses
         self.idle: list[psycopg2.extensions.connection] = []
         self.slots = threading.Semaphore(10)
         self.retry_at = 0.0
+
+    def url(self) -> str:
+        with contextlib.suppress(KeyError, FileNotFoundError), open(os.environ["DATABASE_FILE"]) as file:
+            self.addresses = file.read().strip()
+        # The timeouts end the wait for a server that is dead or cut off.
+        return (
+            f"postgresql://chat@{self.addresses}/chat"
+            "?target_session_attrs=read-write&connect_timeout=2&tcp_user_timeout=2000"
+            "&keepalives_idle=1&keepalives_interval=1"
+        )
 
     def connection(self) -> psycopg2.extensions.connection:
         try:
@@ -62,7 +68,7 @@ class Database:
         if time.monotonic() < self.retry_at:
             raise psycopg2.OperationalError("no server accepted writes just now")
         try:
-            connection = psycopg2.connect(self.url)
+            connection = psycopg2.connect(self.url())
         except psycopg2.Error:
             self.retry_at = time.monotonic() + 0.5
             raise

@@ -80,6 +80,7 @@ fn containers(system: &str) -> Inventory {
         "etcd" => &[("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2"), ("n4", "dc2"), ("n5", "dc3")],
         "redis" => &[("redis1", "dc1"), ("redis2", "dc2"), ("redis3", "dc3")],
         "docker" => &[("mongo1", "dc1"), ("mongo2", "dc2"), ("mongo3", "dc3")],
+        "datacenters" => &[("api1", "dc1"), ("db1", "dc1"), ("api2", "dc2"), ("db2", "dc2")],
         "chat-api" => &[
             ("api1", "dc1"),
             ("api2", "dc1"),
@@ -103,13 +104,13 @@ fn containers(system: &str) -> Inventory {
 fn groups(system: &str) -> Groups {
     let all = [
         ("api", "api1 api2"),
-        ("db", "pg1 pg2"),
+        ("db", if system == "datacenters" { "db1 db2" } else { "pg1 pg2" }),
         ("etcd", "etcd"),
         ("users", "users"),
         ("push-gateway", "push-gateway"),
     ]
     .into_iter();
-    let all = all.filter(|_| system == "chat-api");
+    let all = all.filter(|_| ["chat-api", "datacenters"].contains(&system));
     all.map(|(group, members)| (group.into(), members.split(' ').map(NodeId::new).collect()))
         .collect()
 }

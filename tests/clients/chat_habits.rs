@@ -47,11 +47,20 @@ fn mailbox_passes_as_direct_messages_and_is_recognized_as_rooms() {
     let rows = [
         ("", DIRECT, FRAMES, "", "ok", "delivered to 3 users, on some device"),
         ("once", DIRECT, FRAMES, "to: every-device", "missed-message", "of offline user 2"),
+        ("leaks", DIRECT, FRAMES, "", "wrong-channel", "that another user sent"),
         ("", rooms, &as_rooms, "", "shared-login", "conversations: direct"),
     ];
     map_parallel(3, &rows, |(habits, workload, client, delivery, code, text)| {
         expect(&scenario(habits, workload, client, delivery), code, text);
     });
+}
+
+#[test]
+fn server_may_serve_only_the_newest_connection_of_a_user() {
+    let scenario = scenario("newest", DIRECT, FRAMES, "");
+    let scenario =
+        scenario.replace("checks: [", "checks: [{reconnect: {within: 10s, from: heal}}, ");
+    expect(&scenario, "ok", "");
 }
 
 #[test]

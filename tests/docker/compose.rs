@@ -51,6 +51,28 @@ fn free_port() -> u16 {
 }
 
 #[test]
+fn try_keeps_the_logs_of_a_container_that_compose_gives_up_on() {
+    let Some(home) = crate::recovery::home() else { return };
+    let compose = "version: '2.4'
+services:
+  db:
+    image: firedrill/redis
+    entrypoint: [sh, -c, 'echo wrong password; exec sleep 600']
+    healthcheck: {test: [CMD, 'false'], interval: 1s, retries: 1}
+  api: {image: firedrill/redis, depends_on: {db: {condition: service_healthy}}}
+";
+    home.write("compose.yaml", compose);
+    let scenario = "name: x
+target: {docker: {compose: compose.yaml, ports: {client: {api: 6379}}}}
+workload: {client: redis, model: set, rate: 5/s}
+checks: [lost-writes]
+";
+    home.write("s.yaml", scenario);
+    home.run("try s.yaml").expect(3, &["unhealthy"]);
+    assert!(home.read("reports/.try/logs/db.log").contains("wrong password"));
+}
+
+#[test]
 fn files_are_drilled_as_they_are() {
     if !engine() {
         return;

@@ -38,6 +38,39 @@ fn request(container: &str, url: &str) -> (String, f64) {
 }
 
 #[test]
+fn calls_of_an_outbox_are_seen_from_the_start_of_its_container() {
+    for (role, code, text) in [("sender", 0, "ok    calls"), ("forgetful", 1, "lost-call")] {
+        let Some(home) = home() else { return };
+        let program = firedrill_testkit::repository().join("tests/fixtures/outbox.py");
+        let service =
+            format!("image: firedrill/patroni, volumes: ['{}:/s.py:ro']", program.display());
+        let compose = format!(
+            "services:
+  hooks: {{{service}, entrypoint: [python3, /s.py, store, ':8000']}}
+  api: {{{service}, entrypoint: [python3, /s.py, {role}, ':8000', 'hooks:8000']}}
+"
+        );
+        home.write("compose.yaml", &compose);
+        let scenario = "name: outbox
+target: {docker: {compose: compose.yaml, ports: {client: {api: 8000}}}}
+dependencies: {hooks: {group: hooks, port: 8000}}
+workload:
+  model: set
+  rate: 20/s
+  keys: 1
+  client: {http: {operations: {insert: {post: /, body: '{value}'}, elements: {get: /, values: '$[*]'}}}}
+faults:
+  - {at: 4s, for: 1s, inject: {kill: {nodes: api}}}
+  - {at: 11s, for: 1s, inject: {kill: {nodes: api}}}
+recover: 4s
+checks: [{calls: {to: hooks, guarantee: at-least-once}}]
+";
+        home.write("s.yaml", scenario);
+        home.run("run s.yaml").expect(code, &[text]);
+    }
+}
+
+#[test]
 fn injected_fault_of_an_outside_host_ends_with_its_agent() {
     if !engine() {
         return;

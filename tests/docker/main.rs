@@ -30,6 +30,7 @@ mod ownership;
 mod recovery;
 mod remote;
 mod resources;
+mod runbooks;
 mod safety;
 mod scaling;
 mod services;

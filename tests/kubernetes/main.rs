@@ -21,6 +21,7 @@ mod portability;
 mod recovery;
 mod resources;
 mod restricted;
+mod runbooks;
 mod scaling;
 mod selection;
 mod service_path;

@@ -64,6 +64,16 @@ fn assert_no_clients(text: &str) {
 }
 
 #[test]
+fn try_samples_a_rare_probe_under_load() {
+    let rest = "checks: [{availability: {at_least: 99%}}]
+probes: [{name: lag, every: 1m, command: {run: [sh, -c, 'echo >>samples; wc -l <samples']}}]";
+    let Some(home) = crate::usual_clients::home_with("requests: [{get: /}]", rest) else { return };
+    let mut command = home.command("try s.yaml --set");
+    command.arg("steady_state={wait: 3s, probes: [{probe: lag, at_most: 2}]}");
+    home.run_command(command).expect(3, &["NOT READY", "probe lag: 3"]);
+}
+
+#[test]
 fn probes_judge_a_drill_without_workload() {
     let home = home(SCENARIO, "none");
     let plan = home.run("plan s.yaml").expect(0, &["of observation, 1 fault", "probes: page"]);

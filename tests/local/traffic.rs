@@ -52,6 +52,34 @@ const REQUESTS: &str = "http, model: requests";
 const PARTITION: &str = "{at: 3s, for: 3s, inject: {partition: {halves: [api, db]}}}";
 
 #[test]
+fn worker_that_fetches_its_jobs_is_reached() {
+    let home = Home::new();
+    std::fs::copy(
+        firedrill_testkit::repository().join("tests/fixtures/outbox.py"),
+        home.path("s.py"),
+    )
+    .unwrap();
+    let scenario = "name: worker
+target:
+  local:
+    groups:
+      api: {command: [python3, s.py, store, '{listen.client}'], env: {DATA: '{data}'}}
+      worker: {ports: [], command: [python3, s.py, worker, '{nodes.api.client}']}
+workload:
+  reaches: [worker]
+  model: set
+  rate: 20/s
+  keys: 1
+  client: {http: {operations: {insert: {post: /, body: '{value}'}, elements: {get: /, values: '$[*]'}}}}
+faults: [{at: 5s, for: 1s, inject: {kill: {nodes: worker}}}]
+recover: 1s
+checks: [lost-writes]
+";
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml").expect(0, &[]);
+}
+
+#[test]
 fn partition_matches_the_calls_and_an_unused_node_is_not_tested() {
     let faults = format!("{PARTITION}, {{at: 8s, for: 1s, inject: {{kill: {{nodes: spare}}}}}}");
     let home = home("{nodes.db.sql}", REQUESTS, &faults);

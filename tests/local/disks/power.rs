@@ -38,6 +38,45 @@ fn redis_loses_writes_unless_it_syncs_each_one() {
     assert!(!output.expect(0, &[]).out.contains("unsynced-writes"));
 }
 
+#[test]
+fn connection_stays_silent_after_the_heal_until_its_caller_sends() {
+    let Some(home) = home("redis-server") else { return };
+    let caller = "import os, select, socket, sys, time
+while not os.path.exists('ready'): time.sleep(0.1)
+db = socket.create_connection(sys.argv[1].split(':'))
+db.send(b'ping\\n'); db.recv(99)
+while not os.path.exists('healed'): time.sleep(0.1)
+before = select.select([db], [], [], 2)[0]
+db.send(b'ping\\n')
+try: after = db.recv(99)
+except ConnectionResetError: after = 'reset'
+print(before, after, file=open('seen', 'w'), flush=True)
+time.sleep(600)
+";
+    let scenario = "name: silent
+target:
+  local:
+    groups:
+      db: {command: [redis-server, --bind, '{listen.client.host}', --port, '{listen.client.port}',
+                     --dir, '{data}']}
+      caller: {ports: [], command: [python3, caller.py, '{nodes.db.client}']}
+initialize: [{run: [touch, ready]}]
+workload: {client: redis, model: set, rate: 20/s}
+faults:
+  - at: 4s
+    for: 1s
+    inject: {power-loss: {nodes: db}}
+    failover: [{stop: db}]
+    failback: [{start: db}, {run: [touch, healed], until: [test, -s, seen], timeout: 1m}]
+recover: 2s
+checks: [{recovery: {within: 20s, from: heal}}]
+";
+    home.write("caller.py", caller);
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml").expect(0, &[]);
+    assert_eq!(home.read("seen"), "[] reset\n");
+}
+
 mod long {
     use super::*;
 

@@ -1,0 +1,119 @@
+//! Runbooks on containers.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rustix::process::Signal;
+
+use crate::recovery::{command, home};
+use firedrill_testkit::containers::{Nodes, docker, engine};
+use firedrill_testkit::witness::figure;
+
+fn is_running(container: &str) -> bool {
+    docker(&format!("inspect --format {{{{.State.Running}}}} {container}")).trim() == "true"
+}
+
+#[test]
+fn fence_outlasts_ctrl_c_and_sigkill_and_the_remaining_steps_are_named_once() {
+    if !engine() {
+        return;
+    }
+    for signal in [Signal::INT, Signal::KILL] {
+        let nodes = Nodes::running("");
+        let (home, containers) = (&nodes.home, ["n1", "n2"].map(|node| nodes.container(node)));
+        nodes.scenario(
+            "  - {at: 2s, for: 1s, inject: {kill: {nodes: [n1, n2]}}, failback: [{start: n1}], \
+             failover: [{name: fence, stop: n1}, {name: decide, wait: 1h}]}\n",
+        );
+        let mut drill = home.start("run s.yaml");
+        drill.wait_for("brings back n1, n2").wait_for("`decide` has started").signal(signal);
+        let progress = ["done: failover `fence`", "remaining: failback `start n1`"];
+        if signal == Signal::INT {
+            drill.end().expect(4, &progress);
+        } else {
+            home.assert_nothing_left();
+            home.run("heal").expect(4, &progress);
+        }
+        home.run("heal").expect(0, &[]);
+        assert_eq!(containers.map(|id| is_running(&id)), [false, true]);
+    }
+}
+
+#[test]
+fn stopped_container_is_a_standby_and_a_command_may_stop_another() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    let [n2, n3] = ["n2", "n3"].map(|node| nodes.container(node));
+    docker(&format!("stop {n3}"));
+    nodes.scenario(&format!(
+        "  - {{at: 2s, for: 1s, inject: {{partition: {{isolate: n2}}}}, failback: [{{start: n2}}], \
+         failover: [{{run: [docker, stop, '{n2}']}}, {{start: n3}}]}}\n"
+    ));
+    nodes.home.run("run s.yaml").expect(0, &["`start n3` succeeded"]);
+    assert!(is_running(&n2) && is_running(&n3));
+}
+
+#[test]
+fn client_follows_to_a_cold_standby_that_compose_has_not_started() {
+    let Some(home) = home() else { return };
+    let compose = "services:
+  db1: &db {image: firedrill/redis, entrypoint: [redis-server, --protected-mode, 'no', --save, '']}
+  db2: *db
+";
+    let scenario = "name: cold
+target: {docker: {compose: compose.yaml, ports: {client: 6379}}}
+workload: {client: redis, model: set, rate: 20/s}
+faults: [{at: 4s, for: 1s, inject: {kill: {nodes: db1}}, failover: [{stop: db1}, {start: db2}]}]
+recover: 2s
+checks: [{recovery: {within: 1m}}]
+";
+    home.write("compose.yaml", compose);
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml").expect(0, &["db2 is a cold standby", "db2 leads"]);
+    let missing = command(&home, "s.yaml", &["faults.0.failover.0={in: db1, run: [promote]}"]);
+    home.run_command(missing).expect(3, &["cannot find the program `promote` in db1"]);
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn outage_of_a_failover_agrees_with_an_outside_client() {
+        let Some(home) = home() else { return };
+        let mut command =
+            command(&home, "scenarios/datacenters/failover.yaml", &["faults.0.failover.0.wait=6s"]);
+        command.args(["--json", "j.json"]);
+        let mut drill = home.start_command(command);
+        drill.wait_for("load begins");
+        let run = home.run_folder().file_name().unwrap().to_string_lossy().to_lowercase();
+        let balancer = docker(&format!("ps --quiet --filter name={run}.lb.1$"));
+        let url = format!(
+            "{}/rooms/outside/messages",
+            docker(&format!("port {} 80", balancer.trim())).trim()
+        );
+        let (mut last, mut longest) = (Instant::now(), Duration::ZERO);
+        while !drill.stderr().contains("fault 1: healed") && !drill.stderr().contains("load ends") {
+            let mut curl = Command::new("curl");
+            curl.args([
+                "--noproxy",
+                "*",
+                "--fail",
+                "--max-time",
+                "0.3",
+                "--data",
+                r#"{"text": "x"}"#,
+                &url,
+            ]);
+            if curl.output().unwrap().status.success() {
+                (longest, last) = (longest.max(last.elapsed()), Instant::now());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        drill.end().expect(0, &[]);
+        let reported = figure(&home, "recovery", "fault1_longest_outage_ms") / 1e3;
+        println!("reported {reported} s, outside {longest:?}");
+        assert!((reported - longest.as_secs_f64()).abs() < 1.0);
+    }
+}

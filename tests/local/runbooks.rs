@@ -1,0 +1,181 @@
+//! Runbooks and custom faults on local processes. The web server fails while the file `down` exists.
+
+use rustix::process::Signal;
+
+use firedrill_testkit::api::Api;
+use firedrill_testkit::{Home, eventually, exists};
+
+fn home_with(faults: &str, rest: &str) -> Option<Home> {
+    let rest = format!("faults: [{faults}]\nchecks: [{{recovery: {{within: 5s}}}}]\n{rest}");
+    crate::usual_clients::home_with("requests: [{get: /}]", &rest)
+}
+
+/// A fault that kills db1, with these further fields.
+fn kill(fields: &str) -> String {
+    format!("{{at: 2s, for: 1s, inject: {{kill: {{nodes: db1}}}}, {fields}}}")
+}
+
+fn starts(home: &Home, node: &str) -> usize {
+    std::fs::read_to_string(home.path(&format!("{node}.pid"))).unwrap_or_default().lines().count()
+}
+
+#[test]
+fn fence_and_standby_wait_for_their_steps_and_the_record_names_the_person() {
+    let steps = "failover: [{stop: db1}, {ask: <Call> dc2}, {start: db2}], \
+                 failback: [{ask: Go back}, {start: db1}, \
+                 {run: [sh, -c, 'kill $(cat db2.pid); sleep 1']}, {start: db2}]";
+    let Some(home) = home_with(&kill(steps), "") else { return };
+    home.run("run s.yaml").expect(2, &["`ask` needs a person"]);
+    let mut drill = home.start("run s.yaml --ui --junit j.xml");
+    let api = Api::of(&mut drill, "control");
+    for (text, expected) in [("<Call> dc2", [1, 0]), ("Go back", [1, 1])] {
+        drill.wait_for(&format!("waits for a person: {text}"));
+        assert_eq!(["db1", "db2"].map(|node| starts(&home, node)), expected);
+        api.act("confirm", 1);
+    }
+    drill.end().expect(0, &["confirmed by ops"]);
+    assert_eq!(["db1", "db2"].map(|node| starts(&home, node)), [2, 2]);
+    assert!(home.read("j.xml").contains("fault 1 failback 2: start db1"));
+    let page = std::fs::read_to_string(home.run_folder().join("report.html")).unwrap();
+    assert!(page.contains("<td>ops</td>") && !page.contains("<Call>"));
+}
+
+#[test]
+fn failed_step_fails_the_drill_and_nothing_follows() {
+    let steps = "failover: [{name: promote, run: [sh, -c, 'echo no {name}-$0; exit 3', quorum]}, \
+                 {run: [touch, next]}], failback: [touch, next]";
+    let faults = kill(steps) + ", {at: 4s, for: 1s, inject: {kill: {nodes: db2}}}";
+    let Some(home) = home_with(&faults, "") else { return };
+    home.run("run s.yaml").expect(1, &["step `promote` failed", "db1-quorum"]);
+    assert!(!home.path("next").exists() && starts(&home, "db2") == 1);
+}
+
+#[test]
+fn ctrl_c_heals_at_once_and_lets_the_command_finish() {
+    let steps = "failover: [{run: [sh, -c, 'touch a; until [ -e b ]; do sleep 0.1; done; touch c']}, \
+                 {run: [touch, next]}], failback: [touch, next]";
+    let Some(home) = home_with(&kill(steps), "") else { return };
+    let mut drill = home.start("run s.yaml");
+    eventually("the command runs", || exists(&home.path("a")));
+    drill.signal(Signal::INT).wait_for("fault 1: healed");
+    home.write("b", "");
+    drill.end().expect(3, &[]);
+    assert!(home.path("c").exists() && !home.path("next").exists());
+    home.assert_nothing_left();
+}
+
+#[test]
+fn heal_waits_for_a_failover_only_for_max_hold() {
+    let fault = kill("failover: [{until: ['false']}], failback: [touch, next]");
+    let Some(home) = home_with(&fault, "max_hold: 2s") else { return };
+    home.run("run s.yaml").expect(3, &["`max_hold`", "fault 1: healed"]);
+    assert!(!home.path("next").exists());
+}
+
+#[test]
+fn switchover_needs_evidence() {
+    for (file, code, text) in
+        [("moved", 0, "succeeded"), ("down", 1, "not back"), ("s.yaml", 3, "even before")]
+    {
+        let step = format!("{{run: [touch, {file}], until: [test, -e, {file}]}}");
+        let Some(home) =
+            home_with(&format!("{{at: 2s, inject: {{switchover: {{steps: [{step}]}}}}}}"), "")
+        else {
+            return;
+        };
+        home.run("run s.yaml").expect(code, &[text]);
+    }
+}
+
+#[test]
+fn outage_during_a_slow_command_counts_but_its_preparation_does_not() {
+    for (script, code) in
+        [("touch down; sleep 8; rm down", 1), ("sleep 8; touch down; sleep 1; rm down", 0)]
+    {
+        let fault = format!(
+            "{{at: 2s, for: 3s, inject: {{command: {{prove: [test, -e, 'on-{{nodes.db1}}'], \
+             inject: [sh, -c, '{script}; (sleep 1; touch on-db1) &'], heal: [rm, -f, on-db1]}}}}}}"
+        );
+        let Some(home) = home_with(&fault, "") else { return };
+        home.run("run s.yaml").expect(code, &["outage"]);
+    }
+}
+
+#[test]
+fn slow_heal_does_not_exceed_the_blast_radius() {
+    let fault = |at, node| {
+        format!(
+            "{{at: {at}s, for: 2s, inject: {{command: {{nodes: {node}, inject: [mkdir, only], \
+             prove: [test, -e, only], heal: [sh, -c, 'sleep 3; rmdir only']}}}}}}"
+        )
+    };
+    let faults = [fault(2, "db1"), fault(5, "db2")].join(",");
+    let Some(home) = home_with(&faults, "blast_radius: {nodes: 1}") else { return };
+    home.run("run s.yaml").expect(0, &["the blast radius has no room"]);
+}
+
+#[test]
+fn mistakes_in_steps_are_found_before_the_drill() {
+    let switchover = |fields| format!("{{at: 2s, inject: {{switchover: {{steps: [ls]{fields}}}");
+    for (fault, expected) in [
+        (kill("failover: [./missing]"), "cannot find the program `./missing`"),
+        (kill("failback: [{run: [ls], until: [./missing]}]"), "cannot find the program"),
+        (kill("failover: [{stop: db9}]"), "db9"),
+        (kill("failover: [ls, '{nodes.db9.client}']"), "db9"),
+        (kill("failover: [{wait: 1s, stop: db1}]"), "write a step for each"),
+        (kill("failover: [{wait: 1s, in: db1}]"), "`in` has no effect"),
+        (switchover("}}"), "nothing would show"),
+        (switchover(", moves: db1}}"), "expected `leader`"),
+        (switchover("}}, for: 1s"), "remove `for`"),
+    ] {
+        let Some(home) = home_with(&fault, "") else { return };
+        home.run("plan s.yaml").expect(2, &["s.yaml:10:", expected]);
+    }
+}
+
+#[test]
+fn subscribers_and_final_reads_leave_a_fenced_node_alone() {
+    for (model, checks) in
+        [("messages", "delivery: {within: 10s}, reconnect: {within: 10s}"), ("set", "lost-writes")]
+    {
+        let home = Home::new();
+        let scenario = format!(
+            "name: fenced
+target: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}
+workload: {{client: store, model: {model}, rate: 20/s, keys: 2}}
+faults: [{{at: 4s, for: 1s, inject: {{partition: {{isolate: n1}}}}, failover: [{{stop: n1}}]}}]
+recover: 2s
+checks: [{checks}]
+"
+        );
+        home.write("s.yaml", &scenario);
+        let output = home.run("run s.yaml").expect(0, &["n1 ended as intended: signal 9"]);
+        assert!(model != "set" || output.err.contains("6 reads at the end"), "{}", output.err);
+    }
+}
+
+#[test]
+fn second_primary_is_noted_and_fails_after_a_failback() {
+    let Some(home) = crate::recovery::home("redis-server") else { return };
+    let scenario = "name: split
+target:
+  local:
+    zones: {dc1: 1, dc2: 1}
+    command: [redis-server, --bind, '{listen.client.host}', --port, '{listen.client.port}',
+              --dir, '{data}']
+initialize:
+  - run: [redis-cli, -u, 'redis://{nodes.n2.client}', replicaof, '{nodes.n1.client.host}',
+          '{nodes.n1.client.port}']
+workload: {client: redis, model: set, rate: 20/s}
+recover: 1s
+checks: [{availability: {at_least: 10%}}]
+faults:
+  - at: 4s
+    for: 1s
+    inject: {kill: {nodes: leader}}
+    failover: [{in: follower, run: [redis-cli, -u, 'redis://{listen.client}', replicaof, 'no', one]}]
+";
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml").expect(0, &["ends with 2 primaries"]);
+    home.run("run s.yaml --set faults.0.failback=[ls]").expect(1, &["two-primaries"]);
+}
