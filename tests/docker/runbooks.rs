@@ -26,15 +26,15 @@ fn fence_outlasts_ctrl_c_and_sigkill_and_the_remaining_steps_are_named_once() {
              failover: [{name: fence, stop: n1}, {name: decide, wait: 1h}]}\n",
         );
         let mut drill = home.start("run s.yaml");
-        drill.wait_for("brings back n1, n2").wait_for("`decide` has started").signal(signal);
+        drill.wait_for("`decide` has started").signal(signal);
         let progress = ["done: failover `fence`", "remaining: failback `start n1`"];
         if signal == Signal::INT {
-            drill.end().expect(4, &progress);
+            drill.end().expect(4, &progress).expect(4, &["its heal brings back n1, n2"]);
         } else {
             home.assert_nothing_left();
-            home.run("heal").expect(4, &progress);
+            home.run("heal --machine").expect(4, &progress);
         }
-        home.run("heal").expect(0, &[]);
+        home.run("heal --machine").expect(0, &[]);
         assert_eq!(containers.map(|id| is_running(&id)), [false, true]);
     }
 }
