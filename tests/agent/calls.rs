@@ -242,9 +242,6 @@ mod long {
         bench.set(broken());
         assert_eq!(bench.run("./grpc $ONE"), "SERVING OK NotFound OK");
         assert_eq!(bench.call(|call| call.answer == Answer::Grpc(5)).acceptance, Acceptance::No);
-        // The client pings at each late answer, long after the server's last frame.
-        bench.set(json!({"latency": "1s", "action": "pass"}));
-        assert_eq!(bench.run("./grpc $ONE overlap"), "SERVING OK NotFound OK");
         let unavailable =
             json!({"answer": {"status": 200, "grpc_status": 14, "headers": {}, "body": ""}});
         for (action, code) in
@@ -254,5 +251,8 @@ mod long {
             assert_eq!(bench.run("./grpc $ONE"), format!("SERVING {code} {code} {code}"));
         }
         assert_eq!(bench.call(|call| call.acceptance == Acceptance::Yes).answer, Answer::None);
+        // The client pings at each late answer, long after the server's last frame.
+        bench.set(json!({"latency": "1s", "action": "pass"}));
+        assert_eq!(bench.run("./grpc $ONE overlap 2>&1"), "SERVING OK NotFound OK");
     }
 }

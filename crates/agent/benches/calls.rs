@@ -94,7 +94,12 @@ async fn main() -> Result<()> {
     })?;
     let to = json!({"name": "push", "server": {"host": "push"}});
     let calls = json!({"watches": [{"to": to, "mark": "fd12345678v"}]});
-    let routes = vec![Route { name: "push".into(), host: None, addresses: [own].into() }];
+    let routes = vec![Route {
+        is_received: false,
+        name: "push".into(),
+        host: None,
+        addresses: [own].into(),
+    }];
     proxy.set(Rules { calls: serde_json::from_value(calls)?, routes });
     let (_toxiproxy, other) = start_toxiproxy(server).await?;
     let mut all = [("no proxy", server), ("firedrill", own), ("Toxiproxy", other)]

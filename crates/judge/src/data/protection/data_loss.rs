@@ -51,7 +51,13 @@ pub(super) fn check(run: &Run, spec: &DataLoss) -> Measurement {
     let results: Vec<Measurement> = faults.iter().map(judge).collect();
     let figure = |measured: &Measurement, name| measured.figures.get(name).copied();
     let rank = |measured: &&Measurement| {
-        (measured.evaluation.rank(), figure(measured, "data_loss_ms").map(|ms| ms as u64))
+        // A later switchover may get a part of the same loss, which names the cause less well.
+        let is_of_failback = measured.evaluation == Code::LostInFailback;
+        (
+            measured.evaluation.rank(),
+            is_of_failback,
+            figure(measured, "data_loss_ms").map(|ms| ms as u64),
+        )
     };
     let Some(mut worst) = results.iter().max_by_key(rank).cloned() else {
         return Measurement::new(Code::FaultNotInjected, text::NO_FAULT);
