@@ -213,7 +213,7 @@ pub struct Step {
     pub ended_at: Option<Time>,
     /// Why it failed, if it did.
     pub error: Option<String>,
-    /// The end of what a command of a backup, a restore or a runbook has printed, if it succeeded.
+    /// The end of its output, if it succeeded and belongs to a backup, a restore or a runbook.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub output: String,
 }

@@ -125,7 +125,7 @@ pub fn replay(
 }
 
 /// Like [`replay`], but retries the changes of unavailable platforms until `retry_for` has passed. This is for the
-/// watchdog, whose output nobody may read, so an unfinished runbook stays in the journal.
+/// watchdog, whose output may stay unread, so an unfinished runbook stays in the journal.
 pub fn replay_with_retries(
     providers: &Providers,
     folder: &Path,

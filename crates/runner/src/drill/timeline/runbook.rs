@@ -24,7 +24,7 @@ impl Timeline {
         Some((self.apply(id, Transition::BeginSteps)?.fault.clone(), phase))
     }
 
-    /// Ends them. For all that waits for a heal, it lasts until the end of its failback. `None`: they were no failback.
+    /// Ends a failover or a failback. The end of a failback counts as the end of the heal. `None`: it was a failover.
     pub fn end_steps(&mut self, id: u32, now: Time) -> Option<()> {
         let heal_at = (now + AFTER_FAILOVER).min(self.heal_limit(self.entries.get(&id)?));
         let Entry { span, failback, .. } = self.apply(id, Transition::EndSteps(heal_at))?;

@@ -36,7 +36,7 @@ pub(super) struct EarlyEnd {
     pub has_failed: bool,
 }
 
-/// What can happen to a fault.
+/// An event that changes a fault's state.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Transition {
     Wait,
