@@ -3,6 +3,7 @@
 #   place        local (default), root (local processes, as root), docker or kubernetes
 #   images       those of scenarios/images that it needs
 #   manifests    its objects in the cluster; NAME=FOLDER is a ConfigMap
+#   wrapper      the program in `scenarios` that starts firedrill
 #   tested_in    it is a search, or needs a person or a cluster to itself, so this file runs it instead
 #   drills       by name; the default is one, `healthy`, which runs the file as it is
 #
@@ -60,6 +61,29 @@ chat-api/switchover:
   images: [etcd, patroni]
   manifests: [chat=chat-api, chat-api/kubernetes]
   drills: {healthy: {}, pods: {target: kubernetes}}
+datacenters/dns:
+  place: docker
+  images: [patroni]
+  wrapper: datacenters/own-names
+  drills:
+    healthy: {}
+    long-ttl: {set: [workload.dns_cache=40s], fails: [recovery-too-slow, not-recovered]}
+datacenters/regions:
+  place: docker
+  images: [patroni]
+  drills:
+    healthy: {}
+    hidden-dependency: {env: {USERS_OF_DC2: users1}, fails: [availability-too-low]}
+applications/ioredis/partition:
+  drills:
+    healthy: {}
+    both-write:
+      set: ['faults.0.failover=[{run: [redis-cli, -u, "redis://{nodes.db2.redis}", replicaof, "no", one]}]']
+      fails: [lost-write]
+mosquitto/bridge:
+  drills:
+    healthy: {}
+    clean-session: {set: [target.local.groups.west.command.5=cleansession true], fails: [missed-message]}
 datacenters/failover:
   place: docker
   images: [patroni]

@@ -19,6 +19,7 @@ mod probes_only;
 mod processes;
 mod recovery;
 mod redundancy;
+mod regions;
 mod runbooks;
 mod runner_killed;
 mod side_effects;

@@ -6,6 +6,7 @@
 //! taken an element. The age of a lost write is the time from its acknowledgement to the read that misses it.
 //! While the final reads still gain values, a missing write may be in a [`backlog`].
 
+mod partitions;
 mod registers;
 #[cfg(test)]
 mod tests;

@@ -16,6 +16,7 @@ use firedrill_record::history::deliveries;
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
+use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_record::history::runbook::RunbookFact;
@@ -227,6 +228,8 @@ pub enum EventKind {
     Deploy(DeployStep),
     /// A fact about a failover.
     Runbook(RunbookFact),
+    /// A fact about regions, entries or links.
+    Geography(GeographyFact),
     /// An observation about the calls of nodes to their dependencies.
     Calls(CallObservation),
     /// The drill has ended.
@@ -244,6 +247,7 @@ impl EventKind {
                 EventKind::Protection(Removal { .. } | Read { .. } | ErasureRead { .. })
                     | EventKind::Traffic(_)
                     | EventKind::Calls(_)
+                    | EventKind::Geography(GeographyFact::Dropped(..))
             )
     }
 }
@@ -291,4 +295,7 @@ pub struct Progress {
     pub p50: Option<Duration>,
     /// 99th percentile of the latency during the last second.
     pub p99: Option<Duration>,
+    /// The same figures for each region, with its name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<(String, Progress)>,
 }

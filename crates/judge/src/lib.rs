@@ -57,11 +57,11 @@ pub use faults::{deploys, runbooks};
 pub use firedrill_consistency::{
     Budget, Case, CaseKind, Check, Code, Finding, Judgement, Names, Verdict,
 };
-pub use judgement::checks::{RunCheck, SCOPED};
+pub use judgement::checks::{REGIONAL, RunCheck, SCOPED};
 pub use judgement::early_end;
 pub use judgement::judge::judge_all;
 pub use judgement::key_figures;
-pub use judgement::not_tested;
+pub use judgement::{not_tested, regions};
 pub use regression::statistics;
 pub use scope::{Scope, ScopedCheck};
 pub use service_levels::latency::Timeouts;

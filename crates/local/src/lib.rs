@@ -36,7 +36,7 @@ use address::{Addresses, NODES_MAX, PORTS_MAX};
 use error::{Error, NodeError};
 use firedrill_agent::process::{self, Launch, Roster, Spawner};
 use firedrill_agent::proxy::{Fronts, Listeners, Meter, Survey, Switchboard};
-use firedrill_core::condition::{Calls, Condition, Drive, Life, Link, Links, Peer, Replaced};
+use firedrill_core::condition::{Calls, Condition, Drive, Life, Links, Peer, Replaced};
 use firedrill_core::secret::files;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
@@ -344,9 +344,8 @@ impl RunningTarget {
         let this = Peer::Node(node.clone());
         let without_power = self.without_power.lock();
         self.peers().filter(|peer| !without_power.contains(peer)).all(|peer| {
-            let healthy = Link::default();
-            self.switchboard.requested(&this, &peer) == healthy
-                && self.switchboard.requested(&peer, &this) == healthy
+            !self.switchboard.requested(&this, &peer).has_faults()
+                && !self.switchboard.requested(&peer, &this).has_faults()
         })
     }
 }

@@ -32,22 +32,26 @@ impl Values<'_> {
     }
 
     pub fn get(&self, variable: &Variable, id: &NodeId, group: &Group) -> Option<String> {
+        let named = |name: &str| self.options.groups.iter().find(|g| g.name == name);
         match variable {
             Variable::Backups => {
                 Some(backups_in(&self.options.data).to_string_lossy().into_owned())
             }
             Variable::Data => Some(self.data.to_string_lossy().into_owned()),
-            Variable::Peers => self.peers(group),
-            Variable::GroupPeers(name) => {
-                self.peers(self.options.groups.iter().find(|g| g.name == *name)?)
+            Variable::Peers => self.peers(group, None),
+            Variable::GroupPeers(name) => self.peers(named(name)?, None),
+            Variable::ZonePeers(name) => {
+                self.peers(named(name)?, self.of_node(&Variable::Zone, id, group))
             }
             other => self.of_node(other, id, group),
         }
     }
 
-    fn peers(&self, group: &Group) -> Option<String> {
+    fn peers(&self, group: &Group, zone: Option<String>) -> Option<String> {
         let peer = |(id, _): &(NodeId, _)| group.peers.expand(|v| self.of_node(v, id, group)).ok();
-        Some(group.nodes.iter().map(peer).collect::<Option<Vec<_>>>()?.join(","))
+        let nodes =
+            group.nodes.iter().filter(|(_, own)| zone.as_ref().is_none_or(|zone| zone == own));
+        Some(nodes.map(peer).collect::<Option<Vec<_>>>()?.join(","))
     }
 
     fn of_node(&self, variable: &Variable, id: &NodeId, group: &Group) -> Option<String> {
@@ -61,7 +65,11 @@ impl Values<'_> {
             Variable::Address { port, part } => part.format(at(id.as_str(), port)?.peer),
             Variable::NodeAddress { node, port, part } => part.format(at(node, port)?.peer),
             Variable::Dependency { name, part } => part.format(*self.hosts.get(name)?),
-            Variable::Data | Variable::Backups | Variable::Peers | Variable::GroupPeers(_) => {
+            Variable::Data
+            | Variable::Backups
+            | Variable::Peers
+            | Variable::GroupPeers(_)
+            | Variable::ZonePeers(_) => {
                 return None;
             }
         })

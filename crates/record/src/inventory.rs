@@ -4,6 +4,7 @@
 //! its name for the whole drill, even if its process, address or container changes.
 
 mod address_book;
+mod region;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use address_book::{AddressBook, Backend, Endpoints, Location, Snapshot};
+pub use region::{EntryPoint, Region};
 
 /// The name of a node, as given by the user; stable across restarts. It is a single thin pointer, because every
 /// operation of a long history contains one.

@@ -34,6 +34,7 @@ struct Entry {
     #[serde(default)]
     manifests: Vec<String>,
     tested_in: Option<String>,
+    wrapper: Option<String>,
     drills: Option<BTreeMap<String, Variant>>,
 }
 
@@ -58,6 +59,7 @@ pub struct Drill {
     pub place: Place,
     pub images: Vec<String>,
     pub manifests: Vec<String>,
+    pub wrapper: Option<String>,
     pub variant: Variant,
 }
 
@@ -90,6 +92,7 @@ pub fn drills() -> Vec<Drill> {
             place: variant.target.unwrap_or(entry.place),
             images: entry.images.clone(),
             manifests: entry.manifests.clone(),
+            wrapper: entry.wrapper.clone(),
             variant,
         }));
     }

@@ -93,6 +93,7 @@ fn command(drill: &Drill, home: &Home) -> Command {
         command.args(["unshare", "--map-user=65534", "--map-group=65534"]);
     }
     let variant = &drill.variant;
+    command.args(drill.wrapper.iter().map(|path| repository().join("scenarios").join(path)));
     command.arg(binary()).args(["run", &drill.file()]);
     command.args(variant.target.map(|target| format!("--target={target}")));
     command.args(variant.in_cluster.then_some("--in-cluster"));

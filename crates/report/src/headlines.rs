@@ -4,11 +4,13 @@
 use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
+use crate::regions::RegionReport;
 use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
 use firedrill_judge::deploys::in_steps;
 use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric};
 use firedrill_judge::protection::ProtectionCheck;
+use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
 use firedrill_judge::{Case, CaseKind, Code, Judgement, RunCheck, Spec, Verdict};
 use firedrill_record::history::Record;
@@ -40,6 +42,7 @@ impl RunReport {
         self.recoveries =
             key_figures::recovery_times_in(run, steps.as_ref().unwrap_or(record), &rule);
         self.key_figures = Some(figures);
+        (self.regions, self.sides) = (RegionReport::all(run, checks), regions::sides(run));
         self
     }
 }

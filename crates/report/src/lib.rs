@@ -46,6 +46,7 @@ mod operations;
 mod plain;
 pub mod plan_text;
 mod redaction;
+mod regions;
 mod run;
 pub mod runs;
 mod sentences;

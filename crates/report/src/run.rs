@@ -9,9 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::context::{Headline, Link, Origin};
 use super::coverage::Coverage;
+pub use super::regions::RegionReport;
 pub use super::status::Status;
 use firedrill_consistency::explanation::Explanation;
 use firedrill_judge::key_figures::{KeyFigures, RecoveryTime};
+use firedrill_judge::regions::Side;
 use firedrill_judge::{CaseKind, Code};
 
 /// One run of one scenario.
@@ -110,6 +112,12 @@ pub struct RunReport {
     /// The recovery times behind the key figure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<RecoveryTime>,
+    /// The figures of each region.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<RegionReport>,
+    /// The writes on each side of a partition, if there are regions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sides: Vec<Side>,
     /// The run's HTML page, as a path that the reader can open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page: Option<String>,
@@ -428,6 +436,8 @@ impl RunReport {
             headlines: vec![],
             key_figures: None,
             recoveries: vec![],
+            regions: vec![],
+            sides: vec![],
             page: None,
             published: vec![],
             log_lines: vec![],

@@ -14,6 +14,7 @@ use super::run::{CaseReport, FaultReport, RunReport, Status};
 use super::runs::repetitions;
 use super::sentences::{describe_verdict, describe_workload};
 use super::{explain, operations, plain, suite_names};
+use crate::regions::describe_sides;
 use firedrill_record::shell::shell_quote;
 
 pub use super::layout::Colour;
@@ -119,7 +120,17 @@ fn headlines(run: &RunReport) -> Vec<String> {
         format!("{} {}{}", figure.title().to_lowercase(), figure.value, note.unwrap_or_default())
     });
     let text = all.collect::<Vec<_>>().join("; ");
-    if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) }
+    let mut lines = if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) };
+    for region in &run.regions {
+        let ([outage, share, _, p99], name) = (region.cells(), one_line(&region.name));
+        lines.extend(wrap(
+            "region      ",
+            &format!("{name}: outage {outage}; availability {share}; p99 {p99}"),
+        ));
+    }
+    lines
+        .extend(describe_sides(&run.sides).flat_map(|text| wrap("sides       ", &one_line(&text))));
+    lines
 }
 
 /// Renders what went wrong in a run, and its result.

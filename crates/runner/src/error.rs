@@ -225,6 +225,10 @@ pub(crate) enum Abort {
          load was not started; let the client use the addresses that it gets from firedrill"
     )]
     ProgramMissesNodes,
+    #[error("the entry {0} has no node with the port `client`; remove it from `regions`")]
+    EmptyEntry(String),
+    #[error("the change of `links` is not proven: {0}")]
+    Links(String),
     #[error("after the last heal, {0}")]
     StillDegraded(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.

@@ -15,8 +15,8 @@ pub enum Unsupported {
     NoWorkload,
     #[error("the clients of the model `{0}` run only in the runner; omit --generators")]
     Model(Model),
-    #[error("`erasure` needs the clients in the runner; omit --generators")]
-    Erasure,
+    #[error("`{0}` needs the clients in the runner; omit --generators")]
+    InRunner(&'static str),
     #[error(
         "generators cannot use port-forward; set `clients: direct`, or allow the drill's pods to \
          reach the nodes"
@@ -29,7 +29,8 @@ pub fn check(prepared: &Prepared, is_here: bool) -> Result<(), Unsupported> {
     let workload = prepared.scenario.workload.as_ref().ok_or(Unsupported::NoWorkload)?;
     match workload.model {
         model @ Model::Access => Err(Unsupported::Model(model)),
-        _ if prepared.scenario.has_check("erasure") => Err(Unsupported::Erasure),
+        _ if prepared.scenario.has_check("erasure") => Err(Unsupported::InRunner("erasure")),
+        _ if !workload.regions.is_empty() => Err(Unsupported::InRunner("regions")),
         _ if is_here && prepared.platform.is_forwarded() => Err(Unsupported::Forwarded),
         _ => Ok(()),
     }

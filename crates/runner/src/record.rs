@@ -70,6 +70,7 @@ impl Recorder {
             EventKind::Disk(observation) => self.append(Entry::Disk(observation)),
             EventKind::Deploy(step) => self.append(Entry::Deploy(step)),
             EventKind::Runbook(fact) => self.append(Entry::Runbook(fact)),
+            EventKind::Geography(fact) => self.append(Entry::Geography(fact)),
             EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::Spared(spared) => self.append(Entry::Spared(spared)),

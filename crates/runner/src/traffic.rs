@@ -119,10 +119,21 @@ fn connections(workload: &Workload, has_frames: bool, has_choice: bool) -> Strin
 /// The notes for `plan` and the report.
 pub fn notes(prepared: &Prepared) -> Vec<String> {
     let mut notes = vec![];
-    let has_choice =
-        prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len())
-            > 1;
     let workload = prepared.scenario.workload.as_ref();
+    let regions =
+        Vec::from_iter(workload.iter().flat_map(|load| &load.regions).map(|(name, all)| {
+            format!(
+                "{name} tries {}",
+                Vec::from_iter(all.iter().map(|one| one.as_str())).join(", then ")
+            )
+        }));
+    let nodes =
+        prepared.scenario.workload_node_count().unwrap_or(prepared.plan.inventory.nodes().len());
+    let has_choice = nodes > 1 && regions.is_empty();
+    let links = Vec::from_iter(prepared.plan.links.iter().map(ToString::to_string));
+    for (name, all) in [("regions", &regions), ("links, in each direction", &links)] {
+        notes.extend(all.first().map(|_| format!("{name}: {}", all.join("; "))));
+    }
     if let Some(rate) = workload.map(|workload| &workload.rate) {
         let (length, peak) = (Span::millis(rate.length().as_millis() as u64), rate.peak());
         let described = format!("the rates last {length}, and reach {peak:.1}/s");
@@ -153,7 +164,8 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
     match (workload.map(|workload| &workload.client.value), http) {
         (_, Some(client)) if !has_frames => {
             let is_balanced = client.node_access().is_some();
-            if let (true, Target::Kubernetes(pods)) = (is_balanced, &prepared.scenario.target.value)
+            if let (true, Target::Kubernetes(pods)) =
+                (is_balanced && regions.is_empty(), &prepared.scenario.target.value)
             {
                 let note = if pods.service.is_some() { RELAYED } else { SERVICE };
                 notes.extend(pods.ingress.is_none().then(|| note.into()));

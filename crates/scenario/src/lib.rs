@@ -54,6 +54,7 @@ pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
 pub use sections::initialize::{Initialize, NodeReference, ReferencedNode};
 pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
+pub use sections::links::ZoneLink;
 pub use sections::notify::{ConfluenceSpec, JiraSpec, NotifySpec};
 pub use sections::probes::{
     Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
@@ -132,6 +133,9 @@ pub struct Scenario {
     /// The services that nodes call, for the fault `dependency` and the check `calls`.
     #[serde(default)]
     pub dependencies: BTreeMap<String, At<Dependency>>,
+    /// The normal distances between zones.
+    #[serde(default)]
+    pub links: Vec<At<ZoneLink>>,
     /// The operations that clients perform during the drill. Without them, the users are the load, and `probes` judge
     /// the system.
     pub workload: Option<Workload>,
@@ -391,6 +395,14 @@ impl Scenario {
     /// The client of the workload, if there is one.
     pub fn client(&self) -> Option<&At<ClientSpec>> {
         self.workload.as_ref().map(|workload| &workload.client)
+    }
+
+    /// Whether the client `http` may be able to read its data at more than one node or URL.
+    fn has_several_entries(&self) -> bool {
+        self.workload.as_ref().is_some_and(|workload| {
+            workload.http().is_some_and(|http| http.node_access().is_some())
+                && (!workload.regions.is_empty() || self.workload_node_count() != Some(1))
+        })
     }
 
     /// The zone of the clients, if they are in one.

@@ -7,6 +7,7 @@
 //! the replicas. This module does neither.
 
 mod acknowledged;
+mod entries;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use firedrill_record::history::{Call, Outcome, Process, Reply, Stage, Time};
 use firedrill_record::inventory::NodeId;
 
 pub use acknowledged::Acknowledged;
+pub use entries::AtEntries;
 
 /// The maximum number of reads in flight.
 const CONCURRENCY: usize = 16;
@@ -107,15 +109,16 @@ pub async fn run(
     sink: Arc<dyn Sink>,
     clock: Clock,
 ) -> Summary {
-    run_expecting(options, &Acknowledged::default(), None, driver, sink, clock).await
+    run_expecting(options, &Acknowledged::default(), None, None, driver, sink, clock).await
 }
 
 /// Like [`run`], but repeats the reads that lack any of these writes while they gain values, for at most 30 s. Then
-/// it waits for `late` ones.
+/// it waits for `late` ones, and reads at the `entries`.
 pub async fn run_expecting(
     options: Options,
     acknowledged: &Acknowledged,
     late: Option<LateWrites<'_>>,
+    entries: Option<AtEntries<'_>>,
     driver: Arc<dyn Driver>,
     sink: Arc<dyn Sink>,
     clock: Clock,
@@ -142,6 +145,9 @@ pub async fn run_expecting(
     reader.wait_for_backlog(acknowledged).await;
     if let Some(late) = late {
         reader.wait_for_late_writes(late).await;
+    }
+    if let Some(entries) = entries {
+        reader.read_entries(entries).await;
     }
     let results = std::mem::take(&mut *reader.results.lock());
     let catch_up_deadline = reader.deadline().min(clock.now() + CATCH_UP_TIMEOUT);

@@ -123,6 +123,10 @@ impl Sink for Ledger {
         self.inner.returned(id, intended, at, outcome);
     }
 
+    fn dropped_in(&self, region: u32, intended: Time) {
+        self.inner.dropped_in(region, intended);
+    }
+
     fn dropped(&self, intended: Time) {
         self.inner.dropped(intended);
     }

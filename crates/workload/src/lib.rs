@@ -53,6 +53,9 @@ pub trait Sink: Send + Sync {
     fn exchanged(&self, _id: u64, _exchange: Exchange, _outcome: &Outcome, _latency: Duration) {}
     /// Records an operation that was due when no worker was free to start it.
     fn dropped(&self, intended: Time);
+
+    /// Adds the position of its region to such an operation.
+    fn dropped_in(&self, _region: u32, _intended: Time) {}
     /// Records an interval in which the runner itself kept the workers busy, and the delay that it may have added to
     /// each operation.
     fn saturated(&self, _from: Time, _to: Time, _delay: Duration) {}

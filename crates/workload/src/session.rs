@@ -36,6 +36,8 @@ pub(super) struct Sessions {
     driver: Arc<dyn Driver>,
     timeout: Duration,
     share: Share,
+    /// The nth process number of the share.
+    numbering: fn(Share, u32) -> Process,
     next: AtomicU32,
     panics: AtomicU64,
     creation_failures: AtomicU64,
@@ -50,6 +52,7 @@ impl Sessions {
             driver,
             timeout,
             share: Share::default(),
+            numbering: Share::process,
             next: AtomicU32::new(first),
             panics: AtomicU64::new(0),
             creation_failures: AtomicU64::new(0),
@@ -61,13 +64,18 @@ impl Sessions {
         Sessions { share, ..self }
     }
 
+    /// Uses only those of a region.
+    pub(super) fn in_region(self, share: Share) -> Sessions {
+        Sessions { share, numbering: |share, n| share.nth(n.into()) as Process, ..self }
+    }
+
     /// A process number above all that are used.
     pub(super) fn next_process(&self) -> Process {
-        self.share.process(self.next.load(Ordering::Relaxed))
+        (self.numbering)(self.share, self.next.load(Ordering::Relaxed))
     }
 
     fn take_process(&self) -> Process {
-        self.share.process(self.next.fetch_add(1, Ordering::Relaxed))
+        (self.numbering)(self.share, self.next.fetch_add(1, Ordering::Relaxed))
     }
     /// The number of times that a client panicked.
     pub(super) fn panics(&self) -> u64 {

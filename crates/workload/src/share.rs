@@ -1,4 +1,4 @@
-//! The part of a load that one of several generators makes.
+//! The part of a load that one of several generators or regions makes.
 
 use serde::{Deserialize, Serialize};
 

@@ -62,6 +62,19 @@ impl<W: Write> Lines<W> {
 
 /// Formats the last second's throughput and latency as one line.
 pub(super) fn figures(p: &Progress) -> String {
+    let all = [totals(p)].into_iter().chain(regions(p));
+    Vec::from_iter(all).join("; ")
+}
+
+/// The success and the latency of each region.
+pub(super) fn regions(all: &Progress) -> impl Iterator<Item = String> {
+    all.regions.iter().map(|(name, own)| {
+        let success = own.success.map_or("-".into(), |s| format!("{:.0}%", s.fraction() * 100.0));
+        format!("{name} {success} ok, p99 {}", own.p99.map_or("-".into(), millis))
+    })
+}
+
+fn totals(p: &Progress) -> String {
     let success = p.success.map_or("-".into(), |s| format!("{:.1}%", s.fraction() * 100.0));
     let [p50, p99] = [p.p50, p.p99].map(|t| t.map_or("-".into(), millis));
     format!(

@@ -327,6 +327,7 @@ pub(super) mod tests {
         at(
             ms,
             EventKind::Progress(Progress {
+                regions: vec![],
                 elapsed: Duration::from_millis(ms.saturating_sub(1_000)),
                 ok: ms / 2,
                 failed: 3,

@@ -145,6 +145,13 @@ fn figures(state: &State) -> String {
         return observed.clone();
     }
     let Some(p) = &state.progress else { return "no operations yet".into() };
+    if !p.regions.is_empty() {
+        return format!(
+            "{:.0} ops/s  {}",
+            p.rate,
+            Vec::from_iter(super::lines::regions(p)).join("  |  ")
+        );
+    }
     let success = p.success.map_or("-".into(), |s| format!("{:.1}%", s.fraction() * 100.0));
     let [p50, p99] = [p.p50, p.p99].map(|t| t.map_or("-".into(), millis));
     format!(

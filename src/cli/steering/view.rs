@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::session::Session;
 use super::state::{Fault, FaultState, State};
 use crate::cli::display::event_text::{clock, millis};
+use firedrill_core::event::Progress;
 use firedrill_core::runtime;
 use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::Verdict;
@@ -141,22 +142,22 @@ fn service_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
     };
     let time =
         if outage.is_zero() { "none".into() } else { format!("{:.1} s", outage.as_secs_f64()) };
-    let success = progress.success.unwrap_or_default();
-    let p99 = progress.p99.map(|time| format!(", p99 {}", millis(time))).unwrap_or_default();
     let last = snapshot.outages.iter().rfind(|(from, to)| to.since(*from) >= OUTAGE_MIN);
     let last = last.map(|(from, to)| {
         let length = format!("{:.1} s", to.since(*from).as_secs_f64());
         card("Last outage", &length, &format!("ended at {}", clock(to.since(Time::ZERO))), false)
     });
-    let success = card(
-        "Success",
-        &format!("{:.0}%", (success.fraction() * 100.0).floor()),
-        &format!("of {:.0} operations/s{p99}", progress.rate),
-        false,
-    );
+    let success = |label: &str, progress: &Progress| {
+        let share = progress.success.unwrap_or_default().fraction();
+        let p99 = progress.p99.map(|time| format!(", p99 {}", millis(time))).unwrap_or_default();
+        let note = format!("of {:.0} operations/s{p99}", progress.rate);
+        card(label, &format!("{:.0}%", (share * 100.0).floor()), &note, false)
+    };
+    let regions =
+        progress.regions.iter().map(|(name, own)| success(&format!("Region {name}"), own));
     let current =
         card("Current outage", &time, "time without a successful operation", !outage.is_zero());
-    [current].into_iter().chain(last).chain([success]).collect()
+    [current].into_iter().chain(last).chain([success("Success", progress)]).chain(regions).collect()
 }
 
 /// A countdown rounds up, so that it shows 0:00 only when the time has come.

@@ -112,6 +112,7 @@ fn drill_controlled(
         until: Default::default(),
     };
     let plan = Plan {
+        links: vec![],
         scenario: "scripted".into(),
         seed: load.seed,
         target: "local".into(),

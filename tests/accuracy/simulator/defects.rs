@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring, runbooks,
+    monitoring, regions, runbooks,
 };
 use super::store;
 
@@ -24,6 +24,7 @@ pub enum Defect {
     Gateways(gateways::Defect),
     SlowerRelease,
     Runbooks(runbooks::Defect),
+    Regions(regions::Defect),
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
@@ -41,12 +42,19 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                     disks::Defect::SkipsLastSync,
                     disks::Defect::SkipsFlush,
                 ];
-                [of_store(store::found_by(spec)), late.map(Defect::Disks).into()].concat()
+                let of_regions = vec![Defect::Regions(regions::Defect::SkipsKey)];
+                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), of_regions]
+                    .concat()
             }
             spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
                 of_store(store::found_by(spec)),
                 deploys::DEFECTS.map(Defect::Deploys).into(),
                 runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
+                [regions::Defect::WestFails, regions::Defect::WestHangs]
+                    .into_iter()
+                    .filter(|_| spec.name() == "recovery")
+                    .map(Defect::Regions)
+                    .collect(),
             ]
             .concat(),
             spec => of_store(store::found_by(spec)),

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::Loss;
+use super::partitions::Partitions;
 use crate::operations::{NEVER, client_operations, latest_effect, may_take_effect, reply};
 use firedrill_record::history::{
     Call, FaultSpan, Key, Operation, Outcome, Record, Reply, Stage, Time,
@@ -46,7 +47,7 @@ pub(super) fn loss(record: &Record) -> Loss<'_> {
     let observed: Vec<_> =
         written.map(|(key, register)| (key, register, register.observations())).collect();
     let any_stale = observed.iter().flat_map(|(.., all)| all).any(|o| o.stale);
-    let mut observed_writes = HashSet::new();
+    let (mut observed_writes, partitions) = (HashSet::new(), Partitions::of(record));
     for (key, register, observations) in observed {
         loss.acknowledged += register.acknowledged.len();
         observed_writes.extend(register.found().map(|(write, _)| write.id));
@@ -54,7 +55,7 @@ pub(super) fn loss(record: &Record) -> Loss<'_> {
             loss.unread.push(*key);
         }
         let counts = |o: &&Observation| !any_stale || o.read.stage == Stage::Final;
-        for (read, lost) in register.lost(observations.iter().filter(counts)) {
+        for (read, lost) in register.lost(observations.iter().filter(counts), &partitions) {
             observed_writes.extend(lost.iter().map(|o| o.id));
             loss.add(read, lost);
         }
@@ -171,6 +172,7 @@ impl<'a> Register<'a> {
     fn lost<'o>(
         &self,
         observations: impl Iterator<Item = &'o Observation<'a>>,
+        partitions: &Partitions,
     ) -> Vec<(&'a Operation, Vec<&'a Operation>)>
     where
         'a: 'o,
@@ -188,6 +190,9 @@ impl<'a> Register<'a> {
                 Some(since) => present.split_off(&(*since, u64::MAX)),
                 None => std::mem::take(&mut present),
             };
+            let (hidden, missing): (BTreeMap<_, _>, _) =
+                missing.into_iter().partition(|(_, write)| partitions.may_hide(write, read));
+            present.extend(hidden);
             if !missing.is_empty() {
                 lost.push((*read, missing.into_values().collect()));
             }

@@ -98,6 +98,24 @@ impl Links {
     pub fn is_healthy(&self) -> bool {
         *self == Links::default()
     }
+    /// Returns true if more than the distances to other zones is set.
+    pub fn has_faults(&self) -> bool {
+        let rest = Links { from: [].into(), to: [].into(), ..self.clone() };
+        self.from.values().chain(self.to.values()).any(Link::has_faults) || !rest.is_healthy()
+    }
+
+    /// Adds the distances to other zones. Unlike in [`Links::join`], the delays add up.
+    pub fn add_distances(&mut self, distances: &Links) {
+        for (own, added) in [(&mut self.from, &distances.from), (&mut self.to, &distances.to)] {
+            for (peer, &Link { distance, .. }) in added {
+                let link = own.entry(peer.clone()).or_default();
+                if link.delivery != Delivery::Drop {
+                    (link.latency, link.distance) = (Span(link.latency.0 + distance.0), distance);
+                }
+            }
+        }
+    }
+
     /// Returns true if there is a fault between the node and this peer.
     pub fn involves(&self, peer: &Peer) -> bool {
         let ports = self.ports_from.contains_key(peer) || self.ports_to.contains_key(peer);
@@ -234,6 +252,9 @@ pub struct Link {
     /// Delay added to each packet or chunk, one way.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub latency: Span,
+    /// The part of `latency` that is no fault, but the normal distance between two zones.
+    #[serde(skip)]
+    pub distance: Span,
     /// Maximum variation of the delay in either direction, uniformly distributed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub jitter: Span,
@@ -271,6 +292,7 @@ impl Link {
     pub const CUT: Link = Link {
         delivery: Delivery::Drop,
         latency: Span::millis(0),
+        distance: Span::millis(0),
         jitter: Span::millis(0),
         bandwidth: None,
         loss: Ratio::NONE,
@@ -279,6 +301,16 @@ impl Link {
         reorder: Ratio::NONE,
         correlation: Ratio::NONE,
     };
+
+    /// The link between two zones that are this far apart.
+    pub fn of_distance(distance: Span) -> Link {
+        Link { latency: distance, distance, ..Link::default() }
+    }
+
+    /// Returns true if more than its distance is set.
+    pub fn has_faults(&self) -> bool {
+        *self != Link::of_distance(self.distance)
+    }
 
     /// Returns only the delivery. Unlike the other faults, it can be applied at both ends of a link without adding
     /// up.
@@ -310,6 +342,7 @@ impl Link {
         Link {
             delivery: self.delivery.max(other.delivery),
             latency: self.latency.max(other.latency),
+            distance: self.distance.max(other.distance),
             jitter: self.jitter.max(other.jitter),
             bandwidth: smaller(self.bandwidth, other.bandwidth),
             loss: self.loss.max(other.loss),

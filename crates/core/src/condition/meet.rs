@@ -13,6 +13,7 @@ impl Link {
         Link {
             delivery: self.delivery.min(other.delivery),
             latency: self.latency.min(other.latency),
+            distance: self.distance.min(other.distance),
             jitter: self.jitter.min(other.jitter),
             bandwidth: self.bandwidth.zip(other.bandwidth).map(|(a, b)| a.max(b)),
             loss: self.loss.min(other.loss),

@@ -107,7 +107,7 @@ pub(crate) struct NodeState {
 impl NodeState {
     /// Whether no fault keeps it from becoming ready.
     pub fn can_start(&self) -> bool {
-        self.agents.network.links.is_healthy() && !self.is_stalled
+        !self.agents.network.links.has_faults() && !self.is_stalled
     }
 
     /// Forgets the node's agents: its process has ended, so no process uses their namespaces any more.

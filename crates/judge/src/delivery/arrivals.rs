@@ -8,6 +8,8 @@ use super::connections::Connections;
 use super::interruptions::UNINTERRUPTED;
 use super::publications::Publication;
 use super::{DeliveryCheck, DeliveryGuarantee, Facts, Order, gaps};
+use crate::spec::Since;
+use crate::times::window::Window;
 use firedrill_record::history::deliveries::{Delivery, Role, Stored, Subscriber};
 use firedrill_record::history::{FaultSpan, Key, Message, Outcome, Time};
 
@@ -153,7 +155,9 @@ impl Inspection<'_> {
             let Some(acknowledged) = publication.acknowledged else { continue };
             if let Some(late) = self.lateness(publication, at) {
                 report(late);
-            } else if at.since(acknowledged) > self.spec.within.0 && !self.is_offline() {
+            } else if at.since(self.counts_from(acknowledged, at)) > self.spec.within.0
+                && !self.is_offline()
+            {
                 report(problem(Kind::AfterReconnection));
             }
         }
@@ -171,11 +175,24 @@ impl Inspection<'_> {
         })
     }
 
+    /// The acknowledgement, or with `from: heal`, the end of the faults that began before the message was late.
+    fn counts_from(&self, acknowledged: Time, at: Time) -> Time {
+        let faults =
+            Window::all(self.facts.record).take_while(|_| self.spec.from == Some(Since::Heal));
+        faults.map(|fault| fault.time()).fold(acknowledged, |from, fault| {
+            match fault.start <= from + self.spec.within.0 {
+                true => from.max(fault.end.min(at)),
+                false => from,
+            }
+        })
+    }
+
     /// The time that counts against `within`, for a message that arrives, or is still missing, at `at`.
     ///
     /// It pauses without a subscription, so further reconnections do not reset it. If the connection at the time of the
     /// acknowledgement ends without the message, it counts only until a fault can have broken it.
     pub fn waited(&self, acknowledged: Time, at: Time) -> Duration {
+        let acknowledged = self.counts_from(acknowledged, at);
         let subscribed = |from, to| self.connections.subscribed_time(from, to);
         match self.connections.latest(acknowledged).map(|connection| connection.end) {
             Some(None) => at.since(acknowledged),

@@ -88,6 +88,10 @@ pub struct DeliveryCheck {
     /// The maximum time until a message arrives: from its acknowledgement, or from the subscriber's next reconnection.
     /// Further reconnections do not start it again, and the time before a fault counts too.
     pub within: Span,
+    /// With `heal`, that time starts at the heal for the messages that a fault can have held up, as between two
+    /// datacenters. Default: faults excuse no delay.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<Since>,
     /// The maximum number of gaps that servers announce, to all subscribers together. Default: any number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub announced_gaps: Option<u64>,
@@ -114,6 +118,7 @@ impl Default for DeliveryCheck {
             guarantee: DeliveryGuarantee::AtLeastOnce,
             order: Order::Publisher,
             within: Span::secs(5),
+            from: None,
             announced_gaps: None,
             to: None,
         }

@@ -5,6 +5,7 @@ use firedrill_consistency::{Bank, Linearizable};
 use firedrill_consistency::{convergence, counter, list_append, log, lost_writes, queue, set};
 
 use crate::claims::requirement::{Average, Drill, Part, RequiredReads, Requirement, Subject};
+use crate::data::entries;
 use crate::data::evidence;
 use crate::data::exec;
 use crate::data::protection::restores;
@@ -126,6 +127,9 @@ impl Requirement for ScopedCheck {
                 restores::add_times(run, &spec, measured)
             }
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
+            spec @ Spec::LostWrites(_) => {
+                entries::measure_losses(run, record, |one| spec.measure(one, Names::none(), budget))
+            }
             spec => spec.measure(record, Names::none(), budget),
         }
     }
@@ -145,7 +149,10 @@ impl Requirement for ScopedCheck {
     fn case_name(&self) -> String {
         match &self.spec {
             Spec::Exec(spec::Exec { name: Some(name), .. }) => format!("exec {name}"),
-            spec => self.scope.qualify(spec.name()),
+            spec => {
+                let region = self.region.as_ref().map(|name| format!(" in {name}"));
+                self.scope.qualify(spec.name()) + &region.unwrap_or_default()
+            }
         }
     }
 
@@ -179,6 +186,9 @@ impl Requirement for ScopedCheck {
         }
         if self.average().is_some_and(|average| average.when == spec::When::Faulted) {
             record = deploys::without_end(run, record.as_ref().unwrap_or(&run.record)).or(record);
+        }
+        if self.spec == Spec::Convergence && self.scope == Scope::All {
+            record = entries::as_replicas(run).or(record);
         }
         let refusing = run.refusing_nodes();
         if self.spec == Spec::Convergence && !refusing.is_empty() {

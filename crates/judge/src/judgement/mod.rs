@@ -13,5 +13,6 @@ pub(crate) mod judge;
 pub(crate) mod judge_tests;
 pub mod key_figures;
 pub mod not_tested;
+pub mod regions;
 #[cfg(test)]
 pub(crate) mod wording;

@@ -51,12 +51,22 @@ pub struct ScopedCheck {
     pub wait: Option<Duration>,
     /// Whether an `alert` must keep firing until the heal.
     pub until_heal: bool,
+    /// The only region that it judges. `None`: each.
+    pub region: Option<String>,
 }
 
 impl ScopedCheck {
     /// Creates a check.
     pub fn new(spec: Spec, scope: Scope, line: Option<u32>) -> ScopedCheck {
-        ScopedCheck { spec, scope, line, timeouts: Timeouts::Count, wait: None, until_heal: false }
+        ScopedCheck {
+            spec,
+            scope,
+            line,
+            timeouts: Timeouts::Count,
+            wait: None,
+            until_heal: false,
+            region: None,
+        }
     }
 }
 

@@ -159,7 +159,7 @@ async fn prove_ready(context: &Context, member: &Member, state: &NodeState) -> O
                 ms(started_at.elapsed())
             )));
         }
-        if !state.agents.network.links.is_healthy() {
+        if state.agents.network.links.has_faults() {
             return Some(confirmed(format!("{address}: not ready, because its links have faults")));
         }
         let is_same = member.current.borrow().container.id == state.current.container.id;

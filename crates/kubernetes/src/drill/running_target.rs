@@ -174,7 +174,7 @@ impl RunningTarget {
                 agents_result = Ok(());
             }
         }
-        let links_healthy = state.agents.network.links.is_healthy();
+        let links_healthy = !state.agents.network.links.has_faults();
         drop(state);
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
         member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;

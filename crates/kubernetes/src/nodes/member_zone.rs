@@ -28,7 +28,7 @@ impl Member {
     /// old one.
     pub fn sync_zone(&self) -> String {
         let is_idle = |state: &NodeState| {
-            state.machine.closed != Closed::Zone && self.requested_links().is_healthy()
+            state.machine.closed != Closed::Zone && !self.requested_links().has_faults()
         };
         // A locked state means that a fault is being injected or healed now.
         let is_idle = self.state.try_lock().is_ok_and(|state| is_idle(&state));

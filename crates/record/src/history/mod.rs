@@ -15,6 +15,7 @@ mod error;
 mod events;
 pub mod file;
 pub mod foreign;
+pub mod geography;
 mod membership;
 mod message;
 mod operation;

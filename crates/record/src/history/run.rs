@@ -20,6 +20,7 @@ use super::deliveries::Subscriptions;
 use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
+use super::geography::{Geography, GeographyFact};
 use super::protection::{AccessCall, Observation};
 use super::runbook::{RunbookFact, Runbooks};
 use super::scaling::SizeSample;
@@ -80,6 +81,8 @@ pub struct Run {
     pub tolerated_stall: Duration,
     /// The steps of failovers, switchovers and failbacks.
     pub runbooks: Runbooks,
+    /// The regions, the entries and the links.
+    pub geography: Geography,
 }
 
 /// What a fault changed on one node.
@@ -285,6 +288,8 @@ pub enum Entry {
     ToleratedStall(Span),
     /// A fact about a failover.
     Runbook(RunbookFact),
+    /// A fact about regions, entries or links.
+    Geography(GeographyFact),
 }
 
 impl From<Record> for Run {
@@ -310,6 +315,7 @@ impl From<Record> for Run {
             calls: Calls::default(),
             tolerated_stall: Duration::ZERO,
             runbooks: Runbooks::default(),
+            geography: Geography::default(),
         }
     }
 }
@@ -369,6 +375,7 @@ impl Run {
                 self.steps.push(step);
             }
             Entry::Runbook(fact) => self.runbooks.add(fact),
+            Entry::Geography(fact) => self.geography.add(fact),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 
+use super::Region;
 use super::{Inventory, NodeId};
 pub use snapshot::Snapshot;
 use view::View;
@@ -74,7 +75,7 @@ impl Backend {
 
 /// The addresses of all nodes. Clones share the same data.
 #[derive(Debug, Clone, Default)]
-pub struct AddressBook(Arc<RwLock<Entries>>, Option<Arc<View>>, Access);
+pub struct AddressBook(Arc<RwLock<Entries>>, Option<Arc<View>>, Access, Arc<[Region]>);
 
 // Part of the released API. A lock of parking_lot does not implement these traits, unlike that of std.
 impl UnwindSafe for AddressBook {}
@@ -115,13 +116,33 @@ impl AddressBook {
     #[must_use]
     pub fn view(&self, nodes: Option<&[NodeId]>, port: &str) -> AddressBook {
         let view = View { nodes: nodes.map(<[NodeId]>::to_vec), port: port.into() };
-        AddressBook(self.0.clone(), Some(Arc::new(view)), self.2)
+        AddressBook(self.0.clone(), Some(Arc::new(view)), self.2, Arc::default())
     }
 
     /// Returns a book for a client that reaches a node also while the platform's load balancer does not use it.
     #[must_use]
     pub fn direct(&self) -> AddressBook {
-        AddressBook(self.0.clone(), self.1.clone(), Access::Direct)
+        AddressBook(self.0.clone(), self.1.clone(), Access::Direct, Arc::default())
+    }
+
+    /// Returns a book for a client that sees only one node of this one.
+    #[must_use]
+    pub fn only(&self, node: &NodeId) -> AddressBook {
+        self.view(
+            Some(std::slice::from_ref(node)),
+            self.1.as_ref().map_or("client", |view| &view.port),
+        )
+    }
+
+    /// Returns a book for clients in these regions. Its views have none.
+    #[must_use]
+    pub fn with_regions(self, regions: Vec<Region>) -> AddressBook {
+        AddressBook(self.0, self.1, self.2, regions.into())
+    }
+
+    /// The regions of the clients. Empty if all are in one place.
+    pub fn regions(&self) -> &[Region] {
+        &self.3
     }
 
     /// Sets the addresses of a node for [`AddressBook::direct`], where they replace those of [`AddressBook::write`].
@@ -318,7 +339,7 @@ impl From<&Inventory> for AddressBook {
     fn from(inventory: &Inventory) -> AddressBook {
         let nodes = inventory.nodes().iter().map(|n| (n.id.clone(), n.endpoints.clone()));
         let entries = Entries { nodes: nodes.collect(), ..Entries::default() };
-        AddressBook(Arc::new(RwLock::new(entries)), None, Access::Routed)
+        AddressBook(Arc::new(RwLock::new(entries)), None, Access::Routed, Arc::default())
     }
 }
 
@@ -328,7 +349,7 @@ impl FromIterator<(NodeId, String)> for AddressBook {
         let client = |(node, address)| (node, Endpoints::from([("client".to_string(), address)]));
         let nodes = all.into_iter().map(client).collect();
         let entries = Entries { nodes, ..Entries::default() };
-        AddressBook(Arc::new(RwLock::new(entries)), None, Access::Routed)
+        AddressBook(Arc::new(RwLock::new(entries)), None, Access::Routed, Arc::default())
     }
 }
 

@@ -112,6 +112,8 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
             "runbooks": page.run.map(runbooks::tables),
+                    "regions": Vec::from_iter(page.report.regions.iter().map(|one| (one, one.cells()))),
+            "sides": Vec::from_iter(crate::regions::describe_sides(&page.report.sides)),
         "audit": audit::audit(page, limit),
         });
         text = render("run.html", &context)?;

@@ -80,7 +80,10 @@ impl Converter<'_> {
         // Unlike the steps of `prepare`, those of the login follow redirects.
         let step = |one: &At<HttpRequest>| Ok(Step { request: convert(one)?, ..self.step(one)? });
         let login = client.login.steps.iter().map(step).collect::<Result<_, Error>>()?;
-        Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls: tls(client) })
+        let has_tls =
+            workload.entry_urls().any(|url| url.starts_with("https:") || url.starts_with("wss:"));
+        let tls = tls(client).or_else(|| has_tls.then(Default::default));
+        Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls })
     }
 
     fn api(&self, workload: &scenario::Workload) -> Result<Api, Error> {
@@ -97,6 +100,7 @@ impl Converter<'_> {
             resends: workload.resends(),
             has_labels: false,
             has_traces: false,
+            dns_cache: workload.dns_cache.map(|time| time.0).unwrap_or_default(),
             prepare: steps(&client.prepare)?,
             cleanup: steps(&client.cleanup)?,
             operations: self.operations(workload.model)?,

@@ -2,6 +2,7 @@
 
 mod access;
 mod alerts;
+mod geography;
 mod groups;
 #[cfg(feature = "http")]
 mod http;
@@ -309,6 +310,7 @@ pub(crate) fn options_with(
             all: groups::options(prepared, &paths.run),
             of_workload: workload.and_then(|workload| Some(workload.group.clone()?.value)),
             redundancy: groups::redundancy(scenario, None),
+            regions: geography::regions(scenario, &plan.inventory),
         },
         load: drill::load::Options {
             workload: workload.map(|workload| engine::Options {
@@ -324,6 +326,7 @@ pub(crate) fn options_with(
             }),
             pace: workload.and_then(|workload| pace(workload, surge.is_some())),
             generators: None,
+            names: geography::uncached_names(scenario),
             messaging: messages::options(scenario, plan.seed),
             live_checker: fail_fast
                 .then(|| Box::<StreamingChecker>::default() as Box<dyn LiveChecker>),
@@ -360,6 +363,7 @@ pub(crate) fn options_with(
         final_reads: drill::final_reads::Options {
             settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
             late_writes: late_writes(scenario),
+            entries: geography::entries(scenario),
             cleanup: workload
                 .map_or(prepared.keeps_data, |w| {
                     (prepared.keeps_data || has_outside_data(w)) && !w.keep

@@ -1,5 +1,6 @@
 //! Decides how a drill finds out whether its load reaches the nodes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
@@ -19,7 +20,13 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) fn options(prepared: &Prepared) -> Options {
     let client = prepared.scenario.workload.as_ref().map(|workload| &workload.client.value);
-    let http = client.and_then(ClientSpec::http).filter(|http| http.node_access().is_none());
+    let http = client.and_then(ClientSpec::http);
+    let common =
+        http.filter(|http| http.node_access().is_none()).and_then(|http| http.url.as_ref());
+    let entries = prepared.scenario.workload.iter().flat_map(|load| load.entry_urls());
+    let urls = BTreeSet::from_iter(
+        entries.map(|url| url.as_str()).chain(common.and_then(|url| url.reveal())),
+    );
     // A command may act on any system.
     let is_of_node =
         |all: Condition| !Condition { commands: Default::default(), ..all }.is_healthy();
@@ -27,8 +34,8 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     let is_exec = matches!(client, Some(ClientSpec::Exec(_)));
     let is_tested = prepared.scenario.target.is_created() && has_node_fault;
     Options {
-        is_indirect: http.is_some() || is_exec,
-        url: http.filter(|_| is_tested).and_then(url),
+        is_indirect: common.is_some() || !urls.is_empty() || is_exec,
+        urls: urls.iter().filter_map(|base| url(http.filter(|_| is_tested)?, base)).collect(),
         program_read: read(prepared).filter(|_| is_tested && is_exec),
         has_tested_program: is_tested && is_exec,
         has_node_fault,
@@ -71,9 +78,8 @@ fn read(prepared: &Prepared) -> Option<Call> {
 }
 
 /// A gateway may forward only some requests, so this one has the headers and the path of the workload.
-fn url(http: &HttpClient) -> Option<Url> {
-    let base = &http.url.as_ref()?.value;
-    let (scheme, host, prefix) = split_url(base.reveal()?)?;
+fn url(http: &HttpClient, base: &str) -> Option<Url> {
+    let (scheme, host, prefix) = split_url(base)?;
     let (host, is_tls) = (host.rsplit('@').next()?, matches!(scheme, "https" | "wss"));
     let port = match (host.rsplit(']').next()?.contains(':'), is_tls) {
         (true, _) => "",
@@ -90,7 +96,7 @@ fn url(http: &HttpClient) -> Option<Url> {
     let headers = headers.filter(|(_, value)| value.reveal().is_some_and(|v| !v.contains('{')));
     let access = Access {
         headers: headers.collect(),
-        tls: super::tls(http),
+        tls: super::tls(http).or_else(|| is_tls.then(Default::default)),
         timeout: TIMEOUT,
         ..Access::default()
     };

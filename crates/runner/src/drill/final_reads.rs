@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 
 use super::context::Context;
+use super::entries::{self, Entries};
 use super::groups::{LEADER_PERIOD, System};
 use super::monitor::Monitor;
 use super::nodes::NodeStates;
@@ -30,6 +31,8 @@ pub struct Options {
     pub settle: Duration,
     /// How long after the last heal they wait for missing writes, and the checks that count these.
     pub late_writes: Option<(Duration, Vec<RunCheck>)>,
+    /// How they are repeated at each entry. `None`: they are not.
+    pub entries: Option<entries::Options>,
     /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
     pub cleanup: Option<Vec<RunCheck>>,
 }
@@ -41,6 +44,7 @@ pub(super) struct FinalReads<'a> {
     pub monitor: &'a Arc<Monitor>,
     pub nodes: &'a NodeStates,
     pub reads: &'a Reads<'a>,
+    pub entries: &'a Entries<'a>,
 }
 
 impl FinalReads<'_> {
@@ -85,10 +89,22 @@ impl FinalReads<'_> {
                 until: healed + *wait,
                 are_missing: &are_missing,
             });
+            let mut entries = self.entries.record(self.context);
+            entries.iter_mut().for_each(|entry| entry.servers.retain(|id| !dead.contains(id)));
+            let matters = || match self.options.entries.is_some_and(|all| all.is_only_for_losses) {
+                true => are_missing(),
+                false => std::future::ready(true).boxed(),
+            };
+            let entries = self.options.entries.map(|all| final_reads::AtEntries {
+                entries,
+                until: healed + all.wait,
+                matters: &matters,
+            });
             let read = final_reads::run_expecting(
                 options,
                 &writes,
                 late,
+                entries,
                 driver.clone(),
                 sink,
                 self.context.clock,
@@ -103,7 +119,7 @@ impl FinalReads<'_> {
 
     /// Whether a check of lost writes fails on the record so far.
     async fn has_lost_writes(&self) -> bool {
-        let Some((_, checks)) = self.options.late_writes.clone() else { return false };
+        let Some((_, checks)) = self.options.late_writes.clone() else { return true };
         let history = self.context.history();
         let judge = move || {
             let cases =

@@ -24,8 +24,10 @@ use super::members::Roster;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
 use firedrill_core::{runtime, wait};
+use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::{MemberStatus, NodeEvent, NodeEventKind};
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
+use firedrill_record::inventory::{EntryPoint, Region};
 use firedrill_scenario::fault::Leader;
 use firedrill_target::Target;
 use firedrill_workload::client::Driver;
@@ -46,6 +48,8 @@ pub struct Options {
     pub all: Vec<Arc<Group>>,
     /// The group to which the workload connects. `None`: all nodes with the port `client`.
     pub of_workload: Option<String>,
+    /// The regions of its users. An entry has all nodes of its zone.
+    pub regions: Vec<Region>,
     /// How long the members of the workload's system may take to recover after a heal, if a check requires it.
     pub redundancy: Option<Duration>,
 }
@@ -272,6 +276,15 @@ impl Systems {
         let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
         let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
         let workload_book = used.map_or_else(|| book.view(None, "client"), |group| view(group));
+        let (mut regions, serving) = (options.regions.clone(), workload_book.serving("client"));
+        for entry in regions.iter_mut().flat_map(|region| &mut region.entries) {
+            entry.servers.retain(|id| serving.contains(id) || EntryPoint::is_url(id.as_str()));
+            entry.servers.first().ok_or_else(|| Abort::EmptyEntry(entry.name.clone()))?;
+        }
+        if !regions.is_empty() {
+            context.emit(EventKind::Geography(GeographyFact::Regions(regions.clone())));
+        }
+        let workload_book = workload_book.with_regions(regions);
         let workload = System {
             group: None,
             driver: make_driver(&workload_book).map_err(Abort::failed)?,
@@ -361,7 +374,7 @@ mod tests {
             convergence: false,
         };
         let of_workload = Some("db".into());
-        fixture.systems(&Options { all: vec![group.into()], of_workload, redundancy: None })
+        fixture.systems(&Options { all: vec![group.into()], of_workload, ..Options::default() })
     }
 
     #[tokio::test]

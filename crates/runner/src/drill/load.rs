@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
+use futures::future::join_all;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -32,6 +33,8 @@ pub struct Options {
     pub generators: Option<Arc<Generators>>,
     /// How its rate changes. `None`: it is constant, and clients do not retry.
     pub pace: Option<pace::Options>,
+    /// The host names that its clients resolve for each connection.
+    pub names: Vec<String>,
     /// The subscribers, for the model `messages`.
     pub messaging: Option<Messaging>,
     /// A checker that aborts the drill when it finds a violation.
@@ -70,8 +73,8 @@ pub(super) struct Load<'a> {
     pub source: Source,
     /// The load generators. In the model `messages`, they run only the subscribers.
     generators: Option<Arc<RemoteLoad>>,
-    /// The workers of this process, until they start.
-    workers: Option<engine::Workers>,
+    /// The workers of this process by region, until they start.
+    workers: Vec<engine::Workers>,
     task: Option<JoinHandle<engine::Summary>>,
 }
 
@@ -89,17 +92,19 @@ impl<'a> Load<'a> {
         let generators = context.unless_stopped(OptionFuture::from(generators)).await?;
         let generators = generators.transpose().map_err(Abort::failed)?;
         let driver = audience.subscribe(driver, generators.clone(), monitor.clone(), reach).await?;
-        let (mut source, mut workers) = (Source::Local(Arc::default()), None);
+        let (mut source, mut workers) = (Source::Local(Arc::default()), vec![]);
         // Publishers stay in the runner.
         match (generators.clone().filter(|_| options.messaging.is_none()), &options.workload) {
             (Some(remote), Some(workload)) => {
                 context.unless_stopped(remote.prepare(workload)).await?.map_err(Abort::failed)?;
                 source = Source::Remote(remote);
             }
-            (_, workload) => {
-                let start = workload.as_ref().map(|load| engine::Workers::start(load, driver));
-                workers = context.unless_stopped(OptionFuture::from(start)).await?;
+            (None, Some(workload)) => {
+                let start =
+                    engine::Workers::start_regions(workload, driver, book.regions().len() as u32);
+                workers = context.unless_stopped(start).await?;
             }
+            (_, None) => {}
         }
         Ok(Load { context, options, source, generators, workers, task: None })
     }
@@ -116,10 +121,19 @@ impl<'a> Load<'a> {
         let options = engine::Options { from, until: NEVER, ..options };
         self.task = match self.source.clone() {
             Source::Remote(remote) => Some(runtime::spawn(remote.run(options, pace, sink, end))),
-            Source::Local(reserve) => self.workers.take().map(|workers| {
-                let workers = workers.with_pace(pace).with_reserve(reserve);
-                runtime::spawn(engine::run_with(workers, options, sink, self.context.clock, end))
-            }),
+            Source::Local(reserve) => {
+                let regions = join_all(self.workers.drain(..).map(|workers| {
+                    let workers = workers.with_pace(pace.clone()).with_reserve(reserve.clone());
+                    engine::run_with(
+                        workers,
+                        options.clone(),
+                        sink.clone(),
+                        self.context.clock,
+                        end.clone(),
+                    )
+                }));
+                Some(runtime::spawn(async { engine::Summary::sum(regions.await) }))
+            }
         };
     }
 

@@ -13,10 +13,13 @@ use crate::exchanges::Exchanges;
 use firedrill_core::event::{EventKind, Progress};
 use firedrill_core::exchange::Exchange;
 use firedrill_judge::MISSED_START;
+use firedrill_record::history::Process;
 use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
+use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::{Call, DelaySource, Outcome, Reply, Stage, Steady, Time};
+use firedrill_record::inventory::{NodeId, Region};
 use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
 use firedrill_workload::{Clock, Sink};
@@ -25,6 +28,8 @@ use firedrill_workload::{Clock, Sink};
 const BUCKET: Duration = Duration::from_millis(100);
 /// How long counts are kept. This is the maximum window of a guard or a steady state.
 pub const WINDOW_MAX: Duration = Duration::from_secs(600);
+/// The limit of [`Monitor::kept_writes`].
+const KEPT_WRITES: usize = 2_000;
 /// How long latencies are kept.
 const LATENCY_WINDOW: Duration = Duration::from_secs(1);
 
@@ -40,6 +45,8 @@ pub struct Monitor {
     /// Where the texts of the operations go.
     pub(super) exchanges: Exchanges,
     figures: Mutex<Figures>,
+    /// The figures of each region, with its name.
+    regions: Vec<(String, Mutex<Figures>)>,
     /// When the write that was sent last was due.
     sent_write: watch::Sender<Time>,
     /// When the write that was acknowledged last was due.
@@ -56,8 +63,10 @@ struct Figures {
     complete_until: Option<Time>,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
-    /// The call of each operation of the load that is in flight, by ID.
-    in_flight: HashMap<u64, Call>,
+    /// The call, the process and the node of each operation of the load that is in flight, by ID.
+    in_flight: HashMap<u64, (Call, Process, Option<NodeId>)>,
+    /// The acknowledged writes with their nodes, while they are kept.
+    writes: Option<Vec<(Option<NodeId>, Call)>>,
     acknowledged: Acknowledged,
     /// The values of these writes, if they are kept.
     values: Option<Vec<Value>>,
@@ -142,6 +151,7 @@ impl Monitor {
             bus,
             checker,
             figures: Mutex::default(),
+            regions: vec![],
             sent_write: watch::Sender::new(Time::ZERO),
             last_write: watch::Sender::new(Time::ZERO),
         }
@@ -157,6 +167,24 @@ impl Monitor {
             .kinds
             .values()
             .any(|kind| kind.success == Time::ZERO && kind.failure > Time::ZERO)
+    }
+
+    /// Also keeps the figures of each of these regions.
+    pub(super) fn with_regions(self, all: &[Region]) -> Monitor {
+        Monitor {
+            regions: all.iter().map(|region| (region.name.clone(), Mutex::default())).collect(),
+            ..self
+        }
+    }
+
+    /// Starts or ends keeping the writes that succeed.
+    pub(super) fn keep_writes(&self, is_on: bool) {
+        self.figures().writes = is_on.then(Vec::new);
+    }
+
+    /// Returns the first of these writes, each with its node.
+    pub(super) fn kept_writes(&self) -> Vec<(Option<NodeId>, Call)> {
+        self.figures().writes.clone().unwrap_or_default()
     }
 
     /// Starts to keep the unique values of the writes that succeed.
@@ -182,16 +210,7 @@ impl Monitor {
     /// Counts the operations that ended during `window` before `now`, less the lag, with a resolution of 100 ms.
     pub fn over_last(&self, now: Time, window: Duration) -> Counts {
         let now = now - self.lag();
-        let (from, to) = (bucket_of(now - window), bucket_of(now));
-        let mut counts = Counts::default();
-        for (at, bucket) in self.figures().buckets.iter().rev() {
-            match *at {
-                at if at >= to => {} // not complete yet
-                at if at < from => break,
-                _ => counts.add(*bucket),
-            }
-        }
-        counts
+        self.figures().over_last(now, window)
     }
 
     /// Measures the steady state over `window`.
@@ -225,56 +244,74 @@ impl Monitor {
 
     /// The current statistics.
     pub fn progress(&self, elapsed: Duration) -> Progress {
-        let now = self.clock.now();
-        let last = self.over_last(now, Duration::from_secs(1));
-        let mut figures = self.figures();
-        figures.drop_old_latencies(now);
-        let mut latencies: Vec<Duration> = figures.latencies.iter().map(|(_, l)| *l).collect();
+        let (now, lag) = (self.clock.now(), self.lag());
+        let of = |figures: &Mutex<Figures>| figures.lock().progress(elapsed, now, lag);
+        let regions = self.regions.iter().map(|(name, own)| (name.clone(), of(own))).collect();
+        Progress { regions, ..of(&self.figures) }
+    }
+}
+
+impl Figures {
+    fn over_last(&self, now: Time, window: Duration) -> Counts {
+        let (from, to) = (bucket_of(now - window), bucket_of(now));
+        let mut counts = Counts::default();
+        for (at, bucket) in self.buckets.iter().rev() {
+            match *at {
+                at if at >= to => {} // not complete yet
+                at if at < from => break,
+                _ => counts.add(*bucket),
+            }
+        }
+        counts
+    }
+
+    fn progress(&mut self, elapsed: Duration, now: Time, lag: Duration) -> Progress {
+        let last = self.over_last(now - lag, Duration::from_secs(1));
+        self.drop_old_latencies(now);
+        let mut latencies: Vec<Duration> = self.latencies.iter().map(|(_, l)| *l).collect();
         latencies.sort_unstable();
         let quantile = |q: f64| {
             let rank = (latencies.len() as f64 * q).ceil() as usize;
             latencies.get(rank.saturating_sub(1)).copied()
         };
-        let total = figures.total;
+        let total = self.total;
         Progress {
             elapsed,
             ok: total.ok,
             failed: total.failed,
             unknown: total.unknown,
             dropped: total.dropped,
-            in_flight: figures.in_flight.len() as u64,
+            in_flight: self.in_flight.len() as u64,
             rate: (last.all() - last.dropped) as f64,
             success: last.success(),
             p50: quantile(0.50),
             p99: quantile(0.99),
+            regions: vec![],
         }
     }
 
-    fn count(&self, at: Time, counts: Counts, latency: Option<Duration>) {
-        let mut figures = self.figures();
-        figures.total.add(counts);
+    fn count(&mut self, at: Time, counts: Counts, latency: Option<Duration>) {
+        self.total.add(counts);
         if counts.ok > 0 {
-            figures.last_success = figures.last_success.max(at);
+            self.last_success = self.last_success.max(at);
         }
         let bucket = bucket_of(at);
         // Generators and other threads report times that are older than the newest bucket.
-        let after = figures.buckets.iter().rposition(|(other, _)| *other <= bucket);
-        match after.map(|position| &mut figures.buckets[position]) {
+        let after = self.buckets.iter().rposition(|(other, _)| *other <= bucket);
+        match after.map(|position| &mut self.buckets[position]) {
             Some((same, known)) if *same == bucket => known.add(counts),
-            _ => figures.buckets.insert(after.map_or(0, |position| position + 1), (bucket, counts)),
+            _ => self.buckets.insert(after.map_or(0, |position| position + 1), (bucket, counts)),
         }
         let oldest = bucket_of(at - WINDOW_MAX);
-        while figures.buckets.front().is_some_and(|(at, _)| *at < oldest) {
-            figures.buckets.pop_front();
+        while self.buckets.front().is_some_and(|(at, _)| *at < oldest) {
+            self.buckets.pop_front();
         }
         if let Some(latency) = latency {
-            figures.latencies.push_back((at, latency));
-            figures.drop_old_latencies(at);
+            self.latencies.push_back((at, latency));
+            self.drop_old_latencies(at);
         }
     }
-}
 
-impl Figures {
     fn drop_old_latencies(&mut self, now: Time) {
         while self.latencies.front().is_some_and(|(at, _)| now.since(*at) > LATENCY_WINDOW) {
             self.latencies.pop_front();
@@ -311,13 +348,14 @@ impl Sink for Monitor {
             self.sent_write.send_replace(start.intended);
         }
         let missed = Some(start.invoked).filter(|at| at.since(start.intended) > MISSED_START);
+        let (process, node) = (start.process, start.node.clone());
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
         }
         if let Some(call) = call {
             let mut figures = self.figures();
-            figures.in_flight.insert(id, call);
+            figures.in_flight.insert(id, (call, process, node));
             figures.last_missed_start = figures.last_missed_start.max(missed);
         }
         id
@@ -342,18 +380,26 @@ impl Sink for Monitor {
         }
         let mut figures = self.figures();
         // Final reads do not count as load.
-        let Some(call) = figures.in_flight.remove(&id) else { return };
+        let Some((call, process, node)) = figures.in_flight.remove(&id) else { return };
         figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
         if is_ok {
             figures.acknowledged.add(&call);
             figures.values.iter_mut().for_each(|values| values.extend(value_of(&call)));
             figures.acknowledged.remove(&call, value);
+            if let Some(all) =
+                figures.writes.as_mut().filter(|all| all.len() < KEPT_WRITES && !call.is_read())
+            {
+                all.push((node, call.clone()));
+            }
         }
+        figures.count(at, counts, latency);
         drop(figures);
         if is_ok && !call.is_read() {
             self.last_write.send_replace(intended);
         }
-        self.count(at, counts, latency);
+        if let Some(region) = (process as usize).checked_rem(self.regions.len()) {
+            self.regions[region].1.lock().count(at, counts, latency);
+        }
     }
 
     fn exchanged(&self, id: u64, exchange: Exchange, outcome: &Outcome, latency: Duration) {
@@ -362,7 +408,19 @@ impl Sink for Monitor {
 
     fn dropped(&self, intended: Time) {
         self.bus.emit_at(intended, EventKind::Dropped);
-        self.count(self.clock.now() - self.lag(), Counts { dropped: 1, ..Counts::default() }, None);
+        let at = self.clock.now() - self.lag();
+        self.figures().count(at, Counts { dropped: 1, ..Counts::default() }, None);
+    }
+
+    fn dropped_in(&self, region: u32, intended: Time) {
+        self.bus.emit(EventKind::Geography(GeographyFact::Dropped(region, intended)));
+        if let Some((_, figures)) = self.regions.get(region as usize) {
+            figures.lock().count(
+                self.clock.now(),
+                Counts { dropped: 1, ..Counts::default() },
+                None,
+            );
+        }
     }
 
     fn saturated(&self, at: Time, returned: Time, delay: Duration) {

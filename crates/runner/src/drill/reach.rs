@@ -28,7 +28,13 @@ impl ReachTest<'_> {
     /// Fails if a server answers at the workload's `url`, and no node notices. Without an answer, or with that of a
     /// gateway that has no backend yet, the record decides later.
     pub async fn url(&self) -> Result<(), Abort> {
-        let Some(Url { client, address, url }) = &self.options.url else { return Ok(()) };
+        for url in &self.options.urls {
+            self.test_url(url).await?;
+        }
+        Ok(())
+    }
+
+    async fn test_url(&self, Url { client, address, url }: &Url) -> Result<(), Abort> {
         self.traffic().await;
         let mut status = 0;
         for _ in 0..TRIES {

@@ -61,6 +61,8 @@ pub(super) struct Reconciler {
     /// The faults that have ended, and whose versions stay.
     kept: Mutex<BTreeSet<u32>>,
     pub states: Arc<NodeStates>,
+    /// The distances to other zones, which only the target sees.
+    distances: Mutex<BTreeMap<NodeId, Condition>>,
     /// Incremented when a change starts and when it takes effect. A measurement is valid only if the value did not
     /// change meanwhile.
     generation: AtomicU64,
@@ -107,6 +109,7 @@ impl Reconciler {
             marked: context.command_env(&context.run),
             active: Mutex::default(),
             kept: Mutex::default(),
+            distances: Mutex::default(),
             states,
             generation: AtomicU64::new(0),
             nodes: inventory.ids().map(|id| (id.clone(), Default::default())).collect(),
@@ -197,6 +200,18 @@ impl Reconciler {
         self.active().insert(u32::MAX, Effect { what: String::new(), victims: vec![], conditions });
         self.keep(u32::MAX);
         join_all(nodes.iter().map(|node| self.apply(node, None))).await.into_iter().collect()
+    }
+
+    /// Replaces the distances between zones, and measures them. `None`: there neither are nor were any.
+    pub async fn set_distances(&self, new: BTreeMap<NodeId, Condition>) -> Option<Change> {
+        let mut all = std::mem::replace(&mut *self.distances.lock(), new.clone());
+        all.extend(new);
+        let nodes = Vec::from_iter(all.into_keys());
+        nodes.first()?;
+        for state in nodes.iter().filter_map(|node| self.nodes.get(node)) {
+            state.lock().await.failed = true; // so that its condition is applied again
+        }
+        Some(self.change(&nodes, None).await)
     }
 
     /// Ends a fault, and leaves its nodes as they are.
@@ -329,6 +344,12 @@ impl Reconciler {
         applied: &mut Applied,
         desired: &Condition,
     ) -> Result<(), ApplyError> {
+        let desired = &mut desired.clone();
+        self.distances
+            .lock()
+            .get(node)
+            .into_iter()
+            .for_each(|own| desired.links.add_distances(&own.links));
         let restores = self.target.restores(node, desired).await;
         let new = Vec::from_iter(restores.iter().filter(|new| !applied.restores.contains_key(new)));
         let mut ids = self

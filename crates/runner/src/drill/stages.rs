@@ -24,6 +24,7 @@ use super::commands::CommandRunner;
 use super::context::Context;
 use super::deploys::Deploys;
 use super::disks::{DiskFaults, Writes};
+use super::entries::Entries;
 use super::extension::Extension;
 use super::faults::{Faults, Observers};
 use super::final_reads::FinalReads;
@@ -34,6 +35,7 @@ use super::live_checker::{self, Alarm};
 use super::load::Load;
 use super::members::LatestPoll;
 use super::monitor::Monitor;
+use super::names;
 use super::nodes::{self, NodeStates};
 use super::pace::LoadRate;
 use super::preflight::Preflight;
@@ -58,10 +60,12 @@ use crate::record::Recorder;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::wait;
 use firedrill_record::history::file::HistoryError;
+use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::run::{GroupRecord, Stage};
 use firedrill_record::history::{End, LoadSpan, Time};
 use firedrill_record::inventory::Inventory;
 use firedrill_scenario::Scenario;
+use firedrill_scenario::ZoneLink;
 use firedrill_target::Target;
 use firedrill_workload::engine::Summary;
 use firedrill_workload::{Clock, Sink};
@@ -92,6 +96,7 @@ struct Clients<'a> {
     audience: Audience<'a>,
     calls: Calls<'a>,
     reads: Reads<'a>,
+    entries: Entries<'a>,
 }
 
 impl Drill {
@@ -191,6 +196,7 @@ impl Drill {
         let summary = loaded?;
         caught_up?;
         self.read_data(clients, summary, healed).await?;
+        self.set_links(&clients.reconciler, &[]).await?;
         let degraded = members.iter().find_map(|poll| poll.objection(None));
         degraded.map_or_else(|| self.health().check(), |why| Err(Abort::StillDegraded(why)))
     }
@@ -303,9 +309,14 @@ impl Drill {
             Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
             Box::pin(hard.run_until_cancelled(calls.follow(&end))),
             Box::pin(end.run_until_cancelled(primaries.count_at_start())),
+            Box::pin(end.run_until_cancelled(clients.entries.compare(monitor, reconciler))),
+            Box::pin(end.run_until_cancelled(names::follow(context, &options.load.names))),
         );
         let summary = load.finish().await;
         driver.notes().into_iter().for_each(|note| context.emit(EventKind::Note(note)));
+        for node in driver.avoided_nodes() {
+            context.emit(EventKind::Geography(GeographyFact::Avoided(node)));
+        }
         result.and(summary)
     }
 
@@ -347,7 +358,7 @@ impl Drill {
     /// Runs the final reads of the workload and of the groups, and searches the nodes.
     async fn read_data(
         &self,
-        Clients { systems, reads, .. }: &Clients<'_>,
+        Clients { systems, reads, entries, .. }: &Clients<'_>,
         summary: Option<Summary>,
         healed: Option<Time>,
     ) -> Result<(), Abort> {
@@ -359,7 +370,7 @@ impl Drill {
                 summary.final_calls.dedup_by(|later, _| later.is_read());
             }
             let (workload, options) = (&options.record.header.workload, &options.final_reads);
-            let reads = FinalReads { context, options, workload, monitor, nodes, reads };
+            let reads = FinalReads { context, options, workload, monitor, nodes, reads, entries };
             reads.run(&systems.workload, summary, healed).await?;
         }
         let groups = systems.with_clients().map(|system| markers::read(context, nodes, system));
@@ -407,7 +418,7 @@ impl Drill {
         let (journal, guard) = (safety.journal.clone(), safety.guard.clone());
         let checker = options.load.live_checker.take();
         let (checker, alarm) = checker.map(|checker| live_checker::start(checker, clock)).unzip();
-        let mut monitor = Monitor::new(bus.clone(), checker);
+        let mut monitor = Monitor::new(bus.clone(), checker).with_regions(&options.groups.regions);
         monitor.exchanges = options.record.exchanges.clone();
         let monitor = Arc::new(monitor);
         let context = Context { run, folder, clock, bus, stop, journal, guard };
@@ -472,6 +483,7 @@ impl Drill {
                 .await?;
             self.nodes.record_standbys(context);
         }
+        self.set_links(&reconciler, &options.plan.links).await?;
         let mark = systems.workload.driver.mark().unwrap_or_else(|| protection::mark(&context.run));
         let calls = Calls::new(context, target.network(), monitor, self.scenario());
         calls.watch(&reconciler, options.plan.watched.clone(), mark.clone()).await?;
@@ -481,14 +493,26 @@ impl Drill {
         let workload = (&systems.workload, &options.record.header.workload);
         let reads = Reads::new(context, protection, workload, monitor);
         let audience = Audience::new(context, options.load.messaging.as_ref());
+        let entries = Entries::new(options.final_reads.entries, &systems.workload, inventory);
         Ok(Clients {
             systems,
+            entries,
             reconciler,
             commands: self.commands(systems),
             audience,
             calls,
             reads,
         })
+    }
+
+    /// Replaces the distances between zones.
+    async fn set_links(&self, reconciler: &Reconciler, links: &[ZoneLink]) -> Result<(), Abort> {
+        let conditions = ZoneLink::conditions(links, &self.options.plan.inventory);
+        let Some(change) = Box::pin(reconciler.set_distances(conditions)).await else {
+            return Ok(());
+        };
+        self.context.emit(EventKind::Geography(GeographyFact::Links(change.clone())));
+        change.unproven.map_or(Ok(()), |why| Err(Abort::Links(why)))
     }
 
     /// Waits until the systems answer, and tests that an exec client reaches the nodes.

@@ -34,7 +34,7 @@ pub struct Options {
     /// Whether the clients may use other addresses than those of the nodes.
     pub is_indirect: bool,
     /// The workload's `url`, if the drill starts the system and has faults of nodes.
-    pub url: Option<Url>,
+    pub urls: Vec<Url>,
     /// Whether the workload has an `exec` client, under the same conditions.
     pub has_tested_program: bool,
     /// The read that tests it.

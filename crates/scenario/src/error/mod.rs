@@ -7,6 +7,7 @@
 
 mod dependency;
 mod deploy;
+mod geography;
 mod group;
 mod message;
 mod operation;
@@ -22,6 +23,7 @@ mod value;
 
 pub use dependency::DependencyError;
 pub use deploy::DeployError;
+pub use geography::GeographyError;
 pub use group::GroupError;
 pub use message::MessageError;
 pub use operation::OperationError;

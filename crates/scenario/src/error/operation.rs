@@ -54,7 +54,7 @@ pub enum OperationError {
     SameForAllKeys { name: String, keys: u32 },
     #[error("reads of the log start at an id, but this request has no `offset`")]
     FromWithoutOffset,
-    #[error("`convergence` reads each replica, which the client `http` cannot do")]
+    #[error("`convergence` compares several entries, and the client `http` has only one")]
     NoReplicaReads,
     #[error("`{0}` forbids the stale reads that `visible_within` allows")]
     CheckWithStaleReads(&'static str),

@@ -25,6 +25,8 @@ pub enum FaultError {
     TooManyLeaders(usize),
     #[error(transparent)]
     Dependency(super::DependencyError),
+    #[error(transparent)]
+    Geography(super::GeographyError),
     #[error("the target has no nodes")]
     NoNodes,
     #[error("the target has no zones")]

@@ -1,6 +1,7 @@
 //! Violations of the rules that involve several fields.
 
 use super::deploy::DeployError;
+use super::geography::GeographyError;
 use super::group::GroupError;
 use super::message::MessageError;
 use super::operation::OperationError;
@@ -34,6 +35,8 @@ pub enum RuleError {
     Protection(ProtectionError),
     #[error(transparent)]
     Deploy(DeployError),
+    #[error(transparent)]
+    Geography(GeographyError),
     #[error(transparent)]
     Dependency(super::DependencyError),
     #[error("expected one of {}, found none", list(.0))]

@@ -37,7 +37,7 @@ pub fn build(
     let inventory = Inventory::new(nodes).with_aliases(aliases.collect());
     let mut builder = Builder::new(scenario, &inventory, seed, unsupported);
     builder.target();
-    builder.clients();
+    builder.errors.extend(super::geography::check(scenario, &inventory, unsupported));
     for (place, error) in groups::check(scenario, &inventory) {
         builder.refuse(place, error);
     }
@@ -77,6 +77,7 @@ pub fn build(
         inventory: inventory.clone(),
         load,
         omitted: builder.omitted,
+        links: scenario.links.iter().map(|link| link.value.clone()).collect(),
         watched,
     };
     super::watches::add_proxies(&mut plan);
@@ -198,18 +199,6 @@ impl<'a> Builder<'a> {
 
     fn clients_in(&self) -> Option<&'a str> {
         self.scenario.clients_in().map(|zone| zone.value.as_str())
-    }
-
-    fn clients(&mut self) {
-        let Some(zone) = self.scenario.clients_in() else { return };
-        let known: Vec<String> = self.inventory.zones().into_iter().map(String::from).collect();
-        if !known.contains(&zone.value) {
-            let (name, place) = (zone.value.clone(), zone.place);
-            self.refuse(
-                place,
-                PlanError::Selection(FaultError::UnknownName { kind: "zone", name, place, known }),
-            );
-        }
     }
 
     fn load(&mut self) -> Duration {

@@ -21,6 +21,7 @@ mod build;
 mod drives;
 mod footprint;
 mod gate;
+mod geography;
 mod groups;
 mod possible;
 mod scaling;
@@ -31,6 +32,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ZoneLink;
 use crate::fault::{At, Effect, Leaders, Runbook, RunbookStep, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
 use firedrill_record::history::runbook::Phase;
@@ -64,6 +66,9 @@ pub struct Plan {
     /// Randomly timed faults that were omitted because of the blast radius.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub omitted: Vec<Omitted>,
+    /// The distances between zones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<ZoneLink>,
     /// The conditions that lead the calls of nodes through a proxy during the whole drill.
     #[serde(skip)]
     pub watched: BTreeMap<NodeId, Condition>,
@@ -272,11 +277,11 @@ impl Plan {
     /// The combined condition of each node over the whole drill and all possible leaders. Targets use it to prepare.
     pub fn upcoming(&self) -> BTreeMap<NodeId, Condition> {
         let mut all = self.watched.clone();
-        for effect in self.faults.iter().flat_map(|fault| fault.possible_effects(&self.inventory)) {
-            for (node, condition) in effect.conditions {
-                let known = all.remove(&node).unwrap_or_default();
-                all.insert(node, known.join(condition));
-            }
+        let effects = self.faults.iter().flat_map(|fault| fault.possible_effects(&self.inventory));
+        let distances = ZoneLink::conditions(&self.links, &self.inventory);
+        for (node, condition) in effects.flat_map(|effect| effect.conditions).chain(distances) {
+            let known = all.remove(&node).unwrap_or_default();
+            all.insert(node, known.join(condition));
         }
         all
     }

@@ -46,7 +46,14 @@ pub fn possible_faults(scenario: &Scenario, inventory: &Inventory) -> Vec<Possib
             nodes: None,
         })
     });
-    all.chain(watches).collect()
+    let links = scenario.links.iter().filter_map(|link| {
+        let conditions = crate::ZoneLink::conditions([&link.value], inventory);
+        let (line, nodes) =
+            (link.place.file_line().unwrap_or(1), conditions.keys().cloned().collect());
+        let condition = conditions.into_values().next()?;
+        Some(PossibleFault { fault: "links", line, condition, nodes: Some(nodes) })
+    });
+    all.chain(watches).chain(links).collect()
 }
 
 /// Whether a fault, as JSON, selects by zone or names one in a command.
@@ -67,6 +74,8 @@ impl Scenario {
         let mut faults = self.all_faults().map(|(_, spec)| serde_json::to_value(&spec.value));
         faults.any(|fault| fault.is_ok_and(|fault| names_zone(&fault)))
             || self.clients_in().is_some()
+            || !self.links.is_empty()
+            || self.workload.iter().any(|workload| workload.entry_zones().next().is_some())
             || self.blast_radius.zones.is_some()
     }
 

@@ -1,10 +1,10 @@
-//! The fields `group`, `of`, `timeouts`, `wait` and `until` of checks. The released parameters of checks can get no new
-//! field, so these are taken out of the tree before it is decoded.
+//! The fields `group`, `of`, `region`, `timeouts`, `wait` and `until` of checks. The released parameters of checks
+//! can get no new field, so these are taken out of the tree before it is decoded.
 
 use crate::Scenario;
 use crate::fault::{At, Place};
 use crate::yaml::tree::{Entry, Node, Value};
-use firedrill_judge::{RunCheck, SCOPED, Scope, Timeouts};
+use firedrill_judge::{REGIONAL, RunCheck, SCOPED, Scope, Timeouts};
 use firedrill_record::quantity::Span;
 
 /// These fields of one check.
@@ -13,6 +13,7 @@ pub(crate) struct Options {
     timeouts: Timeouts,
     wait: Option<Span>,
     until_heal: bool,
+    region: Option<String>,
 }
 
 impl Scenario {
@@ -27,6 +28,7 @@ impl Scenario {
         for (check, options) in self.checks.iter_mut().zip(all) {
             self.scope_places.push(options.scope.place);
             if let RunCheck::Record(check) = &mut check.value {
+                check.region = options.region;
                 (check.scope, check.timeouts) = (options.scope.value, options.timeouts);
                 (check.wait, check.until_heal) =
                     (options.wait.map(|wait| wait.0), options.until_heal);
@@ -65,7 +67,9 @@ pub(crate) fn take_options(root: &mut Node, invalid: &mut Vec<(Place, String)>) 
                 .inspect_err(|error| invalid.push((place, format!("invalid `wait`: {error}"))))
                 .ok()
         });
-        Options { scope: scope.unwrap_or_default(), timeouts, wait, until_heal }
+        let region =
+            REGIONAL.iter().find_map(|name| Some(take_field(check, name, "region")?.value));
+        Options { region, scope: scope.unwrap_or_default(), timeouts, wait, until_heal }
     };
     let Value::Map(fields) = &mut root.value else { return vec![] };
     match fields.iter_mut().find(|entry| is_named(entry, "checks")).map(|e| &mut e.value.value) {

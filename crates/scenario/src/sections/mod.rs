@@ -10,6 +10,7 @@ pub(crate) mod group;
 pub(crate) mod initialize;
 pub(crate) mod letter_case;
 pub(crate) mod limits;
+pub(crate) mod links;
 pub(crate) mod notify;
 pub(crate) mod probes;
 pub(crate) mod protection;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::Rules;
+use crate::error::GeographyError;
+use crate::error::OperationError;
 use crate::error::{GroupError, RuleError, ValueError};
 use crate::fault::{At, Place};
 use crate::values::placeholders::Variable;
@@ -78,11 +80,32 @@ impl Rules<'_> {
         self.refuse_group(workload.client.place, error);
     }
 
+    /// Checks that `{zone_peers.GROUP}` has a value for each of these nodes.
+    pub(super) fn zone_peers(&mut self, nodes: &Local, place: Place, variable: &Variable) {
+        let (Target::Local(local), Variable::ZonePeers(group)) =
+            (&self.scenario.target.value, variable)
+        else {
+            return;
+        };
+        let Some((_, peers)) = local.parts().into_iter().find(|(name, _)| *name == Some(group))
+        else {
+            return;
+        };
+        if let Some(zone) = nodes.inventory().zones().difference(&peers.inventory().zones()).next()
+        {
+            let error =
+                GeographyError::NoMemberInZone { group: group.clone(), zone: zone.to_string() };
+            self.refuse(place, RuleError::Geography(error));
+        }
+    }
+
     /// Checks a placeholder that refers to another group or node.
     pub(super) fn reference(&mut self, template: &At<Template>, variable: &Variable) {
         let Target::Local(local) = &self.scenario.target.value else { return };
         let error = match variable {
-            Variable::GroupPeers(name) if !local.groups.contains_key(name) => {
+            Variable::GroupPeers(name) | Variable::ZonePeers(name)
+                if !local.groups.contains_key(name) =>
+            {
                 let known = local.groups.keys().cloned().collect();
                 RuleError::Group(GroupError::Unknown { name: name.clone(), known })
             }
@@ -159,6 +182,10 @@ impl Rules<'_> {
         let with_client = scenario.groups.iter().filter(|(_, group)| group.client.is_some());
         let known: Vec<String> = with_client.map(|(name, _)| name.clone()).collect();
         let is_http = scenario.client().is_some_and(|client| !client.knows_members());
+        let has_operations = scenario
+            .client()
+            .and_then(|client| client.http())
+            .is_some_and(|http| !http.operations.is_empty());
         for (check, scope) in scenario.scopes() {
             let Some(spec) = check.spec() else { continue };
             let no_client =
@@ -166,6 +193,13 @@ impl Rules<'_> {
             let error = match &scope.value {
                 Scope::Group(group) if known.contains(group) => continue,
                 Scope::Group(_) if is_http && matches!(spec, Spec::Redundancy(_)) => continue,
+                Scope::All if *spec == Spec::Convergence && scenario.has_several_entries() => {
+                    continue;
+                }
+                Scope::All if *spec == Spec::Convergence && has_operations => {
+                    self.refuse(check.place, OperationError::NoReplicaReads.into());
+                    continue;
+                }
                 Scope::Group(group) if is_http || scenario.workload.is_none() => {
                     no_client(Some(group.clone()))
                 }

@@ -5,6 +5,7 @@
 
 mod dependencies;
 mod deploys;
+mod geography;
 mod groups;
 mod messages;
 mod operations;
@@ -48,6 +49,7 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.runbooks();
     rules.dependencies();
     rules.surges();
+    rules.geography();
     rules.errors.sort_by_key(|(place, _)| *place);
     rules.errors.into_iter().map(|(_, diagnostic)| diagnostic).collect()
 }
@@ -257,6 +259,7 @@ impl Rules<'_> {
     ) {
         for variable in template.variables() {
             self.reference(template, variable);
+            self.zone_peers(local, template.place, variable);
             self.dependency_placeholder(template.place, variable);
             let unknown = variable.port().filter(|port| !local.ports.iter().any(|p| p == port));
             if let Some(port) = unknown {

@@ -43,6 +43,8 @@ pub enum Variable {
     Peers,
     /// `{peers.GROUP}`: the same for the nodes of a group.
     GroupPeers(String),
+    /// `{zone_peers.GROUP}`: the same for those in the node's own zone.
+    ZonePeers(String),
     /// `{nodes.NODE.PORT}`: the address at which other nodes reach a node.
     NodeAddress {
         /// The node's name.
@@ -127,6 +129,7 @@ const KNOWN: &[&str] = &[
     "backups",
     "peers",
     "peers.GROUP",
+    "zone_peers.GROUP",
     "nodes.NODE.PORT",
     "dependencies.NAME",
     "listen.PORT",
@@ -158,6 +161,7 @@ impl FromStr for Variable {
             None if name == "data" => Variable::Data,
             None if name == "backups" => Variable::Backups,
             None if name == "peers" => Variable::Peers,
+            Some(("zone_peers", group)) if !group.is_empty() => Variable::ZonePeers(group.into()),
             Some(("peers", group)) if !group.is_empty() => Variable::GroupPeers(group.into()),
             _ => {
                 if let Some((node, rest)) =
@@ -191,6 +195,7 @@ impl fmt::Display for Variable {
             Variable::Data => f.write_str("data"),
             Variable::Backups => f.write_str("backups"),
             Variable::Peers => f.write_str("peers"),
+            Variable::ZonePeers(group) => write!(f, "zone_peers.{group}"),
             Variable::GroupPeers(group) => write!(f, "peers.{group}"),
             Variable::NodeAddress { node, port, part } => {
                 write!(f, "nodes.{node}.{port}{}", part.suffix())
@@ -316,7 +321,8 @@ impl JsonSchema for Template {
         schemars::json_schema!({
             "type": "string",
             "description": "a text with placeholders: {name}, {zone}, {index}, {data}, {peers}, \
-                {peers.GROUP}, {listen.PORT}, {address.PORT}, {nodes.NODE.PORT}, and the \
+                {peers.GROUP}, {zone_peers.GROUP}, \
+                {listen.PORT}, {address.PORT}, {nodes.NODE.PORT}, and the \
                 parts of an address, {listen.PORT.host} and {listen.PORT.port}; \
                 {{ and }} are literal braces",
         })

@@ -22,6 +22,7 @@ use crate::values::tls::TlsOptions;
 use firedrill_core::model::Model;
 use firedrill_core::secret::Secret;
 use firedrill_core::ssl_mode::SslMode;
+use firedrill_record::inventory::EntryPoint;
 use firedrill_record::quantity::{Ratio, Span};
 
 /// The operations that clients perform during the drill, as an open loop with a planned arrival rate.
@@ -69,6 +70,13 @@ pub struct Workload {
     /// The zone of the clients. Faults that affect the links of all nodes in this zone to a node outside also affect
     /// the clients. Default: outside all zones.
     pub clients_in: Option<At<String>>,
+    /// Where the users are. Each region has the entries that its users try in order: zones, which stand for the
+    /// workload's nodes there, or URLs. At most 16 regions. Default: all users are behind one load balancer.
+    #[serde(default)]
+    pub regions: BTreeMap<String, At<Vec<At<String>>>>,
+    /// How long each worker and subscriber of `http` and `websocket` keeps the addresses of a name. Their ages are spread
+    /// evenly. Default: each connection resolves the name.
+    pub dns_cache: Option<At<Span>>,
     /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: 1s.
     #[serde(default = "timeout_default", deserialize_with = "bounds::timeout")]
     pub timeout: Span,
@@ -143,6 +151,16 @@ impl Workload {
     /// The options of the client, if it is `http` or `websocket`.
     pub fn http(&self) -> Option<&HttpClient> {
         self.client.http()
+    }
+
+    /// The entries of all regions that are zones.
+    pub fn entry_zones(&self) -> impl Iterator<Item = &At<String>> {
+        self.regions.values().flat_map(|all| all.iter()).filter(|entry| !EntryPoint::is_url(entry))
+    }
+
+    /// Those that are URLs.
+    pub fn entry_urls(&self) -> impl Iterator<Item = &At<String>> {
+        self.regions.values().flat_map(|all| all.iter()).filter(|entry| EntryPoint::is_url(entry))
     }
 
     /// Whether each key is the recipient of direct messages.

@@ -27,6 +27,9 @@ const SILENCE_LIMIT: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of a probe. The next probe uses a new connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// When a common database fails or returns, its callers notice that up to this many probes apart.
+#[cfg(feature = "http")]
+const HIDDEN_ERRORS_MIN: u64 = 10;
 /// A node sheds load if it has both served and refused a client within this time before a refusal.
 const SHEDDING_WINDOW: Duration = Duration::from_secs(2);
 
@@ -37,6 +40,9 @@ pub(super) enum Response {
     /// The node has answered that it cannot take the request now.
     #[cfg_attr(not(feature = "http"), allow(dead_code))]
     Refused,
+    /// It has answered with another error.
+    #[cfg_attr(not(feature = "http"), allow(dead_code))]
+    Error,
     Failed,
 }
 
@@ -70,6 +76,10 @@ struct Node {
     is_avoided: AtomicBool,
     /// Whether its last request has failed.
     has_failed: AtomicBool,
+    /// Whether that request got an error as its answer.
+    has_error: AtomicBool,
+    /// How many probes it has failed after such an answer, while another node took its clients.
+    hidden_errors: AtomicU64,
     /// When it last answered, in microseconds after `started_at`.
     last_response_at: AtomicU64,
     /// Until when a client's last success and last refusal count as recent, in the same unit.
@@ -121,6 +131,8 @@ impl Health {
         let until = now + SHEDDING_WINDOW.as_micros() as u64;
         let result = classify(&response).into();
         node.has_failed.store(result != Response::Served, Ordering::Relaxed);
+        node.has_error
+            .store(matches!(result, Response::Refused | Response::Error), Ordering::Relaxed);
         match result {
             Response::Served => {
                 node.last_response_at.store(now, Ordering::Relaxed);
@@ -135,9 +147,16 @@ impl Health {
                     self.avoid(index);
                 }
             }
-            Response::Failed => self.avoid(index),
+            Response::Error | Response::Failed => self.avoid(index),
         }
         response
+    }
+
+    /// The nodes that were avoided for more than a moment, because they answered with errors.
+    #[cfg(feature = "http")]
+    pub(super) fn avoided_for_errors(&self) -> impl Iterator<Item = usize> {
+        (0..self.nodes.len())
+            .filter(|at| self.nodes[*at].hidden_errors.load(Ordering::Relaxed) >= HIDDEN_ERRORS_MIN)
     }
 
     fn now(&self) -> u64 {
@@ -165,6 +184,11 @@ async fn probe(health: Weak<Health>, index: usize) {
             node.is_avoided.store(false, Ordering::Relaxed);
             return;
         }
+        let is_hidden = health.nodes.iter().any(|other| !other.is_avoided.load(Ordering::Relaxed));
+        node.hidden_errors.fetch_add(
+            (is_hidden && node.has_error.load(Ordering::Relaxed)).into(),
+            Ordering::Relaxed,
+        );
     }
 }
 

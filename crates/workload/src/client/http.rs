@@ -20,6 +20,7 @@ mod base64_text;
 mod connection;
 mod credentials;
 mod destination;
+mod entries;
 mod events;
 mod exchange;
 mod first_message;
@@ -38,6 +39,7 @@ mod reach;
 mod readiness;
 mod redirect;
 mod request;
+mod resolver;
 mod session;
 mod state;
 mod template;
@@ -71,6 +73,7 @@ use connection::Connection;
 use firedrill_core::secret::Secret;
 use firedrill_record::history::{Key, Message, Process};
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill_record::inventory::{EntryPoint, Region};
 use operations::Data;
 use prepare::Steps;
 use reach::Reach;
@@ -121,6 +124,8 @@ pub struct Http {
     idle: Arc<Mutex<Vec<Arc<Session>>>>,
     /// For each node, the session of the clients that ask only this node.
     pinned: Vec<Arc<Session>>,
+    /// See [`Driver::avoided_nodes`]: those of the load generators.
+    avoided: Mutex<BTreeSet<NodeId>>,
     /// For the driver of a copy.
     settings: (Options, Api),
 }
@@ -129,7 +134,9 @@ pub struct Http {
 #[derive(Debug)]
 struct Service {
     book: AddressBook,
+    /// The servers. With regions, they are those of the entries, and may be URLs.
     nodes: Vec<NodeId>,
+    resolver: resolver::Resolver,
     routing: Routing,
     requests: Requests,
     /// How far the requests of the load have got.
@@ -194,14 +201,20 @@ impl Http {
             operations,
             messaging,
             http2,
+            dns_cache,
         } = api;
         let port = match &routing {
             Routing::Nodes { port: Some(port), .. } => port,
             _ => "client",
         };
-        let nodes = book.serving(port);
+        let nodes = match &Region::all_entries(book.regions())[..] {
+            [] => book.serving(port),
+            entries => entries.iter().flat_map(|entry| entry.servers.clone()).collect(),
+        };
         if let Routing::Nodes { port: Some(port), .. } = &routing {
-            let lacks_port = |node: &&NodeId| !book.endpoints(node).contains_key(port);
+            let lacks_port = |node: &&NodeId| {
+                !EntryPoint::is_url(node.as_str()) && !book.endpoints(node).contains_key(port)
+            };
             // A platform's backends need not be nodes.
             if let Some(node) = nodes.iter().find(lacks_port).filter(|_| book.backends().is_none())
             {
@@ -209,7 +222,7 @@ impl Http {
                 return Err(client_error(HttpError::MissingPort { node, port }));
             }
         }
-        if nodes.is_empty() {
+        if nodes.is_empty() && !matches!(routing, Routing::Url(_)) {
             return Err(client_error(Error::NoNodes));
         }
         let first = requests.iter().find(|request| request.is_safe()).or(requests.first());
@@ -245,6 +258,7 @@ impl Http {
             nodes,
             routing,
             requests: Requests::new(requests),
+            resolver: resolver::Resolver::new(dns_cache),
             reach: Mutex::default(),
             landings: Default::default(),
             has_had_fault: false.into(),
@@ -271,8 +285,19 @@ impl Http {
         let (balancer, steps) =
             (OnceLock::new(), Steps::new(prepare, cleanup, users.map(|users| users.count)));
         let pinned = (0..service.nodes.len()).map(|at| Arc::new(Session::pinned(at))).collect();
-        let (idle, sessions) = Default::default();
-        Ok(Http { service, balancer, renewal: None, keys, sessions, steps, idle, pinned, settings })
+        let (idle, sessions, avoided) = Default::default();
+        Ok(Http {
+            service,
+            balancer,
+            renewal: None,
+            keys,
+            sessions,
+            steps,
+            idle,
+            pinned,
+            avoided,
+            settings,
+        })
     }
 
     /// Makes every n-th operation of all clients close its connection. With `None`, which is the default, clients keep
@@ -283,10 +308,17 @@ impl Http {
     }
 
     fn new_user(&self, process: Process) -> User {
-        let home = usize::try_from(process).unwrap_or(0) % self.service.nodes.len();
-        let idle = self.idle.lock().pop();
+        let home = usize::try_from(process).unwrap_or(0) % self.service.nodes.len().max(1);
+        let regions = self.service.book.regions().len().max(1) as u32;
+        let idle = {
+            let mut all = self.idle.lock();
+            all.iter()
+                .rposition(|one| one.number % regions == process % regions)
+                .map(|at| all.remove(at))
+        };
         let user = |users: Users| users.of_publisher(self.sessions.fetch_add(1, Ordering::Relaxed));
-        let new = || Session::new(home).of_user(self.service.users.map_or(0, user));
+        let new =
+            || Session::new(home).with_number(process).of_user(self.service.users.map_or(0, user));
         self.user_of(idle.unwrap_or_else(|| Arc::new(new())), true)
     }
 
@@ -344,7 +376,14 @@ impl Service {
 
     /// Where a node is, if clients are sent there.
     fn node_address(&self, node: usize) -> Option<String> {
-        self.address(&self.book.endpoints(&self.nodes[node]))
+        match &self.nodes[node] {
+            url if self.is_entry_url(url.as_str()) => Some(url.to_string()),
+            node => self.address(&self.book.endpoints(node)),
+        }
+    }
+
+    fn is_entry_url(&self, server: &str) -> bool {
+        !self.book.regions().is_empty() && EntryPoint::is_url(server)
     }
 
     /// The address of the service among those of a server.
@@ -371,6 +410,13 @@ impl Service {
                     Some(_) => HttpError::NoReadyEndpoint.into(),
                     None => Error::UnknownAddress,
                 })?;
+                if self.is_entry_url(address) {
+                    let rest = address
+                        .strip_prefix("ws")
+                        .or(address.strip_prefix("http"))
+                        .unwrap_or(address);
+                    return Ok(format!("http{rest}{path}"));
+                }
                 let scheme = if *is_https { "https" } else { "http" };
                 Ok(format!("{scheme}://{address}{path}"))
             }
@@ -425,6 +471,7 @@ impl Driver for Http {
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
+            self.reach_regions().await.map_err(client_error)?;
             self.run_prepare().await.map_err(client_error)?;
             let ready = match (&self.service.data, &self.service.messaging) {
                 (Some(data), _) if data.operations.model == crate::Model::Access => {
@@ -454,6 +501,14 @@ impl Driver for Http {
         self.service.has_had_fault.store(true, Ordering::Relaxed);
     }
 
+    fn avoided_nodes(&self) -> Vec<NodeId> {
+        let balancer = self.balancer.get().filter(|balancer| balancer.entries.is_none());
+        let own = balancer.into_iter().flat_map(|balancer| balancer.health.avoided_for_errors());
+        let mut all = self.avoided.lock().clone();
+        all.extend(own.map(|at| self.service.nodes[at].clone()));
+        all.into_iter().collect()
+    }
+
     fn notes(&self) -> Vec<String> {
         let count = self.service.repeated.load(Ordering::Relaxed);
         let what = "requests sent again, after a closed idle connection or a refused stream";
@@ -462,6 +517,7 @@ impl Driver for Http {
 
     fn prepare_final_reads(&self) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(async {
+            self.service.resolver.is_bypassed.store(true, Ordering::Relaxed);
             // A drill without faults has no steady state, and generators report only after the load.
             self.objection().map_or(Ok(()), |error| Err(client_error(error)))?;
             let Some(data) = &self.service.data else { return Ok(()) };
@@ -504,8 +560,13 @@ impl Subscriptions for Http {
     fn subscriber(&self, number: u32, key: Key) -> Result<Box<dyn Subscriber>, Error> {
         let messaging = self.service.messaging.as_ref().ok_or(MessagingError::Unsupported)?;
         let user = self.service.users.map(|users| users.of_subscriber(number, key));
-        let mut member =
-            messages::Member::new(&self.service, messaging, key, number.to_string(), user)?;
+        let mut member = messages::Member::new(
+            &self.service,
+            messaging,
+            key,
+            (number.to_string(), number),
+            user,
+        )?;
         if messaging.receive.gap.is_some() {
             member.history = self.history_of(Arc::clone(&member.connection.session));
         }

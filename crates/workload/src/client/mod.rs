@@ -139,6 +139,16 @@ pub trait Driver: Send + Sync {
     fn client_at(&self, _node: &NodeId) -> Option<Box<dyn Client>> {
         None
     }
+    /// Reads as the users of one [server](firedrill_record::inventory::EntryPoint::servers) do. `None`: it cannot.
+    fn read_at<'a>(&'a self, server: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(async { Some(self.client_at(server)?.invoke(call).await) })
+    }
+
+    /// The nodes that its balancer has avoided because they answered with errors.
+    fn avoided_nodes(&self) -> Vec<NodeId> {
+        vec![]
+    }
+
     /// Retires the publisher of this acknowledged message, if a new one is needed. Returns whether it did.
     fn retire_publisher(&self, _call: &Call) -> bool {
         false

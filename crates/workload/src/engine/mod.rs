@@ -31,6 +31,7 @@ mod schedule;
 mod tests;
 mod workers;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -108,6 +109,30 @@ pub struct Summary {
     pub final_calls: Vec<Call>,
 }
 
+impl Summary {
+    /// The result of a load that had these shares.
+    pub fn sum(summaries: Vec<Summary>) -> Summary {
+        let (mut all, mut known) = (Summary::default(), HashSet::new());
+        for part in summaries {
+            all.started += part.started;
+            all.ok += part.ok;
+            all.failed += part.failed;
+            all.unknown += part.unknown;
+            all.resent += part.resent;
+            all.dropped += part.dropped;
+            all.panics += part.panics;
+            all.client_creation_failures += part.client_creation_failures;
+            all.max_wake_delay = all.max_wake_delay.max(part.max_wake_delay);
+            all.ended = all.ended.max(part.ended);
+            all.next_process = all.next_process.max(part.next_process);
+            let calls = part.final_calls.into_iter();
+            all.final_calls
+                .extend(calls.filter(|call| known.insert(serde_json::to_vec(call).ok())));
+        }
+        all
+    }
+}
+
 /// Starts the workers and generates the load, see [`run_with`].
 pub async fn run(
     options: Options,
@@ -131,12 +156,16 @@ pub async fn run_with(
     let options = Options { workers: workers.ready.len() as u32, ..options };
     let mut shared = Shared::new(&options, workers.share, workers.sessions, sink, clock);
     shared.schedule.get_mut().pace.clone_from(&workers.pace);
+    shared.region = workers.is_region.then_some(workers.share.index);
     let shared = Arc::new(Shared { pace: workers.pace, reserve: workers.reserve, ..shared });
     let (mut tasks, mut watch) = (JoinSet::new(), JoinSet::new());
     for session in workers.ready {
         tasks.spawn(work(Arc::clone(&shared), session));
     }
-    watch.spawn(saturation::watch(Arc::clone(&shared), options.workers));
+    // All regions have the same runner.
+    if shared.region.is_none_or(|index| index == 0) {
+        watch.spawn(saturation::watch(Arc::clone(&shared), options.workers));
+    }
     let mut stopped = false;
     loop {
         let expiry = shared.drop_expired();
@@ -176,6 +205,9 @@ struct Shared {
     turns: Option<Mutex<Turns<Session>>>,
     reserve: Arc<Reserve>,
     pace: Option<Arc<Pace>>,
+    /// With a pace, idle workers wait here, so that only the first of them watches the rate.
+    turn: tokio::sync::Mutex<()>,
+    region: Option<u32>,
 }
 
 #[derive(Default)]
@@ -211,6 +243,8 @@ impl Shared {
             counts: Counts::default(),
             reserve: Arc::default(),
             pace: None,
+            turn: Default::default(),
+            region: None,
         }
     }
 
@@ -230,7 +264,10 @@ impl Shared {
 
     fn report_dropped(&self, dropped: &[Time]) {
         self.counts.dropped.fetch_add(dropped.len() as u64, Ordering::Relaxed);
-        dropped.iter().for_each(|&intended| self.sink.dropped(intended));
+        for &intended in dropped {
+            self.sink.dropped(intended);
+            self.region.into_iter().for_each(|region| self.sink.dropped_in(region, intended));
+        }
     }
 
     /// Drops the starts that no worker took in time. Returns when to check again.
@@ -267,7 +304,7 @@ impl Shared {
     async fn next_start(&self, mut was_busy: bool) -> Option<Time> {
         let intended = loop {
             let turn = match &self.pace {
-                Some(pace) => Some(self.await_horizon(pace, std::mem::take(&mut was_busy)).await),
+                Some(_) => Some(self.await_horizon(std::mem::take(&mut was_busy)).await),
                 None => None,
             };
             let claim = self.claim(std::mem::take(&mut was_busy));
@@ -292,15 +329,11 @@ impl Shared {
     }
 
     /// Waits until this worker is the first idle one, and the next start is near.
-    async fn await_horizon<'a>(
-        &self,
-        pace: &'a Pace,
-        was_busy: bool,
-    ) -> tokio::sync::MutexGuard<'a, ()> {
+    async fn await_horizon(&self, was_busy: bool) -> tokio::sync::MutexGuard<'_, ()> {
         if was_busy {
             self.schedule().finish(self.clock.now());
         }
-        let turn = pace.turn.lock().await;
+        let turn = self.turn.lock().await;
         while self.schedule().oldest().is_some_and(|next| next > self.clock.now() + pace::HORIZON) {
             tokio::time::sleep(pace::HORIZON / 2).await;
         }

@@ -27,8 +27,7 @@ pub struct Retries {
 pub struct Pace {
     curve: Mutex<RateCurve>,
     pub(crate) retries: Retries,
-    /// Idle workers wait here, so that only the first of them watches the rate.
-    pub(super) turn: tokio::sync::Mutex<()>,
+
     started: AtomicU64,
 }
 
@@ -38,7 +37,7 @@ impl Pace {
 
     /// Creates the pace of a load that starts at the curve's first corner.
     pub fn new(curve: RateCurve, retries: Retries) -> Pace {
-        Pace { curve: Mutex::new(curve), retries, turn: Default::default(), started: 0.into() }
+        Pace { curve: Mutex::new(curve), retries, started: 0.into() }
     }
 
     /// Multiplies the rate as soon as possible, and returns from when.

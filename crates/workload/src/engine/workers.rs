@@ -17,6 +17,8 @@ pub struct Workers {
     pub(super) share: Share,
     pub(super) pace: Option<Arc<Pace>>,
     pub(super) reserve: Arc<Reserve>,
+    /// Whether the share is a region.
+    pub(super) is_region: bool,
 }
 
 impl std::fmt::Debug for Workers {
@@ -37,8 +39,37 @@ impl Workers {
         driver: Arc<dyn Driver>,
         share: Share,
     ) -> Workers {
-        let sessions = Arc::new(Sessions::new(driver, options.timeout, 0).with_share(share));
-        let workers = share.of(options.workers).max(1) as usize;
+        let sessions = Sessions::new(driver, options.timeout, 0).with_share(share);
+        Workers::start_with(options, sessions, share, share.of(options.workers)).await
+    }
+
+    /// The same for each of `count` regions. Each has its own workers, so one that hangs takes none from the others.
+    pub async fn start_regions(
+        options: &Options,
+        driver: Arc<dyn Driver>,
+        count: u32,
+    ) -> Vec<Workers> {
+        if count == 0 {
+            return vec![Workers::start(options, driver).await];
+        }
+        let start = async |index| {
+            let (share, workers) = (Share { index, count }, options.workers.div_ceil(count));
+            let sessions = Sessions::new(driver.clone(), options.timeout, 0).in_region(share);
+            Workers {
+                is_region: true,
+                ..Workers::start_with(options, sessions, share, workers).await
+            }
+        };
+        join_all((0..count).map(start)).await
+    }
+
+    async fn start_with(
+        options: &Options,
+        sessions: Sessions,
+        share: Share,
+        workers: u32,
+    ) -> Workers {
+        let (sessions, workers) = (Arc::new(sessions), workers.max(1) as usize);
         // The first client starts alone, as a replacement does, to measure how long that takes.
         let started_at = Instant::now();
         let mut ready = vec![Session::open(&sessions)];
@@ -59,7 +90,7 @@ impl Workers {
         )
         .await;
         ready.split_off(workers).into_iter().for_each(|spare| sessions.keep_spare(spare));
-        Workers { sessions, ready, share, pace: None, reserve: Arc::default() }
+        Workers { sessions, ready, share, pace: None, reserve: Arc::default(), is_region: false }
     }
 
     /// Lets them follow a pace instead of the constant rate.

@@ -211,6 +211,20 @@ impl Error {
             || [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL].into_iter().any(has)
     }
 
+    /// Whether the server has refused, reset or timed out, and has not answered with an error.
+    pub(crate) fn is_unreachable(&self) -> bool {
+        use MessagingError::{Closed, NoGreeting, NoPong, NotConfirmed};
+        matches!(
+            self.without_context(),
+            Error::Timeout
+                | Error::ConnectTimeout
+                | Error::ResponseTimeout
+                | Error::External(_)
+                | Error::UnknownAddress
+                | Error::Messaging(Closed | NoGreeting | NoPong(_) | NotConfirmed(_))
+        )
+    }
+
     /// Explains why an HTTP request got no response.
     #[cfg(feature = "etcd")]
     pub(crate) fn from_request(error: &reqwest::Error) -> Error {
@@ -222,7 +236,6 @@ impl Error {
     }
 
     /// Returns the error without its context, such as the name of the server.
-    #[cfg(any(feature = "etcd", feature = "http"))]
     pub(crate) fn without_context(&self) -> &Error {
         match self {
             Error::AtServer { error, .. }

@@ -250,7 +250,7 @@ async fn incomplete_read_is_repeated_while_it_gains_values() {
         };
         let (system, history) = (Arc::new(Draining(clock, size)), Arc::new(Recorder::default()));
         let summary =
-            run_expecting(options, &acknowledged, None, system, history.clone(), clock).await;
+            run_expecting(options, &acknowledged, None, None, system, history.clone(), clock).await;
         let reads = history.0.lock().len();
         assert_eq!(
             (summary.answered, clock.now().as_secs_f64() as usize, reads),
@@ -289,7 +289,7 @@ async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
             || -> BoxFuture<bool> { Box::pin(async { clock.now() < ms(arrival * 1_000) }) };
         let late = Some(LateWrites { until: ms(90_000), are_missing: &are_missing });
         let (system, history) = (Arc::new(Draining(clock, 999)), Arc::new(Recorder::default()));
-        run_expecting(options, &Acknowledged::default(), late, system, history, clock).await;
+        run_expecting(options, &Acknowledged::default(), late, None, system, history, clock).await;
         assert_eq!(clock.now().as_secs_f64() as u64, end);
     }
 }

@@ -52,12 +52,14 @@ impl ModelGenerator for Messages {
         let (key, keys) = (self.next_key, self.channels.len() as u32);
         self.next_key = (key + 1) % keys;
         let channel = &mut self.channels[key as usize];
-        let has_enough = channel.publishers >= publishers(keys) / keys;
+        let has_enough =
+            channel.publishers >= (publishers(keys) / keys).div_ceil(random.share.count);
         let idle = if has_enough { channel.idle.pop_front() } else { None };
         let message = idle.unwrap_or_else(|| {
             channel.publishers += 1;
             self.next_publisher += 1;
-            Message { sender: self.next_publisher - 1, sequence: 0 }
+            let sender = random.share.nth(u64::from(self.next_publisher - 1)) as Process;
+            Message { sender, sequence: 0 }
         });
         Call::Append { key, message }
     }

@@ -1,6 +1,5 @@
 //! The runner's side of the generators in one drill.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -236,7 +235,7 @@ impl RemoteLoad {
                 });
             }
         }
-        sum(summaries, ended)
+        Summary { ended, ..Summary::sum(summaries) }
     }
 
     /// Records the delays since `from`, and returns the end of that interval.
@@ -338,24 +337,4 @@ impl RemoteSubscribers for RemoteLoad {
     fn complete_until(&self) -> Time {
         self.state.lock().latest.iter().map(|batch| batch.arrival).min().unwrap_or_default()
     }
-}
-
-/// The result of the whole load.
-fn sum(summaries: Vec<Summary>, ended: Time) -> Summary {
-    let (mut all, mut known) = (Summary { ended, ..Summary::default() }, HashSet::new());
-    for part in summaries {
-        all.started += part.started;
-        all.ok += part.ok;
-        all.failed += part.failed;
-        all.unknown += part.unknown;
-        all.resent += part.resent;
-        all.dropped += part.dropped;
-        all.panics += part.panics;
-        all.client_creation_failures += part.client_creation_failures;
-        all.max_wake_delay = all.max_wake_delay.max(part.max_wake_delay);
-        all.next_process = all.next_process.max(part.next_process);
-        let calls = part.final_calls.into_iter();
-        all.final_calls.extend(calls.filter(|call| known.insert(serde_json::to_vec(call).ok())));
-    }
-    all
 }

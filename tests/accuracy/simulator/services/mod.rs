@@ -1,5 +1,5 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, releases, and runbooks. They share their platform. Most also share their
+//! dependencies, deploys, devices, gateways, regions, releases, and runbooks. They share their platform. Most also share their
 //! faults, which never overlap.
 
 pub mod application;
@@ -13,6 +13,7 @@ pub mod disks;
 pub mod gateways;
 pub mod monitoring;
 mod platform;
+pub mod regions;
 pub mod releases;
 pub mod runbooks;
 

@@ -66,6 +66,11 @@ pub trait Behavior: Send + Sync {
         false
     }
 
+    /// The latency and the outcome at the node with this position, if each has its own users.
+    fn answer_at(&self, _node: usize, _: &Call, _now: Millis) -> Option<(Millis, Outcome)> {
+        None
+    }
+
     fn is_served_during_faults(&self) -> bool {
         true
     }
@@ -139,6 +144,8 @@ pub trait Behavior: Send + Sync {
 #[derive(Clone)]
 pub struct Platform {
     started_at: Instant,
+    /// As a client: the position of its node.
+    home: usize,
     inventory: Arc<Inventory>,
     behavior: Arc<dyn Behavior>,
     faults: Arc<Mutex<Vec<Range<Millis>>>>,
@@ -154,6 +161,7 @@ impl Platform {
             started_at,
             inventory,
             behavior,
+            home: 0,
             faults: Arc::default(),
             changed: Arc::default(),
         }
@@ -342,6 +350,10 @@ impl Client for Platform {
     fn invoke<'a>(&'a mut self, call: &'a Call) -> BoxFuture<'a, Outcome> {
         Box::pin(async move {
             let sent_at = self.now();
+            if let Some((latency, outcome)) = self.behavior.answer_at(self.home, call, sent_at) {
+                sleep(duration(latency)).await;
+                return outcome;
+            }
             sleep(duration(self.behavior.latency())).await;
             let is_down = self.faults().last().is_some_and(|fault| fault.end == NEVER);
             if is_down && !self.behavior.is_served_during_faults()
@@ -364,8 +376,16 @@ impl Client for Platform {
 }
 
 impl Driver for Platform {
-    fn client(&self, _: Process) -> Result<Box<dyn Client>, ClientError> {
-        Ok(Box::new(self.clone()))
+    fn client(&self, process: Process) -> Result<Box<dyn Client>, ClientError> {
+        Ok(Box::new(Platform {
+            home: process as usize % self.inventory.nodes().len(),
+            ..self.clone()
+        }))
+    }
+
+    fn read_at<'a>(&'a self, node: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
+        let position = self.inventory.ids().position(|id| id == node);
+        Box::pin(async move { Some(self.behavior.answer_at(position?, call, self.now())?.1) })
     }
 
     fn mark(&self) -> Option<String> {

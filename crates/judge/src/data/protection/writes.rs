@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use super::{Injected, last_before};
+use crate::data::entries;
 use crate::operations::{client_operations, latest_effect, reply};
+use firedrill_consistency::legend;
 use firedrill_record::history::protection::{Observation, Source};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Call, Key, Message, Operation, Outcome, Reply, Stage, Step, Time};
@@ -99,6 +101,10 @@ pub(super) fn follow<'a>(
 ) -> Writes<'a> {
     let (removed, mut keys) = (removed(run), BTreeMap::<Key, (Vec<Write>, Vec<Read>)>::new());
     let mut reads = vec![];
+    // The final reads are repeated when the entries have caught up.
+    let finals =
+        run.record.operations.iter().filter(|o| o.stage == Stage::Final && o.outcome.is_ok());
+    let latest: HashMap<_, _> = finals.map(|o| (legend::key(&o.call), o.id)).collect();
     for operation in client_operations(&run.record) {
         let (Some(reply), acknowledged_at) = (reply(operation), latest_effect(operation)) else {
             continue;
@@ -109,7 +115,10 @@ pub(super) fn follow<'a>(
             keys.entry(key).or_default().0.push(Write { operation, key, item, acknowledged_at });
         }
         let read = (operation.invoked, acknowledged_at, &operation.call, reply);
-        reads.extend(copy.is_none().then_some((operation.stage == Stage::Final, read)));
+        let is_last = operation.stage == Stage::Final
+            && (run.geography.entries.is_empty()
+                || latest.get(&legend::key(&operation.call)) == Some(&operation.id));
+        reads.extend(copy.is_none().then_some((is_last, read)));
     }
     let own = copy.map_or(Source::System, |copy| Source::Copy(copy.span.id));
     reads.extend(run.protection.iter().filter_map(|observation| match observation {
@@ -123,6 +132,10 @@ pub(super) fn follow<'a>(
         }
         _ => None,
     }));
+    let at_entries = entries::last_reads(run).filter(|_| copy.is_none());
+    reads.extend(
+        at_entries.filter_map(|o| Some((true, (o.invoked, latest_effect(o), &o.call, reply(o)?)))),
+    );
     reads.sort_by_key(|(_, (from, ..))| *from);
     for (is_last, (from, to, call, reply)) in reads {
         for (key, is_whole, items) in found(call, reply) {

@@ -13,7 +13,7 @@ use crate::faults::scaling::ScalingCheck;
 use crate::regression::RegressionCheck;
 use crate::scope::{Scope, ScopedCheck};
 use crate::spec::Spec;
-pub use syntax::SCOPED;
+pub use syntax::{REGIONAL, SCOPED};
 
 /// Defines [`RunCheck`]. Each type is a [`Requirement`].
 macro_rules! checks {

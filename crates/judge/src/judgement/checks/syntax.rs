@@ -30,6 +30,9 @@ const WAIT: &str = "How long after the last heal missing writes are awaited, bec
 const UNTIL: &str = "Fail if the alert is resolved before the heal, unless the platform has \
                      brought the nodes back.";
 
+const REGION: &str = "Check only the users of this region. Default: each region by itself.";
+/// The checks that hold for each region.
+pub const REGIONAL: [&str; 3] = ["availability", "latency", "recovery"];
 /// The checks that can be limited, each with the field and its description.
 pub const SCOPED: [(&str, &str, &str); 5] = [
     ("redundancy", "group", GROUP),
@@ -135,7 +138,9 @@ impl JsonSchema for RunCheck {
         let mut schema = Spec::json_schema(generator);
         let variants = schema.get_mut("oneOf").and_then(Json::as_array_mut);
         for variant in variants.into_iter().flatten() {
-            for (name, field, description) in SCOPED {
+            for (name, field, description) in
+                SCOPED.into_iter().chain(REGIONAL.map(|name| (name, "region", REGION)))
+            {
                 let property = json!({"type": "string", "description": description});
                 let reference = variant["properties"][name]["$ref"].as_str();
                 let definition = reference.and_then(|path| path.rsplit('/').next());

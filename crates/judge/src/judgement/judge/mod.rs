@@ -5,6 +5,7 @@ mod text;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use super::regions;
 use crate::claims::requirement::{Drill, Subject};
 use crate::data::protection::{ProtectionCheck, restores};
 use crate::drill::actions;
@@ -44,7 +45,7 @@ pub fn judge_all(
         record.faults.is_empty() && requirements().any(|(check, _)| !check.needs_fault());
     let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
-    for ((check, line), spec) in requirements().zip(checks.iter().map(RunCheck::spec)) {
+    for ((check, line), written) in requirements().zip(checks) {
         let name = check.case_name();
         let count = name_counts.entry(name.clone()).or_default();
         *count += 1;
@@ -55,12 +56,12 @@ pub fn judge_all(
                 true => Finding::new(Code::NoFault, text::ONLY_STAGES),
                 false => Finding::new(Code::NotApplicable, text::NO_FAULT),
             }
-        } else if let Some(reason) = spec.and_then(refuse) {
+        } else if let Some(reason) = written.spec().and_then(refuse) {
             Finding::new(Code::CheckRefused, reason)
         } else if check.subject() == Subject::Results {
             Finding::new(Code::Undecided, String::new())
         } else {
-            decide(check, drill)
+            regions::decide(written, drill)
         };
         let seconds = started_at.elapsed().as_secs_f64();
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
@@ -83,7 +84,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
         drill_case("steady state", validity::steady(record)),
         drill_case("drill ran to its end", validity::completion(record)),
     ];
-    cases.extend(runbooks::cases(run));
+    cases.extend(regions::link_cases(run).chain(runbooks::cases(run)));
     cases.extend(deploys::cases(run, has_checks, has_deaths_check));
     cases.push(drill_case("nodes", validity::nodes(record, has_deaths_check)));
     if record.header.workload.has_clients() {

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
+use crate::data::entries;
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::{DeliveryGuarantee, MessageCheck};
 use crate::faults::deploys;
@@ -68,6 +69,12 @@ pub enum NotTestedCode {
     CachedReads,
     /// The loss of a zone has not ended something there that the nodes use, because it is not a node.
     SparedDependency,
+    /// An entry served no reads at the end, or did not share its data before the first fault.
+    UnreadEntry,
+    /// firedrill's balancer kept the clients away from a node that answered with errors.
+    AvoidedNode,
+    /// A name changed its address, and the clients followed sooner than real users would.
+    DnsCache,
 }
 
 impl NotTestedCode {
@@ -91,6 +98,9 @@ impl NotTestedCode {
             NotTestedCode::SameVersion => "same-version",
             NotTestedCode::CachedReads => "cached-reads",
             NotTestedCode::SparedDependency => "spared-dependency",
+            NotTestedCode::UnreadEntry => "unread-entry",
+            NotTestedCode::AvoidedNode => "avoided-node",
+            NotTestedCode::DnsCache => "dns-cache",
         }
     }
 }
@@ -122,6 +132,12 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::BackupSchedule, backup_schedule(run, &passed)),
         (NotTestedCode::UnknownOutcomes, unknown_outcomes(run, &passed)),
         (NotTestedCode::PartOfTls, part_of_tls(run)),
+        (
+            NotTestedCode::UnreadEntry,
+            text::unread_entries(entries::unread(run), &run.geography.separate),
+        ),
+        (NotTestedCode::AvoidedNode, text::avoided(&run.geography.avoided)),
+        (NotTestedCode::DnsCache, text::moved_names(&run.geography.moved_names)),
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
         (

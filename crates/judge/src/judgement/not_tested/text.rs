@@ -7,6 +7,7 @@ use crate::describe::{self, count as count_of};
 use crate::traffic::text::{self, names};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::protection::TlsLimit;
+use firedrill_record::inventory::EntryPoint;
 use firedrill_record::inventory::NodeId;
 
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
@@ -141,4 +142,34 @@ pub fn part_of_tls(limit: &TlsLimit, nodes: BTreeSet<&NodeId>) -> String {
             )
         }
     }
+}
+
+pub fn unread_entries<'a>(
+    silent: impl Iterator<Item = &'a EntryPoint>,
+    separate: &[String],
+) -> Option<String> {
+    let silent = silent.map(|entry| format!("{} did not serve the final reads", entry.name));
+    let separate = separate
+        .iter()
+        .map(|name| format!("{name} did not show the others' writes before the first fault"));
+    Some(
+        silent.chain(separate).reduce(|a, b| format!("{a}, and {b}"))?
+            + ", so writes may be missing there",
+    )
+}
+
+pub fn avoided(nodes: &[NodeId]) -> Option<String> {
+    let names = nodes.iter().map(NodeId::to_string).reduce(|a, b| format!("{a}, {b}"))?;
+    Some(format!(
+        "{names} answered with errors, and firedrill's balancer led the clients elsewhere; if \
+         users stay with their datacenter, set `workload.regions`"
+    ))
+}
+
+pub fn moved_names(names: &[String]) -> Option<String> {
+    let names = names.first().map(|_| names.join(", "))?;
+    Some(format!(
+        "the address of {names} changed, and the clients followed at once; real users would have \
+         followed later, by up to the time for which their resolvers keep it (`dns_cache`)"
+    ))
 }

@@ -452,7 +452,7 @@ async fn wait_for_replacement(
     if !same(&state.current) {
         return Ok(()); // the replacement has its own task
     }
-    let links_healthy = state.agents.network.links.is_healthy();
+    let links_healthy = !state.agents.network.links.has_faults();
     tokio::select! {
         () = context.agents.shutdown.cancelled() => Ok(()),
         ready = member.await_ready(context, &mut state, links_healthy, started_at) => ready,

@@ -31,7 +31,12 @@ impl AddressBook {
 
 impl From<Snapshot> for AddressBook {
     fn from(mut snapshot: Snapshot) -> AddressBook {
-        let book = AddressBook(Arc::default(), snapshot.view.take().map(Arc::new), Access::Routed);
+        let book = AddressBook(
+            Arc::default(),
+            snapshot.view.take().map(Arc::new),
+            Access::Routed,
+            Arc::default(),
+        );
         book.load(snapshot);
         book
     }

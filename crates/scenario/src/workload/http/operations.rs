@@ -471,7 +471,7 @@ impl HttpClient {
         let has_pages = self.operations.values().any(|request| request.next.is_some());
         match check {
             _ if self.operations.is_empty() => None,
-            Spec::Convergence => Some(Invalid::NoReplicaReads),
+
             Spec::Linearizable | Spec::Sessions(_) if self.visible_within.is_some() => {
                 Some(Invalid::CheckWithStaleReads(check.name()))
             }

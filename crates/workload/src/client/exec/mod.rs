@@ -9,6 +9,7 @@
 //! greeting cannot offer that version, because existing programs may check its number.
 
 mod child;
+mod entries;
 mod multiplexer;
 mod protocol;
 mod subscriber;
@@ -82,6 +83,7 @@ pub struct Exec {
     /// The only child, if it has chosen version 2.
     multiplexer: OnceLock<Arc<Multiplexer>>,
     texts: Texts,
+    readers: entries::Readers,
 }
 
 /// What each child gets in addition to the options.
@@ -100,7 +102,9 @@ impl Options {
     ) -> Result<Child, ExecError> {
         let Options { command, book, model, keys, timeout, run } = self;
         let ((edition, endpoints), users) = (book.read(), users.map(|users| users.count));
-        let hello = Hello::line(version, process, &endpoints, *timeout, *model, (*keys, users));
+        let region = protocol::UserRegion::of(book.regions(), process);
+        let hello =
+            Hello::line(version, process, &endpoints, *timeout, *model, (*keys, users), region);
         let updates = AddressUpdates { book: book.clone(), sent_edition: edition };
         let label = process.map_or_else(|| "exec".to_string(), |p| format!("exec {p}"));
         Child::start(command, env, hello, updates, run, &label)
@@ -130,6 +134,7 @@ impl Exec {
             prepared: OnceLock::new(),
             multiplexer: OnceLock::new(),
             texts: Texts::random(),
+            readers: Default::default(),
         }
     }
 
@@ -174,11 +179,7 @@ impl Exec {
             let (options, settings) = (Arc::clone(&copy.options), self.settings.clone());
             let start = move || options.start_child(&settings, MULTIPLEXED, None);
             let child = start().map_err(client_error)?;
-            _ = copy.multiplexer.set(Arc::new(Multiplexer::new(
-                child,
-                self.options.timeout,
-                start,
-            )));
+            _ = copy.multiplexer.set(Arc::new(Multiplexer::new(child, &self.options, start)));
         }
         Ok(Arc::new(copy))
     }
@@ -192,7 +193,7 @@ impl Exec {
         if let Some(child) = self.control.lock().await.take_if(|_| version == MULTIPLEXED) {
             let (options, settings) = (Arc::clone(&self.options), self.settings.clone());
             let restart = move || options.start_child(&settings, MULTIPLEXED, None);
-            let create = || Arc::new(Multiplexer::new(child, self.options.timeout, restart));
+            let create = || Arc::new(Multiplexer::new(child, &self.options, restart));
             self.multiplexer.get_or_init(create);
         }
         Ok(())
@@ -280,6 +281,10 @@ impl Driver for Exec {
                 Err(failure) => Err(client_error(failure.error)),
             }
         })
+    }
+
+    fn read_at<'a>(&'a self, server: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
+        Box::pin(self.readers.read(self, server, call))
     }
 
     fn take_client_delay(&self) -> Option<Duration> {

@@ -26,10 +26,12 @@ use tokio_util::codec::{FramedRead, LinesCodec};
 
 use super::GRACE;
 use super::child::{AddressUpdates, Child, NoResponse};
+use super::protocol::UserRegion;
 use super::protocol::{Context, Envelope, Event, Request, Response};
 use crate::error::ExecError;
 use firedrill_core::runtime;
 use firedrill_record::history::Process;
+use firedrill_record::inventory::Region;
 
 const PING: Request = Request::Ping { ping: true };
 
@@ -110,6 +112,7 @@ struct Requests {
 /// A child that answers many requests at a time, and its replacements. Dropping this value kills it.
 #[derive(Debug)]
 pub(super) struct Multiplexer {
+    pub regions: Vec<Region>,
     requests: Arc<Requests>,
     task: JoinHandle<Infallible>,
 }
@@ -154,13 +157,14 @@ impl Multiplexer {
     /// Takes over a child that has no unanswered request. `restart` starts a replacement.
     pub(super) fn new(
         child: Child,
-        timeout: Duration,
+        options: &super::Options,
         restart: impl Fn() -> Result<Child, ExecError> + Send + Sync + 'static,
     ) -> Multiplexer {
         let state = Mutex::new(State { last_id: child.last_id, ..State::default() });
-        let requests = Arc::new(Requests { state, has_queued: Notify::new(), timeout });
+        let requests =
+            Arc::new(Requests { state, has_queued: Notify::new(), timeout: options.timeout });
         let task = runtime::spawn(Arc::clone(&requests).supervise(child, restart));
-        Multiplexer { requests, task }
+        Multiplexer { requests, task, regions: options.book.regions().into() }
     }
 
     /// Sends a request, and waits for at most `limit`. Cancel-safe.
@@ -173,7 +177,8 @@ impl Multiplexer {
         let deadline = SystemTime::now() + limit.saturating_sub(GRACE);
         let deadline_ms = deadline.duration_since(SystemTime::UNIX_EPOCH).ok();
         let deadline_ms = deadline_ms.map(|since_epoch| since_epoch.as_millis() as u64);
-        let context = Context { process, deadline_ms, endpoints: None };
+        let region = UserRegion::of(&self.regions, process);
+        let context = Context { process, deadline_ms, region, endpoints: None };
         self.requests.send(request, context, limit).await
     }
 

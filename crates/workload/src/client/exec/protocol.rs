@@ -12,6 +12,7 @@ use crate::error::ExecError;
 use firedrill_core::transcript;
 use firedrill_record::history::{Call, Key, MemberStatus, Outcome, Process, Reply, Step};
 use firedrill_record::inventory::{Endpoints, NodeId};
+use firedrill_record::inventory::{EntryPoint, Region};
 use firedrill_record::shorten;
 
 /// The version of the protocol with one child for each worker. Each driver starts with it.
@@ -32,6 +33,21 @@ pub(super) struct Hello<'a> {
     keys: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
     users: Option<u32>,
+    #[serde(flatten)]
+    region: Option<UserRegion<'a>>,
+}
+
+/// The region of a process or a subscriber.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct UserRegion<'a> {
+    region: &'a str,
+    entries: &'a [EntryPoint],
+}
+
+impl UserRegion<'_> {
+    pub(super) fn of(all: &[Region], number: Option<u32>) -> Option<UserRegion<'_>> {
+        Region::of(all, number?).map(|own| UserRegion { region: &own.name, entries: &own.entries })
+    }
 }
 
 impl Hello<'_> {
@@ -43,9 +59,10 @@ impl Hello<'_> {
         timeout: std::time::Duration,
         model: Model,
         (keys, users): (u32, Option<u32>),
+        region: Option<UserRegion>,
     ) -> String {
         let timeout_ms = timeout.as_millis() as u64;
-        let hello = Hello { version, process, endpoints, timeout_ms, model, keys, users };
+        let hello = Hello { version, process, endpoints, timeout_ms, model, keys, users, region };
         #[derive(Serialize)]
         struct Greeting<'a> {
             hello: Hello<'a>,
@@ -113,6 +130,8 @@ pub(super) struct Subscription<'a> {
     /// With direct messages: its number among the devices of its user.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) device: Option<u32>,
+    #[serde(flatten)]
+    pub(super) region: Option<UserRegion<'a>>,
 }
 
 /// What happens to a subscription.
@@ -170,6 +189,8 @@ pub(super) struct Context<'a> {
     /// When the request times out, as Unix time. Only in version 2.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) deadline_ms: Option<u64>,
+    #[serde(flatten)]
+    pub(super) region: Option<UserRegion<'a>>,
     /// The nodes' addresses, if they have changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) endpoints: Option<&'a BTreeMap<NodeId, Endpoints>>,
@@ -406,8 +427,11 @@ mod tests {
         let second = std::time::Duration::from_secs(1);
         let (n1, deadline_ms) = (NodeId::new("n1"), Some(1_798_296_094_123));
         let lines = [
-            Hello::line(SEQUENTIAL, Some(3), &nodes, second, Model::Register, (5, None)),
-            READ.line_with(8, Context { process: Some(3), deadline_ms, endpoints: None }),
+            Hello::line(SEQUENTIAL, Some(3), &nodes, second, Model::Register, (5, None), None),
+            READ.line_with(
+                8,
+                Context { region: None, process: Some(3), deadline_ms, endpoints: None },
+            ),
             Request::Ping { ping: true }.line(9, None),
             READ.line(1, None),
             LEADER.line(2, None),
@@ -419,9 +443,13 @@ mod tests {
             Request::Publish {
                 publish: Publication { key: 2, value: "fd3a9c41e07bm2-17-4", user: None },
             }
-            .line_with(10, Context { process: Some(17), deadline_ms, endpoints: None }),
+            .line_with(
+                10,
+                Context { region: None, process: Some(17), deadline_ms, endpoints: None },
+            ),
             Request::Subscribe {
                 subscribe: Subscription {
+                    region: None,
                     subscriber: 5,
                     key: 2,
                     cursor: &Value::Null,

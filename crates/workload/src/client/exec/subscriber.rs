@@ -13,6 +13,7 @@ use serde_json::Value;
 
 use super::multiplexer::Multiplexer;
 use super::outcome;
+use super::protocol::UserRegion;
 use super::protocol::{Channel, Event, Publication, Request, Response, Subscription};
 use crate::client::subscriber::{History, Inbox, Route, Subscriber, Texts};
 use crate::client::{Client, Users};
@@ -125,16 +126,18 @@ impl Listener {
     async fn run(&mut self, inbox: &mut Inbox) -> Result<Infallible, Error> {
         let node = self.route.choose(inbox).ok().and_then(|server| server.node);
         let recipients = self.program.users.and_then(|users| users.recipients);
+        let multiplexer = Arc::clone(&self.program.multiplexer);
         let subscribe = Subscription {
             subscriber: self.number,
             key: self.key,
             cursor: &self.cursor.clone(),
             node: node.as_ref(),
             user: self.user(),
+            region: UserRegion::of(&multiplexer.regions, Some(self.number)),
             device: recipients.map(|recipients| self.number % recipients.devices),
         };
         let request = Request::Subscribe { subscribe };
-        let (mut stream, mut state) = (self.program.multiplexer.open(&request), State::Requested);
+        let (mut stream, mut state) = (multiplexer.open(&request), State::Requested);
         let (leaving, mut is_leaving) = (inbox.leaving(), false);
         loop {
             tokio::select! {

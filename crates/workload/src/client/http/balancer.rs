@@ -16,6 +16,7 @@ use futures::future::BoxFuture;
 
 use super::Service;
 use super::connection::Connection;
+use super::entries::Entries;
 use super::session::Session;
 use crate::client::health::Health;
 use firedrill_record::inventory::{Backend, NodeId};
@@ -51,6 +52,7 @@ pub(super) struct Position {
 pub(super) struct Balancer {
     service: Arc<Service>,
     pub(super) health: Arc<Health>,
+    pub(super) entries: Option<Arc<Entries>>,
     /// Every n-th operation closes its connection. `None`: none does.
     renewal: Option<NonZeroU64>,
     operations: AtomicU64,
@@ -60,7 +62,8 @@ pub(super) struct Balancer {
 impl Balancer {
     pub(super) fn new(service: &Arc<Service>, renewal: Option<NonZeroU64>) -> Balancer {
         let (service, health) = (Arc::clone(service), health(Arc::clone(service)));
-        Balancer { service, health, renewal, operations: 0.into(), turns: 0.into() }
+        let entries = Entries::new(&service);
+        Balancer { service, health, entries, renewal, operations: 0.into(), turns: 0.into() }
     }
 
     /// The position of a client without a connection.
@@ -72,16 +75,27 @@ impl Balancer {
         }
     }
 
-    /// The server for a client's next request. `home` is the node that it prefers if the platform does not route it.
-    pub(super) fn choose(&self, home: usize, position: &Position) -> Server {
-        let service = &self.service;
+    /// The server for a client's next request. `tried`: see [`Entries::choose`].
+    pub(super) fn choose(&self, session: &Session, position: &Position, tried: &[usize]) -> Server {
+        let (service, home) = (&self.service, session.home);
+        let node = |index| {
+            let (address, node) = (service.node_address(index), service.nodes.get(index).cloned());
+            Server { address, node, index: Some(index), ..Server::default() }
+        };
+        if let Some(entries) = &self.entries {
+            // Within a zone, firedrill is still the load balancer.
+            let all = entries.choose(session.number, tried);
+            let home =
+                (session.number as usize / service.book.regions().len()).checked_rem(all.len());
+            return home.map_or_else(Server::default, |at| {
+                node(self.health.choose(all[at], |one| all.contains(&one)))
+            });
+        }
         if !service.is_at_nodes() {
             return Server::default();
         }
         let Some(backends) = service.book.backends() else {
-            let index = self.health.choose(home, |node| service.node_address(node).is_some());
-            let (address, node) = (service.node_address(index), service.nodes.get(index).cloned());
-            return Server { address, node, index: Some(index), ..Server::default() };
+            return node(self.health.choose(home, |one| service.node_address(one).is_some()));
         };
         let address = |backend: &Backend| service.address(&backend.endpoints);
         let connected = position.connected.as_ref().and_then(|connected| {

@@ -21,6 +21,7 @@ use super::transport::{Outgoing, Response, SendError, Transport};
 use super::{Service, redirect, trace};
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::exchange as operation;
+use firedrill_record::inventory::EntryPoint;
 use reqwest::cookie::CookieStore;
 
 /// The status with which a service rejects a session.
@@ -65,6 +66,11 @@ impl RequestError {
     pub(super) fn status(&self) -> Option<u16> {
         self.answer.as_ref().map(|answer| answer.status)
     }
+    /// Whether the server has refused, reset or timed out.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.answer.is_none() && !matches!(self.error, Error::Http(_))
+    }
+
     /// Whether the answer matches the request's `refused`.
     pub(super) fn is_refused(&self) -> bool {
         matches!(self.error.without_context(), Error::Http(HttpError::Refused(_)))
@@ -133,8 +139,8 @@ impl Connection {
 
     /// If only the address of the server is known, returns the URL with the name that its certificate should have, and
     /// connects to the server under this name.
-    fn use_name(&mut self, url: Url) -> Url {
-        let is_address = self.service.is_at_nodes() || url.domain().is_none();
+    fn use_name(&mut self, url: Url, is_entry_url: bool) -> Url {
+        let is_address = self.service.is_at_nodes() && !is_entry_url || url.domain().is_none();
         let name = self.service.name.as_ref().filter(|_| is_address && url.scheme() == "https");
         let Some((alias, named)) = name.and_then(|name| Alias::new(name, &url)) else {
             return url;
@@ -163,7 +169,7 @@ impl Connection {
             None => {
                 let mut url = Url::parse(&text).map_err(invalid)?;
                 page.into_iter().for_each(|page| page.apply(&mut url, &mut body));
-                let url = self.use_name(url);
+                let url = self.use_name(url, server.is_some_and(EntryPoint::is_url));
                 if self.service.is_at_nodes() {
                     self.session.add_node(&url);
                 }

@@ -142,10 +142,10 @@ impl Member {
         service: &Arc<Service>,
         messaging: &Arc<Messaging>,
         key: Key,
-        name: String,
+        (name, number): (String, u32),
         user: Option<u32>,
     ) -> Result<Member, Error> {
-        let session = Session::default().of_user(user.unwrap_or_default());
+        let session = Session::default().of_user(user.unwrap_or_default()).with_number(number);
         let connection = Connection::new(service, Arc::new(session));
         let arguments = &[("subscriber", name.as_str().into())];
         let placeholders = connection.own(service.placeholders_with(key, arguments));

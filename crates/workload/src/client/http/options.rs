@@ -48,4 +48,6 @@ pub struct Api {
     pub messaging: Option<Messaging>,
     /// Whether to use HTTP/2. `None`: if the server offers it in the TLS handshake.
     pub http2: Option<bool>,
+    /// How long each user keeps the addresses of a name.
+    pub dns_cache: Duration,
 }

@@ -16,6 +16,25 @@ const PROXIES: &[&str] =
     &["http_proxy", "HTTP_PROXY", "https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"];
 
 impl Http {
+    /// Waits until the first entry of each region answers. Otherwise its users would be elsewhere from the start.
+    pub(super) async fn reach_regions(&self) -> Result<(), Error> {
+        let service = &self.service;
+        let first = service.book.regions().iter().filter_map(|region| region.entries.first());
+        for at in first
+            .flat_map(|entry| service.servers_of(entry))
+            .filter(|at| !service.book.is_standby(&service.nodes[*at]))
+        {
+            let attempt = || async {
+                service
+                    .reach_server(at)
+                    .await
+                    .map_err(|error| Failure::from(error).at_server(&service.nodes[at]))
+            };
+            retry(READY_TIMEOUT, Unready::Http, attempt).await?;
+        }
+        Ok(())
+    }
+
     /// Waits until one of the requests that change nothing succeeds.
     pub(super) async fn wait_until_ready(&self) -> Result<(), Error> {
         let service = &self.service;

@@ -20,6 +20,8 @@ const TOKEN_LENGTH: usize = 8;
 pub(super) struct Session {
     /// The node to use while it answers, if clients connect to the nodes.
     pub(super) home: usize,
+    /// The number of its first process, or of its subscriber. It decides the region, and the age of cached names.
+    pub(super) number: u32,
     /// Whether it uses no other node.
     pub(super) is_pinned: bool,
     pub(super) is_logged_in: AtomicBool,
@@ -41,6 +43,10 @@ impl Session {
 
     pub(super) fn pinned(home: usize) -> Session {
         Session { is_pinned: true, ..Session::new(home) }
+    }
+
+    pub(super) fn with_number(self, number: u32) -> Session {
+        Session { number, ..self }
     }
 
     pub(super) fn of_user(self, user: u32) -> Session {

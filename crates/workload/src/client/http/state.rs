@@ -10,10 +10,12 @@ use super::Http;
 use super::reach::Reach;
 use super::values::Item;
 use crate::client::ClientError;
+use crate::client::Driver;
 use crate::client::subscriber::Texts;
 use crate::error::MappingError;
 use firedrill_record::history::{Key, Message};
 use firedrill_record::inventory::AddressBook;
+use firedrill_record::inventory::NodeId;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct State {
@@ -28,6 +30,8 @@ pub(super) struct State {
     acknowledged: HashSet<(Key, Message)>,
     #[serde(default)]
     repeated: u64,
+    #[serde(default)]
+    avoided: Vec<NodeId>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,6 +52,7 @@ impl Http {
             variables: service.variables.all(),
             frames: frames.unwrap_or_default(),
             load: None,
+            avoided: self.avoided_nodes(),
             repeated: service.repeated.load(Relaxed),
             reach: service.reach.lock().clone(),
             acknowledged: service.acknowledged.lock().clone(),
@@ -87,6 +92,7 @@ impl Http {
     pub(super) fn add_findings(&self, state: State) {
         self.service.repeated.fetch_add(state.repeated, Relaxed);
         self.service.reach.lock().extend(state.reach);
+        self.avoided.lock().extend(state.avoided);
         self.service.acknowledged.lock().extend(state.acknowledged);
         let Some((data, load)) = self.service.data.as_ref().zip(state.load) else { return };
         for (key, items) in load.acknowledged {

@@ -26,7 +26,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use parking_lot::Mutex;
 use reqwest::cookie::CookieStore;
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tokio_util::either::Either;
@@ -134,7 +134,9 @@ impl Transport {
                 Some(connection) => (connection, None),
                 None => {
                     let started_at = Instant::now();
-                    let opened = timeout(service.timeout, self.open(to, service).boxed()).await;
+                    let opened =
+                        timeout(service.timeout, self.open(to, service, session.number).boxed())
+                            .await;
                     let (sender, task) =
                         opened.unwrap_or(Err(Error::Timeout)).map_err(SendError::unsent)?;
                     let (used_at, connect_time) = (Instant::now(), started_at.elapsed());
@@ -217,11 +219,12 @@ impl Transport {
         &self,
         to: &Destination,
         service: &Service,
+        user: u32,
     ) -> Result<(Sender, BoxFuture<'static, ()>), Error> {
         let server = self.alias.as_ref().and_then(|alias| alias.server_of(&to.url));
         let server = server.unwrap_or_else(|| to.uri.clone());
         let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-        let addresses = lookup_host((host, 0)).await.map_err(|e| describe(&e))?.collect();
+        let addresses = service.resolver.resolve(host, user).await.map_err(|e| describe(&e))?;
         let stream = self.connect(server, addresses, service.timeout).await?;
         let (stream, is_http2) = if to.url.scheme() == "https" {
             let host = to.url.host_str().unwrap_or_default().trim_matches(['[', ']']);

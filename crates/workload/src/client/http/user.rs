@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
 use super::answer::Answer;
 use super::balancer::{Balancer, Position, Server};
@@ -22,6 +22,7 @@ use crate::client::health::Response;
 use crate::error::{Error, HttpError};
 use firedrill_record::history::protection::AccessCall;
 use firedrill_record::history::{Call, Outcome, Reply};
+use firedrill_record::inventory::EntryPoint;
 use firedrill_record::inventory::NodeId;
 
 /// The client of one process.
@@ -40,7 +41,8 @@ impl Http {
     /// A user that asks only this node, if it is one of several to which clients are sent.
     pub(super) fn user_at(&self, node: &NodeId) -> Option<User> {
         let Service { book, nodes, .. } = &*self.service;
-        let serves = self.service.is_at_nodes() && book.is_routed(node);
+        let serves = self.service.is_at_nodes()
+            && (book.is_routed(node) || EntryPoint::is_url(node.as_str()));
         let index =
             nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
         Some(self.user_of(self.pinned[index].clone(), false))
@@ -52,7 +54,7 @@ impl User {
     pub(super) fn log_in_as(&mut self, user: u32) {
         let current = &self.connection.session;
         if current.user != user {
-            let mut session = Session::new(current.home).of_user(user);
+            let mut session = Session::new(current.home).of_user(user).with_number(current.number);
             session.is_pinned = current.is_pinned;
             self.connection = Connection::new(&self.service, Arc::new(session));
         }
@@ -60,9 +62,13 @@ impl User {
 
     /// Returns the server for the next request.
     pub(super) fn server(&self) -> Server {
+        self.server_after(&[])
+    }
+
+    fn server_after(&self, tried: &[usize]) -> Server {
         let Session { home, is_pinned, .. } = *self.connection.session;
         if !is_pinned {
-            return self.balancer.choose(home, &self.position);
+            return self.balancer.choose(&self.connection.session, &self.position, tried);
         }
         let (address, node) =
             (self.service.node_address(home), self.service.nodes.get(home).cloned());
@@ -77,10 +83,44 @@ impl User {
         page: Option<&Page>,
         limit: Duration,
     ) -> Result<Answer, RequestError> {
-        let (server, is_strict) = (self.server(), self.service.is_strict);
+        let (mut server, mut tried) = (self.server(), vec![]);
+        let deadline = Instant::now() + limit;
+        loop {
+            let result = self.send_to(&server, request, placeholders, page, deadline).await;
+            if let Some((entries, index)) = self.balancer.entries.as_ref().zip(server.index) {
+                let failure = result.as_ref().err().filter(|failure| failure.is_unreachable());
+                entries.observe(
+                    self.connection.session.number,
+                    index,
+                    request.may_change(),
+                    failure,
+                );
+                if failure.is_some_and(|one| !one.is_lost || !request.may_change())
+                    && Instant::now() < deadline
+                {
+                    tried.push(index);
+                    if let next @ Server { index: Some(_), .. } = self.server_after(&tried) {
+                        server = next;
+                        continue;
+                    }
+                }
+            }
+            return result.map_err(|failure| self.locate(failure, server, request));
+        }
+    }
+
+    async fn send_to(
+        &mut self,
+        server: &Server,
+        request: &Request,
+        placeholders: Placeholders<'_>,
+        page: Option<&Page>,
+        deadline: Instant,
+    ) -> Result<Answer, RequestError> {
+        let is_strict = self.service.is_strict;
         let exchange =
             self.connection.perform(server.address.as_deref(), request, placeholders, page);
-        let exchange = timeout(limit, exchange);
+        let exchange = timeout_at(deadline, exchange);
         let exchange =
             async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
         let classify = |result: &Result<Answer, RequestError>| match result {
@@ -88,7 +128,8 @@ impl User {
             Err(failure) => match failure.status() {
                 Some(..500) if !is_strict => Response::Served,
                 Some(429 | 503) => Response::Refused,
-                _ => Response::Failed,
+                Some(_) => Response::Error,
+                None => Response::Failed,
             },
         };
         let result = match server.index {
@@ -99,21 +140,23 @@ impl User {
         let is_open = has_response && !self.connection.is_closed;
         // With HTTP/2, an abandoned request would leave a dead connection in use.
         let is_lost = matches!(result, Err(RequestError { is_lost: true, .. }));
-        if self.balancer.finish(&mut self.position, &server, is_open) || is_lost {
+        if self.balancer.finish(&mut self.position, server, is_open) || is_lost {
             self.connection.close();
         }
-        result.map_err(|failure| {
-            let login = self.service.login.get(self.connection.login_step);
-            let login = login.filter(|_| self.connection.is_logging_in).map(|step| &step.request);
-            let mut failure = failure.in_request(login.unwrap_or(request));
-            if let Some(node) = server.node {
-                failure.error = failure.error.at_server(node);
-            }
-            if let Some(guest) = server.guest {
-                failure.error = HttpError::AtGuest { guest, error: failure.error.into() }.into();
-            }
-            failure
-        })
+        result
+    }
+
+    fn locate(&self, failure: RequestError, server: Server, request: &Request) -> RequestError {
+        let login = self.service.login.get(self.connection.login_step);
+        let login = login.filter(|_| self.connection.is_logging_in).map(|step| &step.request);
+        let mut failure = failure.in_request(login.unwrap_or(request));
+        if let Some(node) = server.node {
+            failure.error = failure.error.at_server(node);
+        }
+        if let Some(guest) = server.guest {
+            failure.error = HttpError::AtGuest { guest, error: failure.error.into() }.into();
+        }
+        failure
     }
 
     /// The outcome of an operation whose last request did not succeed.

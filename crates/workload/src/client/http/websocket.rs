@@ -274,7 +274,7 @@ impl Sender {
     async fn open(&self, server: Option<&str>, key: Key) -> Result<Link, RequestError> {
         let user = self.service.users.map(|users| users.of_publisher(self.process));
         let name = format!("p{}", self.process);
-        let member = Member::new(&self.service, &self.messaging, key, name, user);
+        let member = Member::new(&self.service, &self.messaging, key, (name, self.process), user);
         let mut member = member.map_err(RequestError::unsent)?;
         let socket = Socket::open(&mut member, server).await?;
         let mut link =

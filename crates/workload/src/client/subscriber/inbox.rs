@@ -84,6 +84,8 @@ pub struct Inbox {
     /// The server of this connection.
     server: Option<String>,
     pub(crate) only_server: Option<String>,
+    /// Whether the server of the last attempt has answered, and has not fallen silent.
+    pub(super) was_answered: bool,
     /// Whether a client library may connect again by itself.
     pub(crate) may_reconnect: bool,
     is_subscribed: bool,
@@ -126,6 +128,7 @@ impl Inbox {
             key,
             server: None,
             only_server: None,
+            was_answered: false,
             may_reconnect: true,
             is_subscribed: false,
             can_have_gap: false,
@@ -164,6 +167,8 @@ impl Inbox {
     /// Records the end of a connection or an attempt. Returns whether a message has arrived on it.
     pub(crate) fn end(&mut self, error: Error) -> bool {
         let is_local = error.is_local();
+        let is_silent = matches!(error, Error::Messaging(MessagingError::NoPong(_)));
+        self.was_answered = self.is_subscribed && !is_silent || !error.is_unreachable();
         let error = match self.server.take() {
             Some(server) => error.at_server(server),
             None => error,
@@ -184,6 +189,7 @@ impl Inbox {
 
     /// Records that the subscriber has gone offline.
     pub(crate) fn leave(&mut self) {
+        self.was_answered = true;
         (self.is_subscribed, self.leaving) = (false, CancellationToken::new());
         self.record(SubscriberEvent::Left, |status, _| status.subscribed_at = None);
     }

@@ -68,8 +68,16 @@ impl<P: Protocol> Publisher<P> {
                 return Ok(connection);
             }
         }
-        self.server = self.route.as_mut().map(Route::advance).transpose()?;
-        self.protocol.connect(self.server.as_ref(), key).await
+        loop {
+            self.server = self.route.as_mut().map(Route::advance).transpose()?;
+            let result = self.protocol.connect(self.server.as_ref(), key).await;
+            if !result.as_ref().is_err_and(Error::is_unreachable) {
+                self.route.iter_mut().for_each(Route::restart);
+            }
+            if !self.route.as_ref().is_some_and(Route::has_further_entry) {
+                return result;
+            }
+        }
     }
 
     fn locate(&self, error: Error) -> Error {

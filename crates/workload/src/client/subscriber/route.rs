@@ -1,5 +1,7 @@
 //! Chooses the server for each connection, like a load balancer without health checks: clients start evenly spread, and
 //! after a failure try any other server.
+//!
+//! The users of a region try the servers of its entries in order, and begin again after each connection.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -7,6 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use super::Inbox;
 use crate::Error;
 use firedrill_record::inventory::{AddressBook, Endpoints, NodeId};
+use firedrill_record::inventory::{EntryPoint, Region};
 
 /// A server that clients can connect to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,7 +18,7 @@ pub struct Server {
     pub name: String,
     /// `None`: it is not a node.
     pub node: Option<NodeId>,
-    /// Host and port.
+    /// Host and port, or the URL of an entry.
     pub address: String,
 }
 
@@ -27,13 +30,27 @@ impl Server {
         all
     }
 
-    /// The platform's backends, or else the nodes. `port`: `None` for `client`, or else the first port.
+    /// The servers of the regions' entries, or else the platform's backends, or else the nodes.
+    /// `port`: `None` for `client`, or else the first port.
     pub fn all(book: &AddressBook, port: Option<&str>) -> Vec<Server> {
         let server = |name: String, node, endpoints: &Endpoints| {
             let first = || endpoints.values().next().filter(|_| port.is_none());
             let address = endpoints.get(port.unwrap_or("client")).or_else(first)?.clone();
             Some(Server { name, node, address })
         };
+        if !book.regions().is_empty() {
+            let all =
+                Region::all_entries(book.regions()).into_iter().flat_map(|entry| &entry.servers);
+            let find = |id: &NodeId| match EntryPoint::is_url(id.as_str()) {
+                true => Some(Server {
+                    name: id.to_string(),
+                    node: Some(id.clone()),
+                    address: id.to_string(),
+                }),
+                false => server(id.to_string(), Some(id.clone()), &book.endpoints(id)),
+            };
+            return all.filter_map(find).collect();
+        }
         if let Some(all) = book.backends() {
             return all
                 .iter()
@@ -51,12 +68,41 @@ pub struct Route {
     book: AddressBook,
     port: Option<String>,
     turn: u64,
+    /// In a region: the servers that it has not reached since its last connection.
+    unreached: Vec<String>,
+    region: Option<Region>,
 }
 
 impl Route {
     /// Returns the route of the client with this number.
     pub fn new(book: &AddressBook, port: Option<String>, client: u32) -> Route {
-        Route { book: book.clone(), port, turn: client.into() }
+        let region = Region::of(book.regions(), client).cloned();
+        let turn = u64::from(client) / book.regions().len().max(1) as u64;
+        Route { book: book.clone(), port, turn, unreached: vec![], region }
+    }
+
+    /// The servers among which the next connection chooses.
+    fn candidates(&self) -> Vec<Server> {
+        let mut all = self.servers();
+        let Some(region) = &self.region else { return all };
+        all.retain(|server| !self.unreached.contains(&server.name));
+        let has = |entry: &EntryPoint, server: &Server| {
+            server.node.iter().any(|id| entry.servers.contains(id))
+        };
+        let entry = region.entries.iter().find(|entry| all.iter().any(|server| has(entry, server)));
+        all.retain(|server| entry.is_some_and(|entry| has(entry, server)));
+        all
+    }
+
+    /// Learns that the latest server has answered, so that the next connection begins with the first entry.
+    pub fn restart(&mut self) {
+        self.unreached.clear();
+    }
+
+    /// Whether the client is in a region, and has not tried all of its servers.
+    #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
+    pub fn has_further_entry(&self) -> bool {
+        self.region.is_some() && !self.unreached.is_empty()
     }
 
     /// The servers that it can use now.
@@ -67,12 +113,15 @@ impl Route {
     /// Chooses this server for the next connection, if it exists.
     #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
     pub fn prefer(&mut self, name: &str) {
-        let index = self.servers().iter().position(|server| server.name == name);
+        let index = self.candidates().iter().position(|server| server.name == name);
         self.turn = index.map_or(self.turn, |index| index as u64);
     }
 
     /// Returns the server for this connection of a subscriber.
     pub fn choose(&mut self, inbox: &Inbox) -> Result<Server, Error> {
+        if inbox.was_answered {
+            self.restart();
+        }
         let Some(name) = inbox.only_server() else { return self.advance() };
         self.servers().into_iter().find(|server| server.name == name).ok_or(Error::UnknownAddress)
     }
@@ -80,16 +129,25 @@ impl Route {
     /// The server for the next connection.
     #[cfg(any(feature = "mqtt", feature = "nats", feature = "websocket"))]
     pub fn peek(&self) -> Option<Server> {
-        let all = self.servers();
+        let all = self.candidates();
         all.get(self.turn.checked_rem(all.len() as u64)? as usize).cloned()
     }
 
     /// Returns the server for this connection, and chooses another one for the next.
     pub fn advance(&mut self) -> Result<Server, Error> {
-        let mut all = self.servers();
+        if self.candidates().is_empty() {
+            self.restart();
+        }
+        let mut all = self.candidates();
         let count = all.len() as u64;
         let index = self.turn.checked_rem(count).ok_or(Error::NoNodes)?;
         self.turn += ChaCha8Rng::seed_from_u64(self.turn).random_range(1..count.max(2));
+        if self.region.is_some() {
+            self.unreached.push(all[index as usize].name.clone());
+            if self.candidates().is_empty() {
+                self.restart();
+            }
+        }
         Ok(all.swap_remove(index as usize))
     }
 }

@@ -1,0 +1,125 @@
+//! Judges the final reads at each entry. Users meet the data of their own entry, so a write that one lacks is lost.
+
+mod text;
+
+use std::collections::{BTreeMap, HashSet};
+
+use crate::claims::measurement::Measurement;
+use firedrill_consistency::legend;
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{Key, Operation, Outcome, Record, Reply, Stage};
+use firedrill_record::inventory::{EntryPoint, Inventory, Node};
+
+/// The last answer for each key.
+type Answers<'a> = BTreeMap<Option<Key>, &'a Operation>;
+
+fn is_at(entry: &EntryPoint, read: &Operation) -> bool {
+    read.stage == Stage::Replica
+        && read.node.as_ref().is_some_and(|node| entry.servers.contains(node))
+}
+
+fn answers(record: &Record, is_selected: impl Fn(&Operation) -> bool) -> Answers<'_> {
+    let reads = record.operations.iter().filter(|o| is_selected(o) && o.outcome.is_ok());
+    reads.map(|read| (legend::key(&read.call), read)).collect()
+}
+
+/// The last answers of all entries.
+pub fn last_reads(run: &Run) -> impl Iterator<Item = &Operation> {
+    run.geography
+        .entries
+        .iter()
+        .flat_map(|entry| answers(&run.record, |o| is_at(entry, o)).into_values())
+}
+
+/// The entries that have not answered for each key.
+pub fn unread(run: &Run) -> impl Iterator<Item = &EntryPoint> {
+    let keys = answers(&run.record, |o| o.stage == Stage::Final).len();
+    run.geography
+        .entries
+        .iter()
+        .filter(move |entry| answers(&run.record, |o| is_at(entry, o)).len() < keys)
+}
+
+/// Applies `measure` to the record, and to the data of each entry that differs. Returns the worst result.
+pub fn measure_losses(
+    run: &Run,
+    record: &Record,
+    measure: impl Fn(&Record) -> Measurement,
+) -> Measurement {
+    let (entries, usual) = (&run.geography.entries, measure(record));
+    if entries.is_empty() {
+        return usual;
+    }
+    let finals = answers(record, |o| o.stage == Stage::Final);
+    let is_usual = |(key, read): (&Option<Key>, &&Operation)| {
+        finals.get(key).is_none_or(|other| other.outcome.has_same_data(&read.outcome))
+    };
+    let all = entries.iter().map(|entry| (entry, answers(record, |o| is_at(entry, o))));
+    let all = Vec::from_iter(all.filter(|(_, own)| !own.is_empty()));
+    if all.iter().all(|(_, own)| own.iter().all(is_usual)) {
+        return usual.with_evidence(text::same_data(all.iter().map(|(entry, _)| *entry)));
+    }
+    let lost = |measured: &Measurement| {
+        measured.figures.get("lost_writes").map_or(0, |count| *count as u64)
+    };
+    let mut results =
+        Vec::from_iter(all.iter().map(|(entry, own)| measure(&seen_from(record, entry, own))));
+    let counts = Vec::from_iter(all.iter().map(|(entry, _)| *entry).zip(results.iter().map(lost)));
+    if record.header.workload.model == "set"
+        && counts.iter().filter(|(_, count)| *count > 0).count() > 1
+    {
+        results.push(measure(&common_elements(record, all.iter().map(|(_, own)| own))));
+    }
+    let rank = |measured: &Measurement| (measured.evaluation.rank(), lost(measured));
+    let mut worst = results.into_iter().fold(usual, |a, b| std::cmp::max_by_key(b, a, rank));
+    if lost(&worst) > 0 {
+        worst.summary += &text::places(&counts);
+    }
+    worst
+}
+
+/// The record in which the reads at this entry are the final ones.
+fn seen_from(record: &Record, entry: &EntryPoint, own: &Answers) -> Record {
+    let mut record = record.clone();
+    for read in &mut record.operations {
+        if read.stage == Stage::Final && own.contains_key(&legend::key(&read.call)) {
+            read.stage = Stage::Replica;
+        } else if is_at(entry, read) && read.outcome.is_ok() {
+            read.stage = Stage::Final;
+        }
+    }
+    record
+}
+
+/// The record whose final reads of sets have only the elements that all entries have.
+fn common_elements<'a>(record: &Record, entries: impl Iterator<Item = &'a Answers<'a>>) -> Record {
+    let mut record = record.clone();
+    for own in entries {
+        for read in record.operations.iter_mut().filter(|o| o.stage == Stage::Final) {
+            let other = own.get(&legend::key(&read.call)).map(|other| &other.outcome);
+            if let (Outcome::Ok(Reply::Values(all)), Some(Outcome::Ok(Reply::Values(other)))) =
+                (&mut read.outcome, other)
+            {
+                let other: HashSet<_> = other.iter().collect();
+                all.retain(|element| other.contains(element));
+            }
+        }
+    }
+    record
+}
+
+/// The record whose replicas are the servers at which the client `http` has read. Those without an answer are left
+/// out, as long as two remain.
+pub fn as_replicas(run: &Run) -> Option<Record> {
+    let entries = &run.geography.entries;
+    entries.first().filter(|_| run.record.header.workload.client == "http")?;
+    let unread = Vec::from_iter(unread(run));
+    let kept =
+        entries.iter().filter(|entry| !unread.contains(entry) || entries.len() < unread.len() + 2);
+    let servers = kept.flat_map(|entry| entry.servers.clone());
+    let mut record = run.record.clone();
+    record.header.inventory = Inventory::new(
+        servers.map(|id| Node { id, zone: String::new(), endpoints: [].into() }).collect(),
+    );
+    Some(record)
+}

@@ -1,0 +1,71 @@
+//! The figures of each region, and the sides of partitions.
+
+use serde::{Deserialize, Serialize};
+
+use firedrill_consistency::describe::millis;
+use firedrill_judge::RunCheck;
+use firedrill_judge::key_figures::{
+    Figure, KeyFigures, Metric, longest_recovery_in, recovery_rule,
+};
+use firedrill_judge::regions::{self, Side};
+use firedrill_judge::spec::{Recovery, Since};
+use firedrill_record::history::run::Run;
+
+/// What the users of one region have experienced.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RegionReport {
+    /// Its name.
+    pub name: String,
+    /// Its entries, in order.
+    pub entries: Vec<String>,
+    /// The longest time from an injection until its service was back.
+    pub outage_ms: Option<Figure>,
+    /// The share of its operations that succeeded.
+    pub availability_percent: Option<f64>,
+    /// The median latency of these.
+    pub latency_p50_ms: Option<f64>,
+    /// Their 99th percentile.
+    pub latency_p99_ms: Option<f64>,
+}
+
+impl RegionReport {
+    pub(crate) fn all(run: &Run, checks: &[RunCheck]) -> Vec<RegionReport> {
+        let rule = Recovery { from: Since::Injection, ..recovery_rule(checks) };
+        let all = regions::split(run).map(|(region, part)| {
+            let figures = KeyFigures::of_run(&part, &[], &[]);
+            let value = |metric| figures.get(metric).map(|figure| figure.value);
+            RegionReport {
+                name: region.name.clone(),
+                entries: region.entries.iter().map(|entry| entry.name.clone()).collect(),
+                outage_ms: longest_recovery_in(&part, &part.record, &rule),
+                availability_percent: value(Metric::Availability),
+                latency_p50_ms: value(Metric::LatencyP50),
+                latency_p99_ms: value(Metric::LatencyP99),
+            }
+        });
+        all.collect()
+    }
+
+    /// The outage, the availability and the two latencies, as texts.
+    pub(crate) fn cells(&self) -> [String; 4] {
+        let outage = self.outage_ms.map(|time| match time {
+            Figure { at_least: true, value, .. } => format!("over {}", millis(value)),
+            Figure { value, resolution, .. } if value <= resolution => "none".into(),
+            Figure { value, .. } => millis(value),
+        });
+        let availability =
+            self.availability_percent.map(|share| format!("{}%", (share * 100.0).floor() / 100.0));
+        [outage, availability, self.latency_p50_ms.map(millis), self.latency_p99_ms.map(millis)]
+            .map(|text| text.unwrap_or("unknown".into()))
+    }
+}
+
+/// A sentence for each partition.
+pub(crate) fn describe_sides(all: &[Side]) -> impl Iterator<Item = String> {
+    all.chunk_by(|a, b| a.fault == b.fault).map(|sides| {
+        let parts = sides.iter().map(|side| {
+            format!("{} accepted {} of {} writes", side.name, side.accepted, side.writes)
+        });
+        format!("during fault {}, {}", sides[0].fault, Vec::from_iter(parts).join(", and "))
+    })
+}

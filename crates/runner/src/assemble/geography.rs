@@ -1,0 +1,58 @@
+//! Converts the parts of a scenario that say where users are.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use super::LATE_WRITES;
+use crate::drill::entries;
+use firedrill_core::model::Model;
+use firedrill_judge::{Scope, Spec};
+use firedrill_record::inventory::{EntryPoint, Inventory, Region};
+use firedrill_scenario::{ClientSpec, Scenario, split_url};
+
+/// How long entries may differ after the last heal, unless `lost-writes` waits for them.
+const CATCH_UP: Duration = Duration::from_secs(30);
+
+pub(super) fn regions(scenario: &Scenario, inventory: &Inventory) -> Vec<Region> {
+    let entry = |name: &str| match EntryPoint::is_url(name) {
+        true => EntryPoint::single(name.trim_end_matches('/')),
+        false => EntryPoint::new(name, inventory.in_zone(name).cloned().collect()),
+    };
+    let all = scenario.workload.iter().flat_map(|workload| &workload.regions);
+    all.map(|(name, entries)| {
+        Region::new(name.clone(), entries.iter().map(|one| entry(one)).collect())
+    })
+    .collect()
+}
+
+/// `None`: no check looks at the data of the entries.
+pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
+    let workload = scenario.workload.as_ref()?;
+    let is_http = workload.http().is_some_and(|http| http.node_access().is_some());
+    let can_read = (is_http || matches!(workload.client.value, ClientSpec::Exec(_)))
+        && matches!(workload.model, Model::Register | Model::Counter | Model::Set | Model::Log);
+    let checks = || scenario.checks.iter().filter_map(|check| check.as_record());
+    let losses = checks().filter(|check| matches!(check.spec, Spec::LostWrites(_)));
+    let wait = losses.map(|check| check.wait.unwrap_or(LATE_WRITES)).max();
+    let is_each_server = is_http
+        && checks().any(|check| check.spec == Spec::Convergence && check.scope == Scope::All);
+    let has_others = is_each_server || scenario.has_check("data-loss");
+    let wait = wait.or(has_others.then_some(CATCH_UP)).filter(|_| can_read)?;
+    Some(entries::Options { wait, is_each_server, is_only_for_losses: !has_others })
+}
+
+/// The host names that clients resolve for each connection.
+pub(super) fn uncached_names(scenario: &Scenario) -> Vec<String> {
+    let Some(workload) = scenario.workload.as_ref().filter(|load| load.dns_cache.is_none()) else {
+        return vec![];
+    };
+    let urls = workload.entry_urls().map(|url| url.as_str());
+    let urls = urls.chain(workload.http().and_then(|http| http.url.as_ref()?.reveal()));
+    let hosts = urls.filter_map(|url| split_url(url)?.1.rsplit('@').next());
+    let hosts = hosts.filter_map(|host| host.split(':').next());
+    let names = hosts.filter(|host| {
+        !host.contains(['[', '{']) && *host != "localhost" && host.parse::<IpAddr>().is_err()
+    });
+    BTreeSet::from_iter(names).into_iter().map(String::from).collect()
+}

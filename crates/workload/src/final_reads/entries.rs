@@ -1,0 +1,113 @@
+//! Repeats the final reads at each entry, until all entries agree or the wait is over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, join_all};
+use futures::{StreamExt, stream};
+
+use super::{
+    BACKLOG_PAUSE, BACKLOG_TIMEOUT, CATCH_UP_TIMEOUT, CONCURRENCY, Job, LATE_PAUSE, Reader,
+    invocation,
+};
+use crate::session::Session;
+use firedrill_record::history::{Call, Outcome, Stage, Time};
+use firedrill_record::inventory::EntryPoint;
+
+/// The entries at which the data is read.
+pub struct AtEntries<'a> {
+    /// The entries, without the servers that are down.
+    pub entries: Vec<EntryPoint>,
+    /// The end of the wait for those that differ.
+    pub until: Time,
+    /// Whether their differences can change a verdict.
+    pub matters: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
+}
+
+impl std::fmt::Debug for AtEntries<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+        self.entries.fmt(f)
+    }
+}
+
+impl Reader {
+    pub(super) async fn read_entries(
+        self: &Arc<Self>,
+        AtEntries { mut entries, until, matters }: AtEntries<'_>,
+    ) {
+        let results = self.results.lock().clone().into_iter().enumerate();
+        let mut open =
+            Vec::from_iter(results.filter_map(|(at, (call, outcome))| outcome.map(|_| (at, call))));
+        let (until, mut pause) = (until.max(self.clock.now() + CATCH_UP_TIMEOUT), BACKLOG_PAUSE);
+        while !entries.is_empty() {
+            *self.deadline.lock() = self.clock.now() + BACKLOG_TIMEOUT * 2;
+            let answers = join_all(entries.iter().map(|entry| self.read_entry(entry, &open))).await;
+            let mut has_answered = answers.iter().map(|all| !all.is_empty());
+            entries.retain(|_| has_answered.next() == Some(true));
+            let differs = |index: usize, position: usize| {
+                let usual = &self.results.lock()[position].1;
+                let mut all = answers.iter().filter_map(|all| all.get(index));
+                all.any(|own| usual.iter().any(|usual| !usual.has_same_data(own)))
+            };
+            open = open
+                .into_iter()
+                .enumerate()
+                .filter(|(index, (at, _))| differs(*index, *at))
+                .map(|(_, one)| one)
+                .collect();
+            if open.is_empty() || self.clock.now() >= until || !matters().await {
+                return;
+            }
+            let left = until.since(self.clock.now()).as_secs();
+            self.reason.set(format!(
+                "the entries have different data; they may catch up within {left} s more"
+            ));
+            self.clock.sleep_until(until.min(self.clock.now() + pause)).await;
+            pause = (pause + BACKLOG_PAUSE).min(LATE_PAUSE);
+            // The normal path leads to one of the entries, so it may be behind, too.
+            *self.jobs.lock() =
+                open.iter().map(|(at, call)| Job::Repeat(*at, call.clone())).collect();
+            Arc::clone(self).run_jobs(Session::open).await;
+        }
+    }
+
+    /// Returns the answers up to the first call that gets none.
+    async fn read_entry(&self, entry: &EntryPoint, calls: &[(usize, Call)]) -> Vec<Outcome> {
+        let reads = stream::iter(0..calls.len())
+            .map(|at| self.read_at(entry, &calls[at].1))
+            .buffered(CONCURRENCY / 4);
+        reads.scan((), |(), outcome| std::future::ready(outcome)).collect().await
+    }
+
+    async fn read_at(&self, entry: &EntryPoint, call: &Call) -> Option<Outcome> {
+        let (process, limit) = (
+            Session::without_client(&self.sessions).process(),
+            self.clock.now() + CATCH_UP_TIMEOUT,
+        );
+        let mut pause = Duration::ZERO;
+        while self.clock.now() < limit && self.wait_for_turn(!pause.is_zero()).await {
+            tokio::time::sleep(std::mem::replace(&mut pause, BACKLOG_PAUSE)).await;
+            let mut can_read = false;
+            for server in &entry.servers {
+                let now = self.clock.now();
+                let Some(outcome) = self.sessions.driver().read_at(server, call).await else {
+                    continue;
+                };
+                let id = self.sink.invoked(invocation(
+                    process,
+                    Some(server.clone()),
+                    now,
+                    Stage::Replica,
+                    call,
+                ));
+                self.sink.returned(id, now, self.clock.now(), outcome.clone());
+                if outcome.is_ok() {
+                    return Some(outcome);
+                }
+                can_read = true;
+            }
+            can_read.then_some(())?;
+        }
+        None
+    }
+}
