@@ -92,6 +92,22 @@ fn writes_that_one_entry_lacks_are_lost() {
 }
 
 #[test]
+fn exec_client_reads_at_each_entry() {
+    for regions in [REGIONS, ""] {
+        let home = home_with("forgets", regions, PARTITION, "checks: [{lost-writes: {wait: 1s}}]");
+        for (from, to) in [
+            ("tests/fixtures/regional_client.py", "c.py"),
+            ("scenarios/exec/firedrill_exec/__init__.py", "firedrill_exec.py"),
+        ] {
+            std::fs::copy(repository().join(from), home.path(to)).unwrap();
+        }
+        let mut command = home.command("run s.yaml --set");
+        command.arg("workload.client={exec: {command: [python3, c.py]}}");
+        home.run_command(command).expect(1, &["dc2 has all"]);
+    }
+}
+
+#[test]
 fn plan_refuses_what_cannot_work() {
     let home = home_with("works", REGIONS, PARTITION, "checks: [{recovery: {within: 1s}}]");
     for (setting, error) in [

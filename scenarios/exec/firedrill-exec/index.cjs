@@ -99,14 +99,15 @@ async function subscribe(client, fields, cancelled, send) {
 
 /** @param {AnyClient} client @param {any} request @param {AbortSignal} signal @returns {Promise<object>} */
 async function answer(client, request, signal) {
+  const place = request.entries && { region: request.region, entries: request.entries };
   if ("replica" in request) {
     return client.replica ? { ok: await client.replica(request.replica, request.call) } : { unsupported: true };
   } else if (request.call) {
     if (!client.call) throw new Failed("the client has no method `call`");
-    return { ok: await client.call(request.call, signal) };
+    return { ok: await client.call({ ...request.call, ...place }, signal) };
   } else if (request.publish) {
     if (!client.sendMessage) throw new Failed("the client has no method `sendMessage`");
-    await client.sendMessage({ ...request.publish, publisher: request.process }, signal);
+    await client.sendMessage({ ...request.publish, ...place, publisher: request.process }, signal);
   } else if (request.history && client.readHistory) {
     return { texts: await client.readHistory(request.history.key, request.history.user) };
   } else if (request.leader && client.leader) {

@@ -3,8 +3,15 @@
 /** The call did not take effect, and never will. After any other error, the outcome of a write is unknown. */
 export class Failed extends Error {}
 
+/** Where a user is, if the drill has regions. */
+export interface Place {
+  region?: string;
+  /** The entries to try, in order. A server is a node or a URL. */
+  entries?: { name: string; servers: string[] }[];
+}
+
 /** A message to send. If the system keeps the order only within a connection, give each publisher its own. */
-export interface Message {
+export interface Message extends Place {
   /** The room, or the recipient. */
   key: number;
   value: string;
@@ -14,7 +21,7 @@ export interface Message {
 }
 
 /** One subscriber or device. Its methods report what happens. */
-export interface Subscription {
+export interface Subscription extends Place {
   /** The room, or the recipient. */
   key: number;
   /** Unique in the drill. */
@@ -41,7 +48,7 @@ export interface Subscription {
 }
 
 /** A call of a data model, such as `{f: "read", key: 1}`. */
-export interface Call {
+export interface Call extends Place {
   f: string;
   [argument: string]: any;
 }

@@ -56,6 +56,8 @@ class Message:
     value: str
     publisher: int
     user: int | None  # the sender, if the drill has users
+    region: str | None = None  # if the drill has regions
+    entries: Json = None  # those of the region in order, each with `name` and `servers`
 
 
 class Subscription:
@@ -68,6 +70,8 @@ class Subscription:
         self.device: int | None = fields.get("device")  # from 0 for each user
         self.cursor: Json = fields["cursor"]  # that of its last message, or None
         self.node: str | None = fields["node"]  # the node that a load balancer would choose
+        self.region: str | None = fields.get("region")
+        self.entries: Json = fields.get("entries")  # as in a Message
         self._send = send
 
     def subscribed(self, node: str | None = None) -> None:
@@ -151,11 +155,12 @@ async def standing(client: Any, node: str) -> Json:
 
 
 async def answer(client: Any, request: Json, send: Callable[[Json], None]) -> Json:
+    place = {name: request[name] for name in ("region", "entries") if name in request}
     match request:
         case {"ping": True} | {"cancel": _}:
             return {"ok": "done"}
         case {"call": call} if "replica" not in request:
-            return {"ok": await client.call(call)}
+            return {"ok": await client.call(call | place)}
         # Clients for the first release of this module have `publish` and `subscribe`.
         case {"publish": fields} if not hasattr(client, "send_message"):
             await client.publish(fields["key"], fields["value"], request["process"])
@@ -165,7 +170,8 @@ async def answer(client: Any, request: Json, send: Callable[[Json], None]) -> Js
                 send(event)
             return {"fail": "the subscription ended"}
         case {"publish": fields}:
-            await client.send_message(Message(fields["key"], fields["value"], request["process"], fields.get("user")))
+            message = Message(fields["key"], fields["value"], request["process"], fields.get("user"), **place)
+            await client.send_message(message)
             return {"ok": "done"}
         case {"subscribe": fields}:
             await client.listen(Subscription(fields, send))

@@ -13,7 +13,8 @@ pub enum GeographyError {
     #[error("each region needs a worker; set `workers` to at least {0}")]
     TooFewWorkers(usize),
     #[error(
-        "the client `{0}` chooses its servers itself; `regions` needs `http`, `websocket`, `mqtt`, `nats` or `exec`"
+        "the client `{0}` chooses its servers itself; `regions` needs `http`, `websocket`, \
+         `mqtt`, `nats` or `exec`"
     )]
     Client(&'static str),
     #[error("the model `access` already asks each node; remove `regions`")]
@@ -21,23 +22,27 @@ pub enum GeographyError {
     #[error("the users of `regions` are outside all zones; remove `{0}`")]
     InZone(&'static str),
     #[error(
-        "with `regions`, the entries say where users connect; remove `url`, or use `{{address}}` as its host"
+        "with `regions`, the entries say where users connect; remove `url`, or use `{{address}}` \
+         as its host"
     )]
     CommonUrl,
     #[error(
-        "the target's `service` or `ingress` chooses the pods of all zones; remove it, or use URLs as entries"
+        "the target's `service` or `ingress` chooses the pods of all zones; remove it, or use \
+         URLs as entries"
     )]
     CommonService,
     #[error("the client `{0}` connects to nodes; use zones as entries")]
     UrlOfBroker(&'static str),
     #[error(
-        "expected a URL such as `https://west.chat.example`, without a login, a query or a placeholder"
+        "expected a URL such as `https://west.chat.example`, without a login, a query or a \
+         placeholder"
     )]
     InvalidUrl,
     #[error("unknown region `{0}`; `workload.regions` has {1}")]
     UnknownRegion(String, String),
     #[error(
-        "`dns_cache` needs the client `http` or `websocket` with a host name, in `url` or in `regions`"
+        "`dns_cache` needs the client `http` or `websocket` with a host name, in `url` or in \
+         `regions`"
     )]
     CacheWithoutName,
     #[error("a link needs two different zones, such as `between: [dc1, dc2]`")]

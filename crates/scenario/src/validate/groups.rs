@@ -58,7 +58,8 @@ impl Rules<'_> {
         self.workload_port(local);
     }
 
-    /// Without `workload.group`, exactly one group must have the workload's port.
+    /// Without `workload.group`, exactly one group must have the workload's port. With regions, each zone may have its
+    /// own.
     fn workload_port(&mut self, local: &Local) {
         let Some(workload) = self.scenario.workload.as_ref().filter(|w| w.group.is_none()) else {
             return;
@@ -72,9 +73,19 @@ impl Rules<'_> {
             _ => "client",
         };
         let groups: Vec<_> = local.groups_with_port(port).into_iter().map(String::from).collect();
+        let parts = local
+            .parts()
+            .into_iter()
+            .filter(|(name, _)| groups.iter().any(|own| *name == Some(own)));
+        let parts = Vec::from_iter(parts.map(|(_, part)| part.inventory()));
+        let is_shared =
+            |zone: &str| parts.iter().filter(|part| part.zones().contains(zone)).count() > 1;
+        let has_own_groups =
+            !workload.regions.is_empty() && !workload.entry_zones().any(|zone| is_shared(zone));
         let error = match groups.len() {
             0 => GroupError::NoWorkloadPort(port.into()),
             1 => return,
+            _ if has_own_groups => return,
             _ => GroupError::AmbiguousWorkload { port: port.into(), groups },
         };
         self.refuse_group(workload.client.place, error);

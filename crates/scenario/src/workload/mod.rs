@@ -74,7 +74,8 @@ pub struct Workload {
     /// workload's nodes there, or URLs. At most 16 regions. Default: all users are behind one load balancer.
     #[serde(default)]
     pub regions: BTreeMap<String, At<Vec<At<String>>>>,
-    /// How long each worker and subscriber of `http` and `websocket` keeps the addresses of a name. Their ages are spread
+    /// How long each worker and subscriber of `http` and `websocket` keeps the addresses of a name. Their ages are
+    /// spread
     /// evenly. Default: each connection resolves the name.
     pub dns_cache: Option<At<Span>>,
     /// Timeout of an operation, after which its outcome is unknown. 1ms to 10m. Default: 1s.

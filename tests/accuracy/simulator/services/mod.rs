@@ -1,5 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, regions, releases, and runbooks. They share their platform. Most also share their
+//! dependencies, deploys, devices, gateways, regions, releases, and runbooks. They share their platform. Most also
+//! share their
 //! faults, which never overlap.
 
 pub mod application;

@@ -19,6 +19,8 @@ use firedrill_record::inventory::NodeId;
 #[derive(Debug, Default)]
 pub struct NodeAddresses {
     ip: Mutex<BTreeMap<NodeId, BTreeSet<IpAddr>>>,
+    /// The nodes that have no address now.
+    stopped: Mutex<BTreeSet<NodeId>>,
     /// Empty if the nodes do not share Ethernet segments.
     hardware: Mutex<BTreeMap<NodeId, BTreeSet<Mac>>>,
 }
@@ -45,13 +47,20 @@ impl NodeAddresses {
     }
 
     /// Records a node's current addresses. Returns the new ones, or `None` if nothing changed. A node without an
-    /// address keeps its last ones: it is stopped, and may get others later.
+    /// address is stopped. It keeps its last ones until it gets others, or another node gets them.
     pub fn record(&self, node: &NodeId, now: &BTreeSet<IpAddr>) -> Option<Vec<IpAddr>> {
+        let (mut all, mut stopped) = (self.all(), self.stopped.lock());
         if now.is_empty() {
+            stopped.insert(node.clone());
             return None;
         }
-        let before = self.all().insert(node.clone(), now.clone()).unwrap_or_default();
-        (before != *now).then(|| now.difference(&before).copied().collect())
+        stopped.remove(node);
+        let before = all.insert(node.clone(), now.clone()).unwrap_or_default();
+        let new = Vec::from_iter(now.difference(&before).copied());
+        for (_, last) in all.iter_mut().filter(|(id, _)| stopped.contains(*id)) {
+            last.retain(|address| !new.contains(address));
+        }
+        (before != *now).then_some(new)
     }
 
     pub(in crate::control) fn of(&self, node: &NodeId) -> BTreeSet<IpAddr> {
@@ -242,6 +251,7 @@ impl NodeNetwork {
         let arriving =
             from.iter().filter_map(|(peer, link)| held(peer, Direction::In, received(peer, *link)));
         let sent = sent.into_iter().filter_map(|(peer, link)| held(peer, Direction::Out, link));
+        let sent = merge_shared_addresses(sent);
         let port_cut = |(peer, cut): (&Peer, &BTreeSet<Port>), direction| {
             let mut link = held(peer, direction, Link::CUT)?;
             link.segment.multicast = false; // its receiver drops it
@@ -256,6 +266,21 @@ impl NodeNetwork {
             .chain(scoped.unwrap_or_default())
             .collect()
     }
+}
+
+/// Nodes in one network namespace have the same addresses, and an address can be in only one shaped link.
+fn merge_shared_addresses(faults: impl Iterator<Item = LinkFault>) -> Vec<LinkFault> {
+    let mut all = Vec::<LinkFault>::new();
+    for fault in faults {
+        let is_same = |other: &&mut LinkFault| {
+            fault.is_shaped() && other.is_shaped() && other.peers == fault.peers
+        };
+        match all.iter_mut().find(is_same) {
+            Some(other) => other.link = other.link.join(fault.link),
+            None => all.push(fault),
+        }
+    }
+    all
 }
 
 /// Returns the numbers of these ports. Unknown names were already rejected during planning.
@@ -273,6 +298,32 @@ mod tests {
     use firedrill_record::quantity::Span;
 
     const DELAYED: Link = Link { delivery: Delivery::Pass, latency: Span::millis(5), ..Link::CUT };
+
+    #[test]
+    fn stopped_node_loses_the_address_that_another_node_gets() {
+        let (all, [db, api, sidecar]) =
+            (NodeAddresses::default(), ["db", "api", "sidecar"].map(NodeId::new));
+        let address = BTreeSet::from([IpAddr::from([10, 0, 0, 2])]);
+        all.record(&db, &address);
+        all.record(&db, &[].into());
+        assert_eq!(all.of(&db), address);
+        all.record(&api, &address);
+        all.record(&sidecar, &address);
+        assert_eq!([db, api, sidecar].map(|id| all.of(&id).len()), [0, 1, 1]);
+    }
+
+    #[test]
+    fn shared_address_is_delayed_once() {
+        let fault = |host| LinkFault {
+            peers: [IpAddr::from([10, 0, 0, host])].into(),
+            way: Direction::Out,
+            ports: [].into(),
+            link: DELAYED,
+            segment: Segment::default(),
+            scope: Scope::Peer,
+        };
+        assert_eq!(merge_shared_addresses([2, 3, 2].into_iter().map(fault)), [2, 3].map(fault));
+    }
 
     /// The links that node 1 of three holds, and whether they spare its multicast.
     fn held(to: &[(&str, Link)], macs: [u8; 3]) -> (Vec<LinkFault>, bool) {
