@@ -162,7 +162,8 @@ fn saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(unit).collect()
     };
     let comment = |line: &str| {
-        let comment = line.find(" #").or(line.starts_with('#').then_some(0));
+        let is_unquoted = |at: &usize| line[..*at].matches('"').count().is_multiple_of(2);
+        let comment = line.find(" #").filter(is_unquoted).or(line.starts_with('#').then_some(0));
         let (code, comment) = line.split_at(comment.map_or(line.len(), |at| at + 1));
         format!("{code}{}\n", comment.replace(' ', "\u{a0}"))
     };

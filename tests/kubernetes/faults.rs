@@ -23,6 +23,23 @@ fn partition_heals_after_sigkill() {
 }
 
 #[test]
+fn links_outlast_a_pod_and_end_with_the_drill() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members();
+    let before = members.network("etcd-0");
+    members.scenario(
+        "  - {at: 1s, for: 2s, inject: {kill: {nodes: etcd-2}}}
+links: [{between: [dc1, dc2], latency: 5ms}, {between: [dc1, dc3], latency: 5ms}]\n",
+    );
+    let mut drill =
+        members.home.start_command(members.command("run s.yaml -v --set checks=[linearizable]"));
+    drill.wait_for("load begins");
+    assert_ne!(members.network("etcd-0"), before);
+    drill.end().expect(0, &["links: applied", "links: removed"]);
+    assert_eq!(members.network("etcd-0"), before);
+}
+
+#[test]
 fn second_drill_of_the_same_pods_is_refused() {
     let Some(cluster) = cluster() else { return };
     let members = cluster.members();

@@ -48,9 +48,12 @@ impl RegionReport {
 
     /// The outage, the availability and the two latencies, as texts.
     pub(crate) fn cells(&self) -> [String; 4] {
+        let is_undisturbed = self.availability_percent == Some(100.0);
         let outage = self.outage_ms.map(|time| match time {
             Figure { at_least: true, value, .. } => format!("over {}", millis(value)),
-            Figure { value, resolution, .. } if value <= resolution => "none".into(),
+            Figure { value, resolution, .. } if is_undisturbed && value <= resolution => {
+                "none".into()
+            }
             Figure { value, .. } => millis(value),
         });
         let availability =

@@ -399,9 +399,13 @@ impl Scenario {
 
     /// Whether the client `http` may be able to read its data at more than one node or URL.
     fn has_several_entries(&self) -> bool {
+        let count = self.workload_node_count().or_else(|| match &self.target.value {
+            Target::Local(local) => Some(local.inventory().nodes().len()),
+            _ => None,
+        });
         self.workload.as_ref().is_some_and(|workload| {
             workload.http().is_some_and(|http| http.node_access().is_some())
-                && (!workload.regions.is_empty() || self.workload_node_count() != Some(1))
+                && (!workload.regions.is_empty() || count != Some(1))
         })
     }
 

@@ -112,7 +112,7 @@ pub fn page(page: Page) -> Result<String, ReportError> {
             "deploys": page.run.map(deploys::deploys),
             "restores": page.run.map(restores::restores),
             "runbooks": page.run.map(runbooks::tables),
-                    "regions": Vec::from_iter(page.report.regions.iter().map(|one| (one, one.cells()))),
+            "regions": Vec::from_iter(page.report.regions.iter().map(|one| (one, one.cells()))),
             "sides": Vec::from_iter(crate::regions::describe_sides(&page.report.sides)),
         "audit": audit::audit(page, limit),
         });

@@ -71,7 +71,8 @@ impl Rules<'_> {
             self.refuse_place(zone.place, Invalid::InZone("clients_in"));
         }
         for (entry, fault) in self.scenario.all_faults() {
-            if matches!(&fault.value, Spec::DatacenterPartition(cut) if cut.clients != Clients::Everywhere)
+            if let Spec::DatacenterPartition(cut) = &fault.value
+                && cut.clients != Clients::Everywhere
             {
                 self.refuse_place(fault.place.or(entry), Invalid::InZone("clients"));
             }
