@@ -6,6 +6,7 @@ use crate::recovery::home;
 use firedrill_testkit::{Home, repository};
 
 const REGIONS: &str = "regions: {east: [dc1, dc2], west: [dc2, dc1]}";
+const NO_LOSS: &str = "checks: [{lost-writes: {wait: 1s}}]";
 const PARTITION: &str = "datacenter-partition: {zone: dc1}";
 
 /// A home whose `s.yaml` drills `fixtures/datacenter.py`.
@@ -84,27 +85,37 @@ fn users_leave_an_entry_whose_writes_hang() {
 
 #[test]
 fn writes_that_one_entry_lacks_are_lost() {
-    let home = home_with("forgets", "", PARTITION, "checks: [{lost-writes: {wait: 1s}}]");
+    let home = home_with("forgets", "", PARTITION, NO_LOSS);
     let report = report(&home, 1);
     let lost = home.read("site2.db").lines().count() - home.read("site1.db").lines().count();
     let summary = case(&report, "lost-writes")["summary"].as_str().unwrap();
     assert!(summary.ends_with(&format!("dc1 lacks {lost}, dc2 has all")), "{summary}");
 }
 
+fn run_with_exec_client(home: &Home, code: i32, text: &str) {
+    for (from, to) in [
+        ("tests/fixtures/regional_client.py", "c.py"),
+        ("scenarios/exec/firedrill_exec/__init__.py", "firedrill_exec.py"),
+    ] {
+        std::fs::copy(repository().join(from), home.path(to)).unwrap();
+    }
+    let mut command = home.command("run s.yaml --set");
+    command.arg("workload.client={exec: {command: [python3, c.py]}}");
+    home.run_command(command).expect(code, &[text]);
+}
+
 #[test]
 fn exec_client_reads_at_each_entry() {
     for regions in [REGIONS, ""] {
-        let home = home_with("forgets", regions, PARTITION, "checks: [{lost-writes: {wait: 1s}}]");
-        for (from, to) in [
-            ("tests/fixtures/regional_client.py", "c.py"),
-            ("scenarios/exec/firedrill_exec/__init__.py", "firedrill_exec.py"),
-        ] {
-            std::fs::copy(repository().join(from), home.path(to)).unwrap();
-        }
-        let mut command = home.command("run s.yaml --set");
-        command.arg("workload.client={exec: {command: [python3, c.py]}}");
-        home.run_command(command).expect(1, &["dc2 has all"]);
+        run_with_exec_client(&home_with("forgets", regions, PARTITION, NO_LOSS), 1, "dc2 has all");
     }
+}
+
+#[test]
+fn entry_that_stays_fenced_is_only_not_tested() {
+    let note = "dc2 did not serve the final reads";
+    home_with("fences", REGIONS, PARTITION, NO_LOSS).run("run s.yaml").expect(0, &[note]);
+    run_with_exec_client(&home_with("fences", REGIONS, PARTITION, NO_LOSS), 0, note);
 }
 
 #[test]

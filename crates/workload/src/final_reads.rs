@@ -136,6 +136,7 @@ pub async fn run_expecting(
         interval,
         paced_until: clock.now() + PACED_TIME,
         next_start: Mutex::default(),
+        regions: entries.as_ref().map_or(0, |all| all.regions),
         jobs: Mutex::new(calls.into_iter().map(Job::Final).collect()),
         results: Mutex::default(),
         summary: Mutex::new(Summary { flaw, ..Summary::default() }),
@@ -186,6 +187,8 @@ struct Reader {
     interval: Duration,
     paced_until: Time,
     next_start: Mutex<Time>,
+    /// See [`AtEntries::regions`].
+    regions: u32,
     jobs: Mutex<VecDeque<Job>>,
     /// The system's answers. That of a queue has all elements that were taken.
     results: Mutex<Vec<(Call, Option<Outcome>)>>,
@@ -309,6 +312,7 @@ impl Reader {
     }
 
     async fn repeat(&self, session: &mut Session, position: usize, call: &Call) {
+        let mut regions_left = self.regions;
         while self.wait_for_turn(false).await {
             let outcome = self.attempt(session, call).await;
             session.renew(&outcome);
@@ -320,6 +324,7 @@ impl Reader {
                 ) => taken.push(element),
                 (Call::Dequeue { .. }, ..) => return,
                 (_, outcome @ Outcome::Ok(_), result) => return *result = Some(outcome),
+                _ if regions_left > 1 => regions_left -= 1,
                 _ => return,
             }
         }
@@ -365,6 +370,9 @@ impl Reader {
             self.reason.set(why);
         }
         self.sink.returned(id, now, self.clock.now(), outcome.clone());
+        if self.regions > 1 && matches!(outcome, Outcome::Fail(_)) {
+            session.move_to_next_region(self.regions);
+        }
         outcome
     }
 

@@ -150,6 +150,15 @@ pub(super) struct Session {
 }
 
 impl Session {
+    /// Becomes a user of the next of so many regions.
+    pub(super) fn move_to_next_region(&mut self, regions: u32) {
+        let next = (self.process + 1) % regions;
+        while self.process % regions != next {
+            self.process = self.sessions.take_process();
+        }
+        self.client = self.sessions.create_client(self.process);
+    }
+
     /// Creates a client with a new process number. If there are spares, it becomes one, and the oldest is used instead.
     pub(super) fn open(sessions: &Arc<Sessions>) -> Session {
         let process = sessions.take_process();

@@ -98,6 +98,7 @@ impl FinalReads<'_> {
             let entries = self.options.entries.map(|all| final_reads::AtEntries {
                 entries,
                 until: healed + all.wait,
+                regions: book.regions().len() as u32,
                 matters: &matters,
             });
             let read = final_reads::run_expecting(

@@ -20,6 +20,8 @@ pub struct AtEntries<'a> {
     pub entries: Vec<EntryPoint>,
     /// The end of the wait for those that differ.
     pub until: Time,
+    /// The number of regions. A read that fails in one is repeated in the next, because an entry may be fenced.
+    pub regions: u32,
     /// Whether their differences can change a verdict.
     pub matters: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
 }
@@ -33,7 +35,7 @@ impl std::fmt::Debug for AtEntries<'_> {
 impl Reader {
     pub(super) async fn read_entries(
         self: &Arc<Self>,
-        AtEntries { mut entries, until, matters }: AtEntries<'_>,
+        AtEntries { mut entries, until, matters, .. }: AtEntries<'_>,
     ) {
         let results = self.results.lock().clone().into_iter().enumerate();
         let mut open =
@@ -74,12 +76,17 @@ impl Reader {
     /// Returns the answers up to the first call that gets none.
     async fn read_entry(&self, entry: &EntryPoint, calls: &[(usize, Call)]) -> Vec<Outcome> {
         let reads = stream::iter(0..calls.len())
-            .map(|at| self.read_at(entry, &calls[at].1))
+            .map(|at| self.read_at(entry, &calls[at]))
             .buffered(CONCURRENCY / 4);
         reads.scan((), |(), outcome| std::future::ready(outcome)).collect().await
     }
 
-    async fn read_at(&self, entry: &EntryPoint, call: &Call) -> Option<Outcome> {
+    /// The keys are shared out among the servers, so that a single server that lacks writes is found, too.
+    async fn read_at(
+        &self,
+        entry: &EntryPoint,
+        (position, call): &(usize, Call),
+    ) -> Option<Outcome> {
         let (process, limit) = (
             Session::without_client(&self.sessions).process(),
             self.clock.now() + CATCH_UP_TIMEOUT,
@@ -88,7 +95,7 @@ impl Reader {
         while self.clock.now() < limit && self.wait_for_turn(!pause.is_zero()).await {
             tokio::time::sleep(std::mem::replace(&mut pause, BACKLOG_PAUSE)).await;
             let mut can_read = false;
-            for server in &entry.servers {
+            for server in entry.servers.iter().cycle().skip(*position).take(entry.servers.len()) {
                 let now = self.clock.now();
                 let Some(outcome) = self.sessions.driver().read_at(server, call).await else {
                     continue;

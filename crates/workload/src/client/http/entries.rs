@@ -4,6 +4,7 @@
 //! Each server has a circuit breaker. It opens when the server refuses, resets or times out, and closes when a probe
 //! gets any answer. A server may answer probes while real requests hang, so after a time-out one user tries it first.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -60,6 +61,7 @@ impl Entries {
     }
 
     /// The servers for a user's next request, all of one entry. `tried`: those that this request has not reached.
+    /// The final reads may use all entries, so that the balancer avoids one that is fenced.
     pub fn choose(&self, user: u32, tried: &[usize]) -> Vec<usize> {
         let first = |is_usable: &dyn Fn(&mut State) -> bool| {
             let is_usable = |at: &usize| {
@@ -67,6 +69,10 @@ impl Entries {
                     && self.service.node_address(*at).is_some()
                     && is_usable(&mut self.breakers[*at].lock().state)
             };
+            if self.service.resolver.is_bypassed.load(Relaxed) {
+                let all = Vec::from_iter((0..self.breakers.len()).filter(is_usable));
+                return Some(all).filter(|all| !all.is_empty());
+            }
             let entries = self.regions[user as usize % self.regions.len()].iter();
             entries
                 .map(|all| Vec::from_iter(all.iter().copied().filter(is_usable)))
