@@ -21,11 +21,15 @@ pub fn runner(binary: impl Into<std::path::PathBuf>) -> runner::Runner {
 }
 
 fn providers() -> runner::Providers {
-    let providers = runner::Providers::default().with(firedrill_local::LocalProvider);
+    let providers = runner::Providers::default()
+        .with(firedrill_local::LocalProvider)
+        .with(firedrill_sites::ExternalProvider);
     #[cfg(feature = "docker")]
     let providers = providers.with(firedrill_docker::DockerProvider);
     #[cfg(feature = "kubernetes")]
     let providers = providers.with(firedrill_kubernetes::KubernetesProvider);
+    #[cfg(feature = "agents")]
+    let providers = providers.with_composed(firedrill_sites::SitesProvider);
     providers
 }
 

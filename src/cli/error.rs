@@ -78,6 +78,8 @@ pub enum UsageError {
     ForceWithoutRun,
     #[error("--in-cluster accepts only one scenario")]
     SeveralScenarios,
+    #[error("{0}: each cluster needs its own roles; choose a site on Kubernetes with --site ({1})")]
+    WhichSite(String, String),
     #[error("{file}: {requirement} the target kubernetes, found {found}")]
     NotKubernetes { file: String, requirement: &'static str, found: TargetKind },
     #[error(

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::process::Command;
 
 /// The packages with optional targets and clients.
-const WITH_OPTIONAL_PARTS: [&str; 6] = [
+const WITH_OPTIONAL_PARTS: [&str; 7] = [
     "firedrill",
     "firedrill-agent",
     "firedrill-local",
     "firedrill-runner",
+    "firedrill-sites",
     "firedrill-target",
     "firedrill-workload",
 ];

@@ -20,8 +20,9 @@ use tokio_util::sync::CancellationToken;
 use crate::Proof;
 use firedrill_agent::calls::Report;
 use firedrill_agent::control::{
-    AgentConnection, CallCollector, InjectedFaults, NetworkLocation, NodeAddresses, NodeNetwork,
-    ProcessAgent, ProcessFaults, Protocol, ProvenRevisions, Topology, TrafficMeter, Wiring,
+    Agent, AgentConnection, CallCollector, InjectedFaults, NetworkLocation, NodeAddresses,
+    NodeNetwork, ProcessAgent, ProcessFaults, Protocol, ProvenRevisions, Topology, TrafficMeter,
+    Wiring,
 };
 use firedrill_agent::network::probe::Prober;
 use firedrill_core::condition::measurement::Measurement;
@@ -88,6 +89,12 @@ impl Agents {
     /// See [`crate::Network::calls`].
     pub async fn calls(&self, nodes: &impl Topology, is_last: bool) -> Vec<Report> {
         self.calls.take(nodes, is_last).await
+    }
+
+    /// See [`crate::Network::agent`].
+    pub async fn running(nodes: &impl Topology, id: &NodeId) -> Option<Arc<Agent>> {
+        let node = nodes.network_node(id).await.filter(|node| node.place.running)?;
+        node.agent.filter(|agent| !agent.gone.is_cancelled())
     }
 
     /// Prevents new agents, and stops reading from the present ones.

@@ -46,6 +46,9 @@ pub enum TargetError {
         /// The zone of each node now.
         found: BTreeMap<NodeId, String>,
     },
+    /// The API server or the engine of a site does not answer, so nothing has changed there.
+    #[error("{0}")]
+    SiteGone(String),
     /// The drill cannot run.
     #[error(transparent)]
     Refused(#[from] Refused),
@@ -64,6 +67,8 @@ fn platform_name(kind: TargetKind) -> &'static str {
         TargetKind::Local => "local processes",
         TargetKind::Docker => "Docker",
         TargetKind::Kubernetes => "Kubernetes",
+        TargetKind::External => "external systems",
+        TargetKind::Sites => "Docker and Kubernetes",
     }
 }
 

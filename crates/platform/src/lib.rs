@@ -23,6 +23,7 @@ pub mod provider;
 mod restore;
 pub mod restore_docker;
 pub mod restore_kubernetes;
+mod sites;
 pub mod state_store;
 mod storage;
 pub mod versions;
@@ -43,6 +44,7 @@ pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use network::Network;
 pub use orchestrator::{ClientNotice, Orchestrator};
 pub use restore::{PlatformChange, Restore};
+pub use sites::{SiteEvent, SiteObserver};
 pub use storage::Storage;
 pub use versions::Versions;
 
@@ -146,6 +148,9 @@ pub trait Target: Send + Sync {
     }
     /// Returns the events of the nodes' processes after this call. May be called once.
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice>;
+    /// Sets the observer of its sites, if it has any. Called once, before [`Target::start`].
+    fn observe_sites(&self, _observer: SiteObserver) {}
+
     /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
     ///
     /// The default condition starts a node again that firedrill killed, and waits until it is ready. The drill runs

@@ -21,6 +21,15 @@ pub trait Network: Send + Sync {
     fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {
         None
     }
+    /// The network agent of a node, if both run.
+    #[cfg(feature = "agents")]
+    fn agent<'a>(
+        &'a self,
+        _node: &'a NodeId,
+    ) -> BoxFuture<'a, Option<std::sync::Arc<firedrill_agent::control::Agent>>> {
+        async { None }.boxed()
+    }
+
     /// Names what the platform runs at a port of this machine, if that is not a plain process.
     fn owner_of_port(&self, _port: u16) -> BoxFuture<'_, Option<String>> {
         async { None }.boxed()

@@ -51,6 +51,9 @@ pub trait Orchestrator: Send + Sync {
     fn absent_nodes(&self) -> Vec<NodeId>;
     /// Returns the facts about the clients' path, including earlier ones. Called once, after [`crate::Target::start`].
     fn client_notices(&self) -> Option<mpsc::UnboundedReceiver<ClientNotice>>;
+    /// Holds back all that passes between the clients and the nodes through the platform's API, or lets it pass again.
+    fn hold_forwarded(&self, _is_held: bool) {}
+
     /// The reason to end the drill, if a user has requested that through the platform.
     fn stop_request(&self) -> Option<String>;
     /// Receives the drill's events, except for its measurements, to show them to users who watch the nodes on their own

@@ -121,6 +121,16 @@ pub trait Platform: Any + Debug + Send + Sync {
     fn lock_name(&self, _scope: &Scope, _node: &NodeId) -> Option<String> {
         None
     }
+    /// The names that a drill locks on this machine, because no scope can hold their locks.
+    fn machine_locks(&self) -> BTreeSet<String> {
+        BTreeSet::new()
+    }
+
+    /// The drill as each site sees it, with the site's name. Empty: the platform has no sites.
+    fn sites(&self, _prepared: &Prepared) -> Vec<(String, Prepared)> {
+        vec![]
+    }
+
     /// What the loss of a zone would leave running there, as far as the nodes name it.
     fn spared(&self, _loss: ZoneLoss) -> Vec<Spared> {
         vec![]

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{restore_docker, restore_kubernetes};
+use crate::state_store::Scope;
 use firedrill_scenario::TargetKind;
 
 /// A step that reverts a change after the runner has died, with no other information. The step must succeed even if
@@ -43,6 +44,18 @@ impl PlatformChange {
         match self {
             PlatformChange::Docker(_) => TargetKind::Docker,
             PlatformChange::Kubernetes(_) => TargetKind::Kubernetes,
+        }
+    }
+
+    /// Its engine or its cluster, as [`Scope::platform`] returns it.
+    pub fn platform(&self) -> Scope {
+        match self {
+            PlatformChange::Docker(restore) => Scope::Engine(
+                restore.pin.as_ref().map(|pin| pin.host.clone()).or(restore.engine.clone()),
+            ),
+            PlatformChange::Kubernetes(restore) => {
+                Scope::Namespace(restore.cluster.clone()).platform()
+            }
         }
     }
 

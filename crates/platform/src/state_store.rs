@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::restore_kubernetes::Which;
 
 /// Where the state is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Scope {
     /// On this machine.
     Machine,
@@ -21,6 +21,27 @@ pub enum Scope {
 }
 
 impl Scope {
+    /// The same for all namespaces of a cluster.
+    #[must_use]
+    pub fn platform(&self) -> Scope {
+        match self {
+            Scope::Namespace(which) => Scope::Namespace(which.with_namespace("")),
+            other => other.clone(),
+        }
+    }
+
+    /// The options that select it in `halt`, `resume`, `status` and `heal`, after a space.
+    pub fn option(&self) -> String {
+        match self {
+            Scope::Machine | Scope::Engine(None) => String::new(),
+            Scope::Engine(Some(address)) => format!(" --engine {address}"),
+            Scope::Namespace(which) => {
+                let context = which.context.iter().map(|name| format!(" --context {name}"));
+                format!(" --namespace {}{}", which.namespace, context.collect::<String>())
+            }
+        }
+    }
+
     /// The name of its namespace, if it is one.
     pub fn namespace(&self) -> Option<&str> {
         if let Scope::Namespace(which) = self { Some(&which.namespace) } else { None }
@@ -33,7 +54,10 @@ impl std::fmt::Display for Scope {
             Scope::Machine => write!(f, "this machine"),
             Scope::Engine(None) => write!(f, "the Docker engine"),
             Scope::Engine(Some(address)) => write!(f, "the Docker engine {address}"),
-            Scope::Namespace(which) => write!(f, "namespace {}", which.namespace),
+            Scope::Namespace(which) => {
+                write!(f, "namespace {}", which.namespace)?;
+                which.context.iter().try_for_each(|context| write!(f, " of {context}"))
+            }
         }
     }
 }

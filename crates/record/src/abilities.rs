@@ -2,6 +2,8 @@
 //!
 //! A running target hands out its abilities as traits (`firedrill_target::Target`).
 
+use crate::inventory::NodeId;
+
 /// The abilities of a kind of target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Abilities {
@@ -13,12 +15,36 @@ pub struct Abilities {
     pub occupies_all_nodes: bool,
 }
 
+/// How the name of a target of several sites begins.
+const SITES: &str = "sites (";
+
+/// The name of such a target in plans and records, from the name and the kind of each site.
+pub fn name_of_sites(sites: impl Iterator<Item = (String, String)>) -> String {
+    let sites = Vec::from_iter(sites.map(|(name, kind)| format!("{name}: {kind}")));
+    format!("{SITES}{})", sites.join(", "))
+}
+
+/// The kind of the site of a node, or else the name of the target.
+pub fn kind_of<'a>(target: &'a str, node: &NodeId) -> &'a str {
+    let sites = target.strip_prefix(SITES).unwrap_or_default().trim_end_matches(')');
+    let mut sites = sites.split(", ").filter_map(|site| site.split_once(": "));
+    sites.find(|(name, _)| node.within(name).is_some()).map_or(target, |(_, kind)| kind)
+}
+
+/// Whether controllers replace all these nodes of a target.
+pub fn is_orchestrated(target: &str, nodes: &[NodeId]) -> bool {
+    let has_orchestrator = |node| Abilities::of(kind_of(target, node)).has_orchestrator;
+    Abilities::of(target).has_orchestrator
+        || !nodes.is_empty() && nodes.iter().all(has_orchestrator)
+}
+
 impl Abilities {
     /// Those of the target that has this name in scenarios, plans and records.
     pub fn of(target: &str) -> Abilities {
         let (has_containers, has_orchestrator, occupies_all_nodes) = match target {
             "docker" => (true, false, true),
             "kubernetes" => (true, true, false),
+            sites if sites.starts_with("sites") => (true, false, true),
             _ => (false, false, false),
         };
         Abilities { has_containers, has_orchestrator, occupies_all_nodes }
@@ -27,5 +53,22 @@ impl Abilities {
     /// Whether a crashed process may start again without firedrill. For a container, its restart policy decides.
     pub fn may_restart_crashes(self) -> bool {
         self.has_containers
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_site_has_the_abilities_of_its_kind() {
+        let sites = [("eu-east", "kubernetes"), ("west", "docker")];
+        let target =
+            name_of_sites(sites.into_iter().map(|(name, kind)| (name.into(), kind.into())));
+        assert_eq!(target, "sites (eu-east: kubernetes, west: docker)");
+        let nodes = ["eu-east-db-0", "west-db"].map(NodeId::from);
+        assert!(is_orchestrated(&target, &nodes[..1]));
+        assert!(!is_orchestrated(&target, &nodes) && !is_orchestrated(&target, &[]));
+        assert!(is_orchestrated("kubernetes", &[]));
     }
 }

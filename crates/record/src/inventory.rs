@@ -27,6 +27,17 @@ impl NodeId {
     pub fn new(name: impl AsRef<str>) -> Self {
         NodeId(Arc::new(name.as_ref().into()))
     }
+    /// Returns its name among the nodes of all sites, if it is a node of this one.
+    #[must_use]
+    pub fn qualified(&self, site: &str) -> NodeId {
+        NodeId::new(format!("{site}-{self}"))
+    }
+
+    /// The reverse of [`NodeId::qualified`]. `None`: it is in another site.
+    pub fn within(&self, site: &str) -> Option<NodeId> {
+        self.as_str().strip_prefix(site)?.strip_prefix('-').map(NodeId::new)
+    }
+
     /// Returns the name.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -85,31 +96,53 @@ pub struct Inventory {
     /// Further names of the nodes, such as those of their pods.
     #[serde(skip)]
     aliases: BTreeMap<String, NodeId>,
+    /// The name of the target, if it has sites.
+    #[serde(skip)]
+    sites: String,
 }
 
 impl Inventory {
     /// Creates an inventory and sorts the nodes by name.
     pub fn new(mut nodes: Vec<Node>) -> Self {
         nodes.sort_by(|a, b| a.id.cmp(&b.id));
-        Inventory { nodes, aliases: BTreeMap::new() }
+        Inventory { nodes, ..Inventory::default() }
     }
     /// Gives nodes further names, which [`Inventory::get`] also finds. They are not recorded.
     #[must_use]
     pub fn with_aliases(self, aliases: BTreeMap<String, NodeId>) -> Inventory {
         Inventory { aliases, ..self }
     }
+    /// Sets the name of a target of several sites, which has the kind of each. It is not recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_sites(self, sites: String) -> Inventory {
+        Inventory { sites, ..self }
+    }
+
+    /// The kind of a node's site. Empty: the target has no sites.
+    #[doc(hidden)]
+    pub fn kind_of_site(&self, node: &NodeId) -> &str {
+        crate::abilities::kind_of(&self.sites, node)
+    }
+
+    /// Returns a copy with other descriptions of its nodes.
+    #[must_use]
+    pub fn with_nodes(&self, nodes: Vec<Node>) -> Inventory {
+        Inventory { nodes: Inventory::new(nodes).nodes, ..self.clone() }
+    }
+
     /// Returns a copy with only these nodes.
     #[must_use]
     pub fn only(&self, ids: &[NodeId]) -> Inventory {
         let nodes = self.nodes.iter().filter(|node| ids.contains(&node.id)).cloned().collect();
-        Inventory { nodes, aliases: self.aliases.clone() }
+        Inventory { nodes, aliases: self.aliases.clone(), sites: self.sites.clone() }
     }
     /// Returns a copy in which these nodes are in other zones.
     #[must_use]
     pub fn moved(&self, zones: &BTreeMap<NodeId, String>) -> Inventory {
         let zone = |node: &Node| zones.get(&node.id).unwrap_or(&node.zone).clone();
         let moved = |node: &Node| Node { zone: zone(node), ..node.clone() };
-        Inventory { nodes: self.nodes.iter().map(moved).collect(), aliases: self.aliases.clone() }
+        Inventory { nodes: self.nodes.iter().map(moved).collect(), ..self.clone() }
     }
     /// Returns the nodes, sorted by name.
     pub fn nodes(&self) -> &[Node] {

@@ -231,6 +231,9 @@ pub(crate) enum Abort {
     Links(String),
     #[error("after the last heal, {0}")]
     StillDegraded(String),
+    /// The API server or the engine of a site does not answer.
+    #[error("{0}, and no command of the scenario has switched it off")]
+    SiteLost(String),
     /// A guard, the live checker or a user of the platform has ended the drill, with this finding.
     #[error("{0}")]
     Requested(String),

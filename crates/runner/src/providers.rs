@@ -19,6 +19,15 @@ impl Providers {
         self
     }
 
+    /// Adds a target that is composed of those before it.
+    pub fn with_composed<P: Provider + 'static>(
+        self,
+        compose: fn(Vec<Arc<dyn Provider>>) -> P,
+    ) -> Providers {
+        let parts = self.0.clone();
+        self.with(compose(parts))
+    }
+
     pub(crate) fn get(&self, kind: TargetKind) -> Result<&dyn Provider, TargetError> {
         let provider = self.0.iter().find(|provider| provider.kind() == kind);
         provider.map(Arc::as_ref).ok_or(TargetError::NotBuilt(kind))

@@ -5,6 +5,8 @@ use std::num::NonZeroU64;
 
 use firedrill_consistency::describe::count;
 use firedrill_core::model::Model;
+use firedrill_record::abilities::is_orchestrated;
+use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_scenario::Workload;
 use firedrill_scenario::{ClientSpec, Connections, HttpClient, Target};
@@ -197,9 +199,9 @@ pub fn notes(prepared: &Prepared) -> Vec<String> {
         }
         _ => {}
     }
-    if prepared.scenario.target.abilities().has_orchestrator
-        && prepared.plan.upcoming().values().any(|condition| condition.links.confined)
-    {
+    let is_in_pods =
+        |node: &NodeId| is_orchestrated(&prepared.plan.target, std::slice::from_ref(node));
+    if prepared.plan.upcoming().iter().any(|(node, own)| own.links.confined && is_in_pods(node)) {
         notes.push(CONFINED.into());
     }
     notes

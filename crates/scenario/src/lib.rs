@@ -73,9 +73,11 @@ pub use starter::{ClientStarter, Language, Starter, System, starter, template};
 pub use system::dependency::{Dependencies, Dependency};
 pub use system::node_commands::NodeCommands;
 pub use system::targets::{
-    ComposeFiles, ContainerGroup, ContainerPort, Docker, EnvValue, Kubernetes, LabelSelector,
-    Local, LocalGroup, PodClients, PodGroup, PodSet, PullPolicy, Ready, Target, TargetKind,
+    ComposeFiles, ContainerGroup, ContainerPort, Docker, EnvValue, External, Kubernetes,
+    LabelSelector, Local, LocalGroup, PodClients, PodGroup, PodSet, PullPolicy, Ready, Site,
+    Target, TargetKind,
 };
+pub use values::address::{Address, Host};
 pub use values::json::Json;
 pub use values::placeholders::{Part, Piece, Template, Variable};
 pub use values::status::StatusCodes;
@@ -227,6 +229,10 @@ pub struct Scenario {
     #[serde(skip)]
     #[schemars(skip)]
     pub members: Groups,
+    /// Set if this is the scenario of one site.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub site: Option<Box<plan::SiteShare>>,
     /// The windows and blackouts. Only the configuration file sets them, so a scenario cannot widen them.
     #[serde(skip)]
     #[schemars(skip)]
@@ -332,6 +338,7 @@ impl Scenario {
                 scenario.set_check_options(options);
                 scenario.workload.iter_mut().for_each(Workload::apply_conversations);
                 documents::config::rebase(&mut scenario);
+                scenario.inherit_group_settings();
                 Ok(scenario)
             }
             Ok(_) => Err(input_errors),
@@ -385,11 +392,7 @@ impl Scenario {
 
     /// The value of `show_logs`, or its default.
     pub fn shows_logs(&self) -> bool {
-        self.show_logs.unwrap_or(match &self.target.value {
-            Target::Local(_) => true,
-            Target::Docker(docker) => docker.compose.is_some(),
-            Target::Kubernetes(_) => false,
-        })
+        self.show_logs.unwrap_or(self.target.is_created())
     }
 
     /// The client of the workload, if there is one.
@@ -401,6 +404,7 @@ impl Scenario {
     fn has_several_entries(&self) -> bool {
         let count = self.workload_node_count().or_else(|| match &self.target.value {
             Target::Local(local) => Some(local.inventory().nodes().len()),
+            Target::External(external) => Some(external.inventory().nodes().len()),
             _ => None,
         });
         self.workload.as_ref().is_some_and(|workload| {
@@ -426,7 +430,7 @@ impl Scenario {
             (None, TargetKind::Local) => {
                 At { value: Target::Local(Local::default()), place: self.target.place }
             }
-            (None, TargetKind::Docker | TargetKind::Kubernetes) => {
+            (None, _) => {
                 let error = RuleError::MissingTarget(kind.to_string());
                 return Err(vec![self.sources.diagnose(
                     self.target.place,

@@ -175,7 +175,7 @@ pub struct ManifestsArgs {
 #[derive(Debug, Clone, Subcommand)]
 pub enum Manifests {
     /// Print a service account and the minimal roles for this scenario
-    Rbac(DrillArgs),
+    Rbac(RbacArgs),
     /// Print a CronJob that runs this scenario, with the service account of `manifests rbac`
     Cronjob(Box<CronJobArgs>),
 }
@@ -191,6 +191,17 @@ pub struct DrillArgs {
     /// Run the programs that the scenario's files name, even if another user or machine created the files
     #[arg(long)]
     pub allow_commands: bool,
+}
+
+/// Arguments of `manifests rbac`.
+#[derive(Debug, Clone, Args)]
+pub struct RbacArgs {
+    /// The scenario and its overrides.
+    #[command(flatten)]
+    pub drill: DrillArgs,
+    /// Print the roles for the cluster of this site
+    #[arg(long, value_name = "NAME")]
+    pub site: Option<String>,
 }
 
 /// Arguments of `manifests cronjob`.
@@ -274,6 +285,10 @@ pub enum TargetKind {
     Docker,
     /// Kubernetes pods.
     Kubernetes,
+    /// A system that firedrill does not run.
+    External,
+    /// Several clusters, engines and outside services.
+    Sites,
 }
 
 impl From<TargetKind> for firedrill_scenario::TargetKind {
@@ -282,6 +297,8 @@ impl From<TargetKind> for firedrill_scenario::TargetKind {
             TargetKind::Local => Self::Local,
             TargetKind::Docker => Self::Docker,
             TargetKind::Kubernetes => Self::Kubernetes,
+            TargetKind::External => Self::External,
+            TargetKind::Sites => Self::Sites,
         }
     }
 }
@@ -293,6 +310,8 @@ impl TargetKind {
             TargetKind::Local => "local",
             TargetKind::Docker => "docker",
             TargetKind::Kubernetes => "kubernetes",
+            TargetKind::External => "external",
+            TargetKind::Sites => "sites",
         }
     }
 }

@@ -23,17 +23,16 @@ const NO_CLAIM: &str = "without --claim, the runs are deleted with their pods";
 
 pub fn manifests(args: ManifestsArgs) -> Result<Exit, CliError> {
     let drill = match &args.what {
-        Manifests::Rbac(drill) => drill,
+        Manifests::Rbac(roles) => &roles.drill,
         Manifests::Cronjob(job) => &job.drill,
     };
     let programs = Programs::allowed(drill.allow_commands);
     // Printing the manifests does not require the drill's permissions.
     let prepared = runner().plan(&drill.scenario, &drill.variation.overrides(), &programs);
     let Ok(prepared) = prepared.inspect_err(output::print_errors) else { return Ok(Exit::Invalid) };
-    let (spec, survey) = cluster_of(&prepared)?;
     let text = match &args.what {
-        Manifests::Rbac(_) => rbac(&prepared, spec, survey),
-        Manifests::Cronjob(job) => cron_job(&prepared, spec, job)?,
+        Manifests::Rbac(args) => roles(&prepared, args.site.as_deref())?,
+        Manifests::Cronjob(job) => cron_job(&prepared, cluster_of(&prepared)?.0, job)?,
     };
     terminal::data(&text)?;
     Ok(Exit::Pass)
@@ -75,6 +74,22 @@ fn cluster_of(prepared: &Prepared) -> Result<(&scenario::Kubernetes, &Survey), U
             Err(UsageError::NotKubernetes { file, requirement: "manifests require", found })
         }
     }
+}
+
+/// The roles for the scenario's cluster, or for that of one site. Those of two clusters must not share an output,
+/// because `kubectl apply` would create both in one.
+fn roles(prepared: &Prepared, site: Option<&str>) -> Result<String, UsageError> {
+    let mut sites = prepared.platform.sites(prepared);
+    sites.retain(|(_, own)| cluster_of(own).is_ok());
+    let chosen = match (site, &sites[..]) {
+        (None, []) => Some(prepared),
+        (None, [(_, only)]) => Some(only),
+        _ => sites.iter().find(|(name, _)| Some(name.as_str()) == site).map(|(_, own)| own),
+    };
+    let names = || Vec::from_iter(sites.iter().map(|(name, _)| name.as_str())).join(", ");
+    let chosen = chosen.ok_or_else(|| UsageError::WhichSite(prepared.file.clone(), names()))?;
+    let (spec, survey) = cluster_of(chosen)?;
+    Ok(rbac(chosen, spec, survey))
 }
 
 fn rbac(prepared: &Prepared, spec: &scenario::Kubernetes, survey: &Survey) -> String {

@@ -33,7 +33,7 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
     let system = quote_path(&beside);
     let first = match args.target {
         TargetKind::Kubernetes => format!("create its pods with `kubectl apply -f {system}`, and "),
-        TargetKind::Local | TargetKind::Docker => String::new(),
+        _ => String::new(),
     };
     terminal::say(&format!(
         "wrote {path} and {system}; to see the plan, {first}run `firedrill plan {path}`"

@@ -128,10 +128,13 @@ impl Job<'_> {
         let config = config.map(|file| format!("--config={file}"));
         run.extend(config);
         let mut heals = BTreeSet::new();
-        for (file, scenario) in files.iter().zip(&scenarios) {
+        let targets = files.iter().zip(&scenarios).flat_map(|(file, scenario)| {
+            scenario.target.platforms().into_iter().map(move |target| (file, target))
+        });
+        for (file, target) in targets {
             let mut heal = vec!["heal".to_string(), "--machine".into()];
-            match &scenario.target.value {
-                Target::Local(_) => {}
+            match &target {
+                Target::Local(_) | Target::External(_) | Target::Sites(_) => {}
                 Target::Docker(spec) => heal.push(match &spec.engine {
                     Some(address) => format!("--engine={}", text("`engine`", address)?),
                     None => "--engine".into(),

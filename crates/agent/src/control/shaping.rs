@@ -11,7 +11,7 @@ use firedrill_core::condition::{Condition, Link, Links, Peer};
 pub fn is_shaped(condition: &Condition) -> bool {
     let links = &condition.links;
     links.from.iter().any(|(peer, link)| received(peer, *link).is_shaped())
-        || sent(links).values().any(Link::is_shaped)
+        || sent(links).values().chain(links.gateways.values().flatten()).any(Link::is_shaped)
 }
 
 /// Returns true if a condition requires a network agent.

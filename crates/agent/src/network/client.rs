@@ -24,6 +24,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         counts_traffic: false,
         intercepts: false,
         receives: false,
+        knows_gateways: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

@@ -215,7 +215,10 @@ impl NetworkFaults {
                 Shaping::Netem => netem::check_link(&fault.link).map_err(NetworkError::Netem)?,
                 Shaping::Tap(_) => {}
             }
-            let mut peers = fault.peers.iter().filter(|_| fault.scope != Scope::Others);
+            let mut peers = fault
+                .peers
+                .iter()
+                .filter(|_| matches!(fault.scope, Scope::Peer | Scope::Shared(_)));
             if let Some(duplicate) =
                 peers.find(|peer| !shaped.insert((fault.way, peer.to_canonical())))
             {
@@ -277,7 +280,8 @@ impl NetworkFaults {
         self.netem.prepare(netem_links, max_mtu(attachments))?;
         if let Some(shaper) = &self.shaper {
             let replaces = |new: &LinkFault, old: &LinkFault| {
-                new.way == old.way && !new.peers.is_disjoint(&old.peers)
+                (new.way, new.gateway()) == (old.way, old.gateway())
+                    && !new.peers.is_disjoint(&old.peers)
             };
             let kept =
                 before[1].iter().filter(|old| !tap_links.iter().any(|new| replaces(new, old)));

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::calls::{Batch, Rules};
 use crate::conversation;
-use firedrill_core::condition::{Dns, Link};
+use firedrill_core::condition::{Delivery, Dns, Gateway, Link};
 use firedrill_record::history::traffic::Volume;
 
 /// A line to the agent.
@@ -45,6 +45,9 @@ pub struct Hello {
     /// Whether it knows [`Order::Receive`].
     #[serde(default)]
     pub receives: bool,
+    /// Whether it knows [`Scope::Gateway`].
+    #[serde(default)]
+    pub knows_gateways: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -219,7 +222,7 @@ pub struct LinkFault {
     pub scope: Scope,
 }
 
-/// The packets of a fault in a cluster, where a Service's address can hide the peer.
+/// The packets of a fault, where a Service or NAT can hide the peer.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Scope {
@@ -231,7 +234,12 @@ pub enum Scope {
     /// The sender and the receiver share the fault: the receiver applies it to the packets with these destination
     /// ports, and the sender to the rest.
     Shared(BTreeSet<u16>),
+    /// The packets of the connections that the node opens to this gateway. `peers` has its first address.
+    Gateway(Gateway),
 }
+
+/// The first port that Linux gives to callers.
+pub(super) const EPHEMERAL: u16 = 32_768;
 
 impl Scope {
     fn is_peer(&self) -> bool {
@@ -265,8 +273,29 @@ impl LinkFault {
         self.link.is_shaped()
     }
 
-    /// Returns true if the fault applies to traffic with this address.
-    pub fn covers(&self, address: IpAddr) -> bool {
+    /// Returns true if it spares the node's own servers, because its gateway has no port that would tell them apart.
+    /// Their callers apply the fault, so a delay or a loss would add up.
+    pub(super) fn spares_servers(&self) -> bool {
+        matches!(self.scope, Scope::Gateway(Gateway { port: None, .. }))
+            && self.link.delivery == Delivery::Pass
+    }
+
+    /// Returns true if both select the same packets by their addresses.
+    pub(super) fn has_same_peers(&self, other: &LinkFault) -> bool {
+        (&self.peers, self.way, self.gateway()) == (&other.peers, other.way, other.gateway())
+    }
+
+    /// Its gateway, if it has one.
+    pub(super) fn gateway(&self) -> Option<Gateway> {
+        if let Scope::Gateway(gateway) = self.scope { Some(gateway) } else { None }
+    }
+
+    /// Returns true if the fault applies to traffic between this address and this port of the node.
+    pub fn covers(&self, remote: SocketAddr, local_port: u16) -> bool {
+        if let Some(gateway) = self.gateway() {
+            return gateway.contains(remote) && (!self.spares_servers() || local_port >= EPHEMERAL);
+        }
+        let address = remote.ip();
         let is_listed = self.peers.iter().any(|peer| peer.to_canonical() == address);
         if self.scope == Scope::Others { !is_listed && !address.is_loopback() } else { is_listed }
     }

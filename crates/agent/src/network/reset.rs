@@ -64,7 +64,7 @@ pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
 /// the packet filter then resets each connection at its next packet.
 pub(super) fn reset_connections(links: &[&LinkFault]) -> io::Result<()> {
     let result = connections().and_then(|mut all| {
-        all.retain(|one| links.iter().any(|link| link.covers(one.remote.ip())));
+        all.retain(|one| links.iter().any(|link| link.covers(one.remote, one.local.port())));
         destroy(&all).map(drop)
     });
     match result.as_ref().err().and_then(Errno::from_io_error) {

@@ -82,6 +82,7 @@ impl NetworkAgent {
             counts_traffic: true,
             intercepts: true,
             receives: true,
+            knows_gateways: true,
         })
     }
 }

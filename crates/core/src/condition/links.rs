@@ -85,6 +85,9 @@ pub struct Links {
     /// The same for the traffic to these hosts.
     #[serde(default, skip_serializing_if = "Link::is_healthy")]
     pub to_others: Link,
+    /// Faults of its connections to gateways. No fault sets them: they replace the links to nodes of other sites.
+    #[serde(skip)]
+    pub gateways: super::GatewayLinks,
 }
 
 impl Links {
@@ -100,8 +103,10 @@ impl Links {
     }
     /// Returns true if more than the distances to other zones is set.
     pub fn has_faults(&self) -> bool {
-        let rest = Links { from: [].into(), to: [].into(), ..self.clone() };
-        self.from.values().chain(self.to.values()).any(Link::has_faults) || !rest.is_healthy()
+        let rest = Links { from: [].into(), to: [].into(), gateways: [].into(), ..self.clone() };
+        let mut all =
+            self.from.values().chain(self.to.values()).chain(self.gateways.values().flatten());
+        all.any(Link::has_faults) || !rest.is_healthy()
     }
 
     /// Adds the distances to other zones. Unlike in [`Links::join`], the delays add up.
@@ -140,6 +145,7 @@ impl Links {
             confined: self.confined || other.confined,
             from_others: self.from_others.join(other.from_others),
             to_others: self.to_others.join(other.to_others),
+            gateways: super::gateway::join(self.gateways, other.gateways),
         }
     }
 }

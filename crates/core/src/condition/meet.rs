@@ -39,6 +39,7 @@ impl Links {
             confined: a.confined && b.confined,
             from_others: a.from_others.meet(b.from_others),
             to_others: a.to_others.meet(b.to_others),
+            gateways: super::gateway::meet(&a.gateways, &b.gateways),
         })
         .unwrap_or_default()
     }

@@ -22,6 +22,7 @@ mod calls;
 mod clock;
 mod dns;
 mod drive;
+mod gateway;
 mod links;
 mod machine;
 pub mod measurement;
@@ -38,6 +39,7 @@ pub use calls::{CallAction, CallFault, Calls, Dependency, Response, Server, Watc
 pub use clock::ClockSkew;
 pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
 pub use drive::{Drive, Stall};
+pub use gateway::{Gateway, GatewayLinks};
 pub use links::{Delivery, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;

@@ -21,6 +21,8 @@ pub(crate) use firedrill_target::restore_docker::Pin;
 
 /// Timeout of an API call, in seconds.
 const API_TIMEOUT_SECS: u64 = 120;
+/// Timeout of the first request of a restore. The host may be switched off.
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for an engine to return its ID.
 const IDENTITY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long Podman may take to clean up a container that has ended, and the delay between two polls.
@@ -56,7 +58,9 @@ pub(crate) async fn connect_pinned(pin: &Pin) -> Result<Api, Error> {
     let Pin { host, certificates, id } = pin;
     let api = open(host, certificates.as_deref());
     let no_engine = |e: ApiError| Error::NoPinnedEngine { host: host.clone(), source: e.into() };
-    let api = api.map_err(no_engine)?.negotiate_version().await.map_err(no_engine)?;
+    let api =
+        tokio::time::timeout(FIRST_ANSWER_TIMEOUT, api.map_err(no_engine)?.negotiate_version());
+    let api = api.await.unwrap_or(Err(ApiError::RequestTimeoutError)).map_err(no_engine)?;
     let Some(id) = id else { return Ok(api) };
     match identity(&api).await {
         Some(found) if found == *id => Ok(api),

@@ -94,6 +94,7 @@ impl Route {
         let reachable =
             published.filter_map(|(port, endpoint)| Some((port, self.reachable(endpoint)?)));
         observed.published = reachable.collect();
+        observed.host = observed.host_network.then(|| self.host.clone());
         observed.fixed &= self.is_direct();
         observed.gateways.extend(self.sources.lock().iter());
     }

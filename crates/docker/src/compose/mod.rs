@@ -68,6 +68,8 @@ pub struct Service {
     pub joins: Option<String>,
     /// Whether it has a fixed address.
     pub is_fixed: bool,
+    /// Whether it uses the host's network.
+    pub host_network: bool,
 }
 
 #[derive(Deserialize)]
@@ -164,6 +166,7 @@ impl Compose {
             labels: raw.labels.0.iter().map(|(k, v)| (k.clone(), as_text(v))).collect(),
             is_one_shot: config.services.values().any(|other| other.waits_for_completion(name)),
             joins: config.joined_by(raw),
+            host_network: raw.network_mode.as_deref() == Some("host"),
             is_fixed: raw
                 .networks
                 .as_object()

@@ -149,7 +149,8 @@ impl RunningTarget {
             // The node may have a new agent since the last attempt.
             let agent = member.state.lock().await.agents.network.alive().cloned();
             let accepted = match &agent {
-                Some(agent) => accepted(agent, &state.observed, port).await,
+                Some(agent) => accepted(Some(agent), &state.observed, port).await,
+                None if state.observed.host_network => accepted(None, &state.observed, port).await,
                 None => PortState::Closed(state.observed.endpoint(port)?),
             };
             let elapsed = ms(started_at.elapsed());

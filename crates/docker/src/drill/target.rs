@@ -424,6 +424,10 @@ impl Target for Docker {
 }
 
 impl Network for Docker {
+    fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
+        Box::pin(async { Agents::running(&*self.handle.up().ok()?, node).await })
+    }
+
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async {
             let target = self.handle.up().ok()?;

@@ -41,7 +41,8 @@ pub(crate) enum NodeError {
     )]
     AutoRemove { container: String },
     #[error(
-        "it uses the host's network, and a fault would affect the host; use a separate network"
+        "it uses the host's network (`network_mode: host`), so a fault of its network would affect \
+         the host; use a fault of its process, or a separate network"
     )]
     HostNetwork,
     #[error(

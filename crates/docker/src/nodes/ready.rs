@@ -41,7 +41,8 @@ impl Member {
     async fn find_fallback_port(&self, target: &RunningTarget) {
         while !target.context.agents.shutdown.is_cancelled() {
             let state = self.state.lock().await.clone();
-            if let Some(agent) = state.agents.network.alive() {
+            let agent = state.agents.network.alive().map(Arc::as_ref);
+            if agent.is_some() || state.observed.host_network {
                 for port in self.ports.values() {
                     if let PortState::Open(_) = accepted(agent, &state.observed, *port).await {
                         let _ = self.fallback_port.set(*port); // only this task sets it
@@ -197,6 +198,12 @@ impl Member {
                 _ => Ok(()),
             });
         };
+        if state.observed.host_network {
+            return Ok(match accepted(None, &state.observed, port).await {
+                PortState::Open(_) => Ok(()),
+                PortState::Closed(address) => Err(NotReady::PortClosed { address }),
+            });
+        }
         let pid = state.observed.pid;
         let agent = match self.agent(context, state).await {
             Ok(agent) => agent,
@@ -206,7 +213,7 @@ impl Member {
             Err(e) => return Err(e),
         };
         self.check_published(context, &agent, state).await?;
-        let PortState::Closed(address) = accepted(&agent, &state.observed, port).await else {
+        let PortState::Closed(address) = accepted(Some(&agent), &state.observed, port).await else {
             return Ok(Ok(()));
         };
         let name = &context.options.ready_port;
@@ -260,8 +267,16 @@ async fn accepted_inside(agent: &Agent, observed: &ContainerState, port: u16) ->
 }
 
 /// Connects to a port inside the node's network, then from this machine.
-pub(crate) async fn accepted(agent: &Agent, observed: &ContainerState, port: u16) -> PortState {
-    let inside = accepted_inside(agent, observed, port).await;
+/// A node in the host's network has no agent, and no proxy in front of it.
+pub(crate) async fn accepted(
+    agent: Option<&Agent>,
+    observed: &ContainerState,
+    port: u16,
+) -> PortState {
+    let inside = match agent {
+        Some(agent) => accepted_inside(agent, observed, port).await,
+        None => PortState::Open(String::new()),
+    };
     let (PortState::Open(_), Some(outside)) = (&inside, observed.endpoint(port)) else {
         return inside;
     };

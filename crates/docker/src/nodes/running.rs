@@ -83,6 +83,9 @@ impl RunningTarget {
                 member.exit_reported.store(true, Ordering::Release);
                 return Ok(());
             }
+            if state.observed.host_network {
+                return Ok(()); // it gets no agent
+            }
             let agent = member.agent(&self.context, &mut state).await?;
             self.context.route.detect_path(&agent, &mut state.observed).await;
             self.context
@@ -331,7 +334,9 @@ impl RunningTarget {
     ) -> Result<(), TargetError> {
         state.agents.network.forget_outside();
         self.record_exposure(member, state);
-        if !state.observed.running {
+        if !state.observed.running
+            || state.observed.host_network && state.agents.network.is_healthy()
+        {
             return Ok(());
         }
         let agent = member.agent(&self.context, state).await?;

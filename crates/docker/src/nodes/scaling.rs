@@ -181,7 +181,7 @@ impl RunningTarget {
             .filter_map(|member| member.state.try_lock().ok()?.agents.network.alive().cloned())
             .next();
         let Some(agent) = agent else { return false };
-        matches!(accepted(&agent, state, port).await, PortState::Open(_))
+        matches!(accepted(Some(&agent), state, port).await, PortState::Open(_))
     }
 
     fn route(&self, Scaling { workload: (group, port), .. }: &Scaling, all: &[Counted]) {

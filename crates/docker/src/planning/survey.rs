@@ -27,6 +27,8 @@ pub struct Survey {
     nodes: BTreeMap<NodeId, Container>,
     /// The selected containers that have exited with code 0, and so are not nodes.
     pub exited: Vec<NodeId>,
+    /// The nodes in the host's network.
+    pub on_host: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -60,13 +62,18 @@ pub async fn survey(
     let host = Host::new(api.info().await?);
     let mut nodes = BTreeMap::new();
     let (all, _, exited) = discover::find_all(&api, selector, zones).await?;
+    let on_host = all
+        .iter()
+        .filter(|found| found.state.host_network)
+        .map(|found| found.node.clone())
+        .collect();
     for found in all {
         let id = &found.state.container;
         let inspected = api.inspect_container(id, None::<InspectContainerOptions>).await;
         let container = Container::new(&api, &host, id, inspected?).await;
         nodes.insert(found.node, container?);
     }
-    Ok(Survey { nodes, exited })
+    Ok(Survey { nodes, exited, on_host })
 }
 
 impl Survey {

@@ -4,21 +4,22 @@ use std::ops::Range;
 
 use crate::times::heals::Heals;
 use crate::times::load::Load;
-use firedrill_record::abilities::Abilities;
+use firedrill_record::abilities::is_orchestrated;
 use firedrill_record::history::{Change, FaultSpan, NodeEventKind, Record, Time};
+use firedrill_record::inventory::NodeId;
 
 /// The faults that restore a backup.
 const RESTORES: [&str; 2] = ["disaster", "restore-copy"];
 
 /// Whether the end of a fault belongs to the event, or the platform of this target brings its nodes back. The heal of
 /// such a fault is no help that a real incident would lack.
-pub fn ends_by_itself(fault: &str, target: &str) -> bool {
+pub fn ends_by_itself(fault: &str, target: &str, nodes: &[NodeId]) -> bool {
     match fault {
         "restart" | "rolling-restart" | "rollout-restart" | "evict" | "damage" | "switchover" => {
             true
         }
         // The cluster replaces a pod at once, and the heal only waits for that.
-        "kill" | "stop" | "crash" => Abilities::of(target).has_orchestrator,
+        "kill" | "stop" | "crash" => is_orchestrated(target, nodes),
         _ => RESTORES.contains(&fault),
     }
 }
@@ -54,7 +55,7 @@ impl<'a> Window<'a> {
 
     /// Whether the fault would have ended without firedrill.
     pub fn ends_by_itself(&self) -> bool {
-        ends_by_itself(&self.fault.fault, &self.record.header.target)
+        ends_by_itself(&self.fault.fault, &self.record.header.target, &self.fault.nodes)
             || self.fault.fault == "crash" && self.was_restarted_before_heal()
     }
 

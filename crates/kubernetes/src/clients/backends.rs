@@ -126,6 +126,7 @@ impl Backends {
                 &self.context.pods_at(&candidate.state.site),
                 &candidate.ports,
                 &candidate.current,
+                &self.context.holds_forwarded,
             );
             let pod = &candidate.state.pod;
             let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
@@ -138,8 +139,12 @@ impl Backends {
         let mut nodes = vec![];
         for member in self.context.members.values().filter(|_| self.context.options.forwarded) {
             let ports = self.context.options.ports.of_node(&member.id);
-            let open =
-                Forwards::open(&self.context.cluster_of(member).pods(), &ports, &member.current);
+            let open = Forwards::open(
+                &self.context.cluster_of(member).pods(),
+                &ports,
+                &member.current,
+                &self.context.holds_forwarded,
+            );
             let open = open.map_err(|e| member.failed(NodeError::LocalPort(e)))?;
             let mut forwards = self.forwards.lock();
             forwards.insert(member.id.clone(), open);
@@ -337,7 +342,12 @@ impl Backends {
         let mut state = PodState { pod: pod.clone(), uid: uid.clone(), ..PodState::default() };
         state.container.running = true;
         let (state, ports) = (watch::Sender::new(state), [(port.into(), address.port())].into());
-        let forwards = Forwards::open(&self.context.pods_at(site), &ports, &state);
+        let forwards = Forwards::open(
+            &self.context.pods_at(site),
+            &ports,
+            &state,
+            &self.context.holds_forwarded,
+        );
         let warn = |e: &_| tracing::warn!("cannot open a local port for pod {pod}: {e}");
         Some((forwards.inspect_err(warn).ok()?, state))
     }

@@ -68,11 +68,13 @@ impl Drop for Forwards {
 }
 
 impl Forwards {
-    /// Opens a local port for each of a node's ports. `pod` is the watched state of its pod.
+    /// Opens a local port for each of a node's ports. `pod` is the watched state of its pod. While `is_held`, the
+    /// connections are silent.
     pub fn open(
         pods: &Api<Pod>,
         ports: &BTreeMap<String, u16>,
         pod: &watch::Sender<PodState>,
+        is_held: &watch::Sender<bool>,
     ) -> std::io::Result<Forwards> {
         let shutdown = CancellationToken::new();
         let mut forwards = Forwards { addresses: BTreeMap::new(), shutdown: shutdown.clone() };
@@ -82,7 +84,9 @@ impl Forwards {
             let listener = TcpListener::from_std(listener)?;
             forwards.addresses.insert(name.clone(), listener.local_addr()?);
             let (pods, pod, shutdown) = (pods.clone(), pod.subscribe(), shutdown.clone());
-            let forwarder = Forwarder { pods, port: *port, pod, queue: Mutex::default(), shutdown };
+            let is_held = is_held.subscribe();
+            let forwarder =
+                Forwarder { pods, port: *port, pod, is_held, queue: Mutex::default(), shutdown };
             let forwarder = Arc::new(forwarder);
             forwarder.spawn(forwarder.clone().accept(listener));
         }
@@ -171,6 +175,7 @@ struct Forwarder {
     pods: Api<Pod>,
     port: u16,
     pod: watch::Receiver<PodState>,
+    is_held: watch::Receiver<bool>,
     queue: Mutex<Queue<Tunnel>>,
     shutdown: CancellationToken,
 }
@@ -208,17 +213,31 @@ impl Forwarder {
         }
         let mut buffered = vec![];
         let mut tunnel = tokio::select! {
-            tunnel = self.next(&uid) => tunnel?,
+            tunnel = self.unless_held(self.next(&uid)) => tunnel?,
             () = wait_for_disconnect(stream, &mut buffered) => return None,
         };
         tunnel.upstream.write_all(&buffered).await.ok()?;
         // The connection may belong to an earlier pod, because another client requested it.
         let Tunnel { uid, upstream, refusal, .. } = &mut tunnel;
         tokio::select! {
-            copied = copy_bidirectional(stream, upstream) => copied.ok().map(drop),
+            copied = self.unless_held(copy_bidirectional(stream, upstream)) => copied.ok().map(drop),
             // `None` means that the port was closed normally.
             Some(_) = refusal => None,
             _ = pod.wait_for(|current| current.uid != *uid) => None,
+        }
+    }
+
+    /// Does the work only while the connections are not held.
+    async fn unless_held<T>(&self, work: impl Future<Output = T>) -> T {
+        let (mut work, mut is_held) = (std::pin::pin!(work), self.is_held.clone());
+        loop {
+            let may_work = !*is_held.borrow_and_update();
+            tokio::select! {
+                biased;
+                Ok(()) = is_held.changed() => {}
+                output = &mut work, if may_work => return output,
+                else => return work.await,
+            }
         }
     }
 

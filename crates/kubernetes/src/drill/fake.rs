@@ -160,6 +160,7 @@ fn target_of(
         label_selector: String::new(),
         watch_token: CancellationToken::new(),
         watch_interrupted: Default::default(),
+        holds_forwarded: Default::default(),
     };
     context.agents.close();
     change(&mut context);

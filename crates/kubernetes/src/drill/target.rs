@@ -31,7 +31,7 @@ use crate::{
     Options, cordons_zone, needs_network_agent, needs_process_agent, prefers_agent, terminates_pod,
 };
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{cannot_shape, too_old};
+use firedrill_agent::control::{Agent, cannot_shape, too_old};
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::event::Event;
 use firedrill_record::history::scaling::GroupSize;
@@ -99,6 +99,7 @@ impl Kubernetes {
             label_selector,
             watch_token: CancellationToken::new(),
             watch_interrupted: Default::default(),
+            holds_forwarded: Default::default(),
         };
         let target = Arc::new(RunningTarget::new(context, runner, self.handle.book()));
         *target.event_queue.lock() = Some(Arc::new(event_queue));
@@ -360,6 +361,10 @@ impl Target for Kubernetes {
 }
 
 impl Network for Kubernetes {
+    fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
+        Box::pin(async { Agents::running(&*self.handle.up().ok()?.context, node).await })
+    }
+
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         async {
             let target = self.handle.up().ok()?;
@@ -500,6 +505,13 @@ impl Orchestrator for Kubernetes {
         let absent =
             target.context.members.values().filter(|member| member.current.borrow().uid.is_empty());
         absent.map(|member| member.id.clone()).collect()
+    }
+
+    fn hold_forwarded(&self, is_held: bool) {
+        self.handle
+            .up()
+            .iter()
+            .for_each(|target| _ = target.context.holds_forwarded.send_replace(is_held));
     }
 
     fn stop_request(&self) -> Option<String> {

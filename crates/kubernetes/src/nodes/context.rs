@@ -43,6 +43,8 @@ pub(crate) struct Context {
     pub watch_token: CancellationToken,
     /// Whether the watch of the pods is interrupted, so that their known state may be outdated.
     pub watch_interrupted: watch::Sender<bool>,
+    /// Whether nothing may pass the forwarded ports.
+    pub holds_forwarded: watch::Sender<bool>,
 }
 
 impl Context {

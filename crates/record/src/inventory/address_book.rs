@@ -4,6 +4,7 @@
 //! down keeps its address, as in an application's own list, until another node receives it or the target withdraws
 //! the node. Clients are not notified of changes: like applications, they keep a connection until it breaks.
 
+mod site;
 mod snapshot;
 mod view;
 
@@ -108,6 +109,12 @@ struct Entries {
     /// See [`AddressBook::add_standby`].
     #[serde(default)]
     standbys: BTreeSet<NodeId>,
+    /// See [`AddressBook::of_site`].
+    #[serde(skip)]
+    whole: Option<site::Whole>,
+    /// The names that the nodes of sites have there.
+    #[serde(default)]
+    short_names: BTreeMap<NodeId, NodeId>,
 }
 
 impl AddressBook {
@@ -147,7 +154,7 @@ impl AddressBook {
 
     /// Sets the addresses of a node for [`AddressBook::direct`], where they replace those of [`AddressBook::write`].
     pub fn write_direct(&self, node: &NodeId, endpoints: Endpoints) {
-        let mut entries = self.0.write();
+        let mut entries = self.edit();
         if entries.direct.get(node) != Some(&endpoints) {
             entries.direct.insert(node.clone(), endpoints);
             entries.edition += 1;
@@ -168,7 +175,7 @@ impl AddressBook {
 
     /// Sets the addresses of a node and takes them from all other nodes. Returns whether anything changed.
     pub fn write(&self, node: &NodeId, endpoints: Endpoints) -> bool {
-        let mut entries = self.0.write();
+        let mut entries = self.edit();
         entries.withdrawn.remove(node);
         if entries.nodes.get(node) == Some(&endpoints) {
             return false;
@@ -184,18 +191,18 @@ impl AddressBook {
     /// Hides the addresses of a node from clients until the next [`AddressBook::write`]. [`AddressBook::read`] and
     /// [`AddressBook::owner`] still return them.
     pub fn withdraw(&self, node: &NodeId) {
-        let mut entries = self.0.write();
+        let mut entries = self.edit();
         entries.withdrawn.insert(node.clone());
     }
 
     /// Sets the servers that the platform's load balancer sends new connections to.
     pub fn route(&self, backends: Vec<Backend>) {
-        self.0.write().backends = Some(backends.into());
+        self.edit().backends = Some(backends.into());
     }
 
     /// Sets the nodes to which the backends pass connections on.
     pub fn route_indirectly(&self, nodes: BTreeSet<NodeId>) {
-        self.0.write().indirect = nodes;
+        self.edit().indirect = nodes;
     }
 
     /// Whether new connections can reach this node. Without a load balancer of the platform, they reach each.
@@ -214,7 +221,7 @@ impl AddressBook {
     /// Notes that a node starts only during the drill. Until then, each of these ports that has no address gets one
     /// that refuses connections, because clients choose their servers at their start.
     pub fn add_standby<'a>(&self, node: &NodeId, ports: impl IntoIterator<Item = &'a String>) {
-        let entries = &mut *self.0.write();
+        let entries = &mut *self.edit();
         entries.standbys.insert(node.clone());
         let number = entries.standbys.len();
         let endpoints = entries.nodes.entry(node.clone()).or_default();
@@ -242,7 +249,7 @@ impl AddressBook {
 
     /// Adds an internal address of a node, which other nodes use and may return to clients.
     pub fn write_inner(&self, node: &NodeId, port: &str, address: String) {
-        let mut entries = self.0.write();
+        let mut entries = self.edit();
         entries.inner.entry(port.into()).or_default().insert(address, node.clone());
     }
 
@@ -253,7 +260,7 @@ impl AddressBook {
         if location.hosts.is_empty() && location.published.is_empty() {
             return;
         }
-        let mut entries = self.0.write();
+        let mut entries = self.edit();
         let before = entries.locations.remove(node).map(|before| before.hosts);
         if let Some(before) = before.filter(|before| *before != location.hosts) {
             for other in entries.locations.values_mut().filter(|other| other.hosts != before) {
@@ -308,7 +315,9 @@ impl AddressBook {
             |addresses: &Endpoints| addresses.get(port).is_some_and(|known| known == address);
         let for_clients = nodes.find(|(_, addresses)| is_here(addresses)).map(|(node, _)| node);
         let inner = || entries.inner.get(port)?.get(address);
-        let located = || entries.locations.iter().find(|(_, at)| at.has(port, address));
+        let located = || {
+            entries.locations.iter().find(|(node, at)| self.shows(node) && at.has(port, address))
+        };
         for_clients
             .or_else(inner)
             .or_else(|| Some(located()?.0))

@@ -275,7 +275,12 @@ impl Systems {
     ) -> Result<Systems, Abort> {
         let view = |group: &Group| book.view(Some(&group.nodes), &group.port);
         let used = options.all.iter().find(|g| Some(&g.name) == options.of_workload.as_ref());
-        let workload_book = used.map_or_else(|| book.view(None, "client"), |group| view(group));
+        // Next to other sites, external nodes are what the system uses, and not where its clients connect.
+        let inner = inventory.ids().filter(|node| inventory.kind_of_site(node) != "external");
+        let inner = Some(Vec::from_iter(inner.cloned()))
+            .filter(|all| (1..inventory.nodes().len()).contains(&all.len()));
+        let workload_book =
+            used.map_or_else(|| book.view(inner.as_deref(), "client"), |group| view(group));
         let (mut regions, serving) = (options.regions.clone(), workload_book.serving("client"));
         for entry in regions.iter_mut().flat_map(|region| &mut region.entries) {
             entry.servers.retain(|id| serving.contains(id) || EntryPoint::is_url(id.as_str()));

@@ -10,6 +10,7 @@ use firedrill_workload::remote::Generators;
 pub(super) struct Health<'a> {
     pub context: &'a Context,
     pub target: &'a dyn Target,
+    pub nodes: &'a super::nodes::NodeStates,
     pub watchdog: Option<&'a Watchdog>,
     pub generators: Option<&'a Generators>,
 }
@@ -23,6 +24,7 @@ impl Health<'_> {
         if self.target.disks().is_some_and(|disks| disks.is_lost()) {
             return Err(Abort::DiskAgentLost);
         }
+        self.nodes.lost_site.lock().clone().map_or(Ok(()), |why| Err(Abort::SiteLost(why)))?;
         self.generators.map_or(Ok(()), Generators::check).map_err(Abort::failed)?;
         if let Some(reason) = self.target.orchestrator().and_then(|all| all.stop_request()) {
             self.context.stop.soft.cancel(); // also skips the remaining drills, as Ctrl-C does

@@ -12,7 +12,7 @@ use firedrill_core::runtime;
 use firedrill_record::history::deploys::{DeployFact, DeployStep};
 use firedrill_record::history::{DelaySource, NodeEvent, NodeEventKind, Time};
 use firedrill_record::inventory::NodeId;
-use firedrill_target::{ClientNotice, Exit, Notice, Target};
+use firedrill_target::{ClientNotice, Exit, Notice, SiteEvent, Target};
 
 /// The state of the nodes that the faults share with the watch of their processes.
 #[derive(Default)]
@@ -33,6 +33,8 @@ pub(super) struct NodeStates {
     pub fenced: Mutex<BTreeMap<NodeId, Life>>,
     /// The last replacement of each node by a deploy.
     pub replaced: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// Why a site is gone that no command of the scenario may have switched off.
+    pub lost_site: Mutex<Option<String>>,
 }
 
 /// The step of a deploy that has given a node its version.
@@ -83,12 +85,34 @@ impl NodeStates {
 
     /// Records the events of the nodes' processes until the target stops sending them.
     pub fn watch(self: &Arc<Self>, context: &Context, target: &dyn Target) {
+        let (states, own) = (self.clone(), context.clone());
+        target.observe_sites(Box::new(move |event| states.record_site(&own, event)));
         let (states, context, mut notices) = (self.clone(), context.clone(), target.notices());
         runtime::spawn(async move {
             while let Some(notice) = notices.recv().await {
                 states.record(&context, notice);
             }
         });
+    }
+
+    fn record_site(&self, context: &Context, event: SiteEvent) {
+        match event {
+            SiteEvent::Gone { reason, since, nodes } => {
+                let since = context.clock.at(since);
+                let has_runbook =
+                    self.runbook_commands.lock().values().any(|until| since <= *until);
+                if has_runbook || !self.command_targets.lock().is_empty() {
+                    self.stopped.lock().extend(nodes);
+                    context.emit(EventKind::Note(format!(
+                        "{reason}; a command may have switched it off"
+                    )));
+                } else {
+                    *self.lost_site.lock() = Some(reason);
+                }
+            }
+            SiteEvent::Back(running) => self.stopped.lock().retain(|node| !running.contains(node)),
+            SiteEvent::Note(note) => context.emit(EventKind::Note(note)),
+        }
     }
 
     fn record(&self, context: &Context, Notice { at, node, mut kind, exit }: Notice) {

@@ -33,7 +33,7 @@ use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::Effect;
-use firedrill_target::{Proof, Restore, Target};
+use firedrill_target::{Proof, Restore, Target, TargetError};
 use firedrill_workload::Clock;
 
 /// How often to measure, if other changes interfere with the measurement.
@@ -358,7 +358,11 @@ impl Reconciler {
             .into_iter();
         applied.restores.extend(new.into_iter().map(|new| (new.clone(), ids.next())));
         if let Err(error) = self.target.apply(node, desired).await {
+            let is_gone = matches!(error, TargetError::SiteGone(_));
             self.excuse(node).await.ok_or(error)?;
+            if is_gone {
+                return Ok(()); // nothing was restored
+            }
         }
         let (open, removed) = std::mem::take(&mut applied.restores)
             .into_iter()

@@ -594,6 +594,12 @@ impl Drill {
     pub fn health(&self) -> Health<'_> {
         let (context, target) = (&self.context, self.target.as_ref());
         let generators = self.options.load.generators.as_deref();
-        Health { context, target, watchdog: self.safety.watchdog.as_ref(), generators }
+        Health {
+            context,
+            target,
+            nodes: &self.nodes,
+            watchdog: self.safety.watchdog.as_ref(),
+            generators,
+        }
     }
 }

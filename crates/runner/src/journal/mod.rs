@@ -24,6 +24,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::error::JournalError;
 use firedrill_agent::command;
 use firedrill_core::secret::files;
+use firedrill_target::state_store::Scope;
 use firedrill_target::{PlatformChange, Restore};
 use origin::Origin;
 
@@ -103,6 +104,11 @@ impl Undo {
         }
     }
 
+    /// The engine or the cluster at which it reverts a change.
+    pub(crate) fn platform(&self) -> Option<Scope> {
+        if let Undo::Platform(change) = self { Some(change.platform()) } else { None }
+    }
+
     /// Whether a later attempt may succeed without user action.
     fn is_worth_retrying(&self) -> bool {
         matches!(self, Undo::Platform(change) if change.is_worth_retrying())
@@ -141,8 +147,8 @@ pub(crate) trait Mirror: std::fmt::Debug + Send + Sync {
     fn set_open(&self, open: Vec<Undo>);
     /// Adds or removes a description of the clients' data, which no replay removes.
     fn set_client_data(&self, data: &str, exists: bool);
-    /// Returns when all changes so far are written.
-    fn flush(&self) -> BoxFuture<'_, Result<(), String>>;
+    /// Returns when these open changes are written.
+    fn flush<'a>(&'a self, changes: &'a [Undo]) -> BoxFuture<'a, Result<(), String>>;
 }
 
 /// An open journal.
@@ -210,9 +216,10 @@ impl Journal {
     /// Like [`Journal::before`] for each change, and also waits until the mirror has them. After an error, none of the
     /// changes may be made.
     pub(crate) async fn record(&self, changes: Vec<Undo>) -> Result<Vec<u32>, JournalError> {
-        let ids = changes.into_iter().map(|how| self.before(how)).collect::<Result<Vec<_>, _>>()?;
+        let ids =
+            changes.iter().map(|how| self.before(how.clone())).collect::<Result<Vec<_>, _>>()?;
         if let Some(mirror) = self.mirror.as_ref().filter(|_| !ids.is_empty())
-            && let Err(why) = mirror.flush().await
+            && let Err(why) = mirror.flush(&changes).await
         {
             ids.iter().try_for_each(|id| self.done(*id))?;
             return Err(JournalError { path: self.path.clone(), why });
@@ -224,7 +231,7 @@ impl Journal {
     pub(crate) async fn set_client_data(&self, data: &str, exists: bool) {
         let Some(mirror) = &self.mirror else { return };
         mirror.set_client_data(data, exists);
-        mirror.flush().await.unwrap_or_else(|why| tracing::warn!("{why}"));
+        mirror.flush(&[]).await.unwrap_or_else(|why| tracing::warn!("{why}"));
     }
 
     fn state(&self) -> parking_lot::MutexGuard<'_, State> {

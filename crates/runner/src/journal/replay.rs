@@ -1,6 +1,7 @@
 //! Reverts the changes in a journal.
 
 use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -34,8 +35,8 @@ impl Journal {
         self.undo_all(providers, open.into_iter().rev().collect(), &env, REPLAY_LIMIT, give_up)
     }
 
-    /// Reverts the changes in this order: the run's processes, then all that are worth retrying concurrently, then the
-    /// rest from last to first. Continues after failures.
+    /// Reverts the changes in this order: the run's processes, then concurrently all that are worth retrying or belong
+    /// to different sites, then the rest from last to first. Continues after failures.
     fn undo_all(
         &self,
         providers: &Providers,
@@ -47,8 +48,13 @@ impl Journal {
         let deadline = Instant::now() + limit;
         let (processes, others): (Vec<_>, Vec<_>) =
             open.into_iter().partition(|(_, how)| matches!(how, Undo::ReapProcesses { .. }));
-        let (retried, others): (Vec<_>, Vec<_>) =
-            others.into_iter().partition(|(_, how)| how.is_worth_retrying());
+        // A site that does not answer must not delay the others.
+        let has_sites =
+            BTreeSet::from_iter(others.iter().filter_map(|(_, how)| how.platform())).len() > 1;
+        let is_refused = |id: &u32| self.state().failed.contains_key(id);
+        let (retried, others): (Vec<_>, Vec<_>) = others.into_iter().partition(|(id, how)| {
+            how.is_worth_retrying() || has_sites && how.platform().is_some() && !is_refused(id)
+        });
         let one = |(id, how): (u32, Undo)| {
             let failed = self.state().failed.get(&id).cloned();
             let outcome = match failed {
@@ -203,12 +209,30 @@ fn revert_concurrently(
     providers: &Providers,
     open: Vec<(u32, Undo)>,
 ) -> Vec<(u32, Undo, Result<Option<String>, RevertError>)> {
-    let changes = open.iter().filter_map(|(_, how)| match how {
-        Undo::Platform(change) => Some(change),
-        _ => None,
+    let mut platforms = BTreeMap::<_, Vec<_>>::new();
+    open.into_iter().for_each(|entry| platforms.entry(entry.1.platform()).or_default().push(entry));
+    let revert = |open: &[(u32, Undo)]| {
+        let changes = open.iter().filter_map(|(_, how)| match how {
+            Undo::Platform(change) => Some(change),
+            _ => None,
+        });
+        providers.revert(&changes.collect::<Vec<_>>())
+    };
+    let reverted = std::thread::scope(|scope| {
+        let start =
+            |open| (open, std::thread::Builder::new().spawn_scoped(scope, move || revert(open)));
+        let threads = Vec::from_iter(platforms.values().map(Vec::as_slice).map(start));
+        let results = threads.into_iter().flat_map(|(open, thread)| {
+            thread.ok().and_then(|one| one.join().ok()).unwrap_or_else(|| revert(open))
+        });
+        Vec::from_iter(results)
     });
-    let reverted = providers.revert(&changes.collect::<Vec<_>>());
-    open.into_iter().zip(reverted).map(|((id, how), outcome)| (id, how, outcome)).collect()
+    platforms
+        .into_values()
+        .flatten()
+        .zip(reverted)
+        .map(|((id, how), outcome)| (id, how, outcome))
+        .collect()
 }
 
 /// Reverts one change. `Ok(None)`: there was nothing to revert.

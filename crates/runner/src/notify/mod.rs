@@ -184,6 +184,8 @@ impl Notifier {
 pub(crate) fn location(target: &Target) -> String {
     let parts = match target {
         Target::Local(_) => vec![],
+        Target::External(external) => external.nodes.keys().map(Some).collect(),
+        Target::Sites(sites) => sites.keys().map(Some).collect(),
         Target::Docker(docker) => vec![docker.project.as_ref().map(|project| &project.value)],
         Target::Kubernetes(pods) => vec![pods.context.as_ref(), Some(&pods.namespace)],
     };

@@ -4,7 +4,7 @@
 //! only such an entry can lead to processes, folders, an engine or a cluster. An entry in a namespace leads to another
 //! namespace only if the entry there leads back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(120);
 pub struct Healer {
     providers: Providers,
     /// The revision of each entry when it was first seen, by its ID and its scope. Each store counts its own revisions.
-    first_seen: BTreeMap<(String, String), u64>,
+    first_seen: BTreeMap<(String, Scope), u64>,
     /// Whether the commands in a run's own journal may run.
     pub(super) runs_commands: bool,
     /// Whether a person gets the result. Otherwise the entry continues to name the clients' data.
@@ -45,6 +45,8 @@ pub struct Healed {
     pub absent: Vec<String>,
     /// The clients' data, which stays.
     pub kept: Vec<String>,
+    /// The options of `heal` for the drill's other sites.
+    pub sites: BTreeSet<String>,
     /// The run's folder, if its journal was replayed.
     pub replayed: Option<PathBuf>,
     /// Whether a change remains next to which no drill may run.
@@ -82,7 +84,7 @@ impl Healer {
     /// Whether a drill elsewhere has not renewed its lock during a wait for it.
     pub fn is_silent(&self, scope: &Scope, entry: &DrillEntry) -> bool {
         self.first_seen
-            .get(&(entry.id.clone(), scope.to_string()))
+            .get(&(entry.id.clone(), scope.clone()))
             .is_some_and(|first| entry.revision <= *first)
     }
 
@@ -99,7 +101,7 @@ impl Healer {
         if self.first_seen.keys().all(|(id, _)| *id != entry.id) {
             tracing::warn!("{why}: {}", plain(&entry.to_string()));
         }
-        self.first_seen.entry((entry.id.clone(), scope.to_string())).or_insert(entry.revision);
+        self.first_seen.entry((entry.id.clone(), scope.clone())).or_insert(entry.revision);
         state == State::Healing || self.is_silent(scope, entry)
     }
 
@@ -121,6 +123,7 @@ impl Healer {
                     all.extend(new);
                 }
                 healed.blocks_drills |= one.blocks_drills;
+                healed.sites.extend(one.sites);
                 healed.replayed = one.replayed;
             }
         }
@@ -198,12 +201,16 @@ impl Healer {
                     self.revert_copy(scope, &entry, copy, &mut healed).await
                 }
                 Change::Namespaces(_) => Some(change.clone()),
+                Change::Sites(all) => {
+                    healed.sites.extend(all.iter().cloned());
+                    None
+                }
                 change => self.revert(&store.scope, &entry, change, &mut healed).await,
             });
         }
         healed.blocks_drills |= remaining.iter().any(Change::blocks_drills);
         if store.scope != Scope::Machine {
-            self.update_copy(&entry.id, &store.scope, &remaining).await;
+            self.update_copy(&entry.id, &store.pinned(), &remaining).await;
             // The folder may be shared with the container in which the drill ran.
             let is_done = remaining.iter().all(Change::is_link);
             let folder = entry.folder.iter().filter(|_| is_done && !has_own_journal);
@@ -335,9 +342,10 @@ impl Healer {
     async fn update_copy(&self, id: &str, scope: &Scope, remaining: &[Change]) {
         let Some(store) = Store::open(&self.providers, Scope::Machine) else { return };
         let Some(mut entry) = store.own_entry(id) else { return };
+        let has_sites = BTreeSet::from_iter(entry.elsewhere().map(Scope::platform)).len() > 1;
         for change in &mut entry.changes {
             if let Change::Elsewhere(other, copy) = change
-                && other.namespace() == scope.namespace()
+                && (other == scope || !has_sites && other.namespace() == scope.namespace())
             {
                 copy.retain(|change| remaining.contains(change));
             }

@@ -86,6 +86,9 @@ pub enum Change {
     Elsewhere(Scope, Vec<Change>),
     /// The drill also has entries in these namespaces of the same cluster. So a heal in any of them finds all.
     Namespaces(BTreeSet<String>),
+    /// The drill also has entries at other engines or clusters, which these options of `heal` select. They are only
+    /// named, because another site's entry must not direct firedrill anywhere.
+    Sites(BTreeSet<String>),
     /// A change of a later release.
     #[serde(untagged)]
     Unknown(serde_json::Value),
@@ -232,16 +235,24 @@ impl DrillEntry {
 
 impl Change {
     /// The changes for the entry on a drill's machine, and for that in each of its `targets`. `open`: those in its
-    /// journal, the latest first. `data`: that of its clients. The first target gets those of no particular one.
+    /// journal, the latest first. `data`: that of its clients. Each site gets those of no particular one.
     pub(super) fn split(
         open: &[Undo],
         data: &BTreeSet<String>,
         targets: &[Scope],
     ) -> (Vec<Change>, Vec<Vec<Change>>) {
-        let all = open.iter().map(|undo| {
-            let at = targets.iter().position(|scope| Change::at_target(undo, scope).is_some());
-            let found = at.and_then(|at| Change::at_target(undo, &targets[at]));
-            (at.unwrap_or(0), found.unwrap_or_else(|| Change::of(undo)))
+        let is_first =
+            |at: &usize| targets[..*at].iter().all(|one| one.platform() != targets[*at].platform());
+        let firsts = Vec::from_iter([0].into_iter().chain((1..targets.len()).filter(is_first)));
+        let all = open.iter().flat_map(|undo| {
+            let mut found = targets
+                .iter()
+                .enumerate()
+                .filter_map(|(at, scope)| Some((at, Change::at_target(undo, scope)?)));
+            found.next().map_or_else(
+                || firsts.iter().map(|at| (*at, Change::of(undo))).collect(),
+                |own| vec![own],
+            )
         });
         let all = all.chain(data.iter().map(|text| (0, Change::ClientData(scrub(text).into()))));
         let (mut local, mut shared) = (vec![], vec![vec![]; targets.len()]);
@@ -256,8 +267,15 @@ impl Change {
         for (scope, changes) in targets.iter().zip(&mut shared) {
             let copy = changes.iter().filter(|change| !matches!(change, Change::ClientData(_)));
             let copy = Change::Elsewhere(scope.clone(), copy.cloned().collect());
-            let others = targets.iter().filter(|other| *other != scope);
-            let others = BTreeSet::from_iter(others.filter_map(Scope::namespace).map(String::from));
+            let (near, far): (Vec<_>, Vec<_>) = targets
+                .iter()
+                .filter(|other| *other != scope)
+                .partition(|other| other.platform() == scope.platform());
+            let others = BTreeSet::from_iter(
+                near.into_iter().filter_map(Scope::namespace).map(String::from),
+            );
+            let sites = BTreeSet::from_iter(far.into_iter().map(Scope::option));
+            changes.extend((!sites.is_empty()).then_some(Change::Sites(sites)));
             changes.extend((!others.is_empty()).then_some(Change::Namespaces(others)));
             local.extend((!changes.is_empty()).then_some(copy));
         }
@@ -297,7 +315,7 @@ impl Change {
 
     /// Whether it only leads to other entries.
     pub fn is_link(&self) -> bool {
-        matches!(self, Change::Elsewhere(..) | Change::Namespaces(_))
+        matches!(self, Change::Elsewhere(..) | Change::Namespaces(_) | Change::Sites(_))
     }
 
     /// The step that reverts it on the platform of this scope.
@@ -330,6 +348,7 @@ impl Change {
                 | Change::Processes(_)
                 | Change::Elsewhere(..)
                 | Change::Namespaces(_)
+                | Change::Sites(_)
         )
     }
 
@@ -365,6 +384,10 @@ impl fmt::Display for Change {
             }
             Change::Namespaces(all) => {
                 write!(f, "what its entries in other namespaces list: {}", shorten::list(all, 10))
+            }
+            Change::Sites(all) => {
+                let commands = all.iter().map(|option| format!("`firedrill heal{option}`"));
+                write!(f, "what its entries in other sites list: {}", shorten::list(commands, 32))
             }
             Change::Unknown(text) => write!(f, "a change of a later release of firedrill: {text}"),
         }

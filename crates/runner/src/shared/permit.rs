@@ -72,6 +72,8 @@ struct Applicant {
 struct Claim {
     store: Store,
     locks: Locks,
+    /// Those of its locks that only the store of this machine holds.
+    own: BTreeSet<String>,
     /// Whether the store accepts the drill's entry.
     has_entry: bool,
     handover: Handover,
@@ -91,11 +93,20 @@ impl Permit {
             let scopes = scopes.iter().filter(|other| *scope == Scope::Machine || *other == scope);
             let name =
                 |node: &NodeId| scopes.clone().find_map(|at| prepared.platform.lock_name(at, node));
-            let members = BTreeSet::from_iter(prepared.plan.inventory.ids().filter_map(name));
+            let own =
+                prepared.platform.machine_locks().into_iter().filter(|_| *scope == Scope::Machine);
+            let own = BTreeSet::from_iter(own);
+            let members = BTreeSet::from_iter(
+                prepared.plan.inventory.ids().filter_map(name).chain(own.clone()),
+            );
             Some(Claim {
                 store: Store::open(&runner.providers, scope.clone())?,
                 handover: Handover::new(&runner.providers, &scenario.name, members.clone()),
-                locks: Locks { nodes: locked.iter().filter_map(name).collect(), members },
+                locks: Locks {
+                    nodes: locked.iter().filter_map(name).chain(own.clone()).collect(),
+                    members,
+                },
+                own,
                 has_entry: true,
             })
         };
@@ -244,7 +255,11 @@ impl Applicant {
     /// The first claim that has common nodes with another drill: its position, these nodes, and that drill. Nodes are
     /// locked where their platform is.
     async fn conflict(&self) -> Result<Option<(usize, String, DrillEntry)>, Refusal> {
-        for (at, claim) in self.claims.iter().enumerate().filter(|(_, claim)| claim.is_at_target())
+        for (at, claim) in self
+            .claims
+            .iter()
+            .enumerate()
+            .filter(|(_, claim)| claim.is_at_target() || !claim.own.is_empty())
         {
             if let Some((nodes, holder)) = claim.conflict(&self.entry.id).await? {
                 return Ok(Some((at, nodes, holder)));
@@ -259,7 +274,7 @@ impl Applicant {
         for Claim { store, locks, has_entry, .. } in &mut self.claims {
             match (store.put(&locks.entry(&self.entry)).await, &store.scope) {
                 (Ok(()), _) => continue,
-                // The file system of a pod is often read-only. The entry on a machine locks nothing.
+                // The file system of a pod is often read-only. The entry on a machine locks only external nodes.
                 (Err(why), Scope::Machine) => {
                     tracing::debug!("`status` cannot show this drill: {why}")
                 }
@@ -305,6 +320,7 @@ impl Claim {
                 State::Healing => other.nodes.intersection(&locks.nodes),
                 State::Dead => return None,
             };
+            let common = common.filter(|name| self.is_at_target() || self.own.contains(*name));
             let common = Vec::from_iter(common.map(String::as_str));
             (!common.is_empty()).then(|| (common.join(", "), other.clone()))
         }))

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join_all, try_join_all};
 use jiff::Timestamp;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{sleep, timeout};
@@ -31,6 +31,9 @@ const RENEWAL_SECS: i64 = 10;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an update of the target's entry waits, so that it does not delay the write before an injection.
 const UPDATE_DELAY: Duration = Duration::from_millis(150);
+
+/// How long a change waits for one site, if another can record it too.
+const SITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The entries of a drill.
 #[derive(Debug)]
@@ -156,6 +159,19 @@ impl Registration {
         Ok(())
     }
 
+    /// Writes the entries of one engine or cluster that lack a change.
+    async fn flush_platform(&self, platform: &Scope) -> Result<(), String> {
+        let scope =
+            |slot: &Slot| slot.position.map_or(Scope::Machine, |at| self.targets[at].platform());
+        for slot in self.slots.iter().filter(|slot| scope(slot) == *platform) {
+            let written = self.write(slot, true).await;
+            written.map_err(|why| {
+                format!("cannot record the change in {}: {why}", slot.store.scope)
+            })?;
+        }
+        Ok(())
+    }
+
     /// Updates the entries until `end`. Does not return during a write, which could otherwise overtake the release.
     pub async fn maintain(&self, stop: &Stop, end: &CancellationToken) {
         let maintain = async |slot: &Slot| {
@@ -213,17 +229,30 @@ impl Mirror for Registration {
         });
     }
 
-    fn flush(&self) -> BoxFuture<'_, Result<(), String>> {
+    fn flush<'a>(&'a self, changes: &'a [Undo]) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async {
             // The changes of other nodes then share the write.
             tokio::task::yield_now().await;
-            for slot in &self.slots {
-                let (written, scope) = (self.write(slot, true).await, &slot.store.scope);
-                if *scope != Scope::Machine {
-                    written.map_err(|why| format!("cannot record the change in {scope}: {why}"))?;
+            let _ = self.flush_platform(&Scope::Machine).await;
+            let mut platforms = Vec::from_iter(self.targets.iter().map(Scope::platform));
+            platforms.dedup();
+            let is_changed = |platform: &&Scope| {
+                changes.iter().any(|one| one.platform().as_ref() == Some(platform))
+            };
+            let changed = Vec::from_iter(platforms.iter().filter(is_changed));
+            if !changed.is_empty() {
+                return try_join_all(changed.into_iter().map(|one| self.flush_platform(one)))
+                    .await
+                    .map(drop);
+            }
+            // Each site gets the other changes, and any site may be gone.
+            let Some((last, others)) = platforms.split_last() else { return Ok(()) };
+            for platform in others {
+                if let Ok(Ok(())) = timeout(SITE_TIMEOUT, self.flush_platform(platform)).await {
+                    return Ok(());
                 }
             }
-            Ok(())
+            self.flush_platform(last).await
         })
     }
 }
@@ -277,7 +306,7 @@ impl RunEntries {
                 entry.changes.retain_mut(|change| match change {
                     Change::ClientData(_) | Change::Unknown(_) => true,
                     Change::Manual(_) => has_commands,
-                    Change::Namespaces(_) => has_links,
+                    Change::Namespaces(_) | Change::Sites(_) => has_links,
                     Change::Elsewhere(_, copy) => {
                         copy.retain(|change| at_targets.contains(change));
                         is_any_left

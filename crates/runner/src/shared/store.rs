@@ -156,14 +156,7 @@ impl Store {
 
     /// The options that select this scope in `halt`, `resume`, `status` and `heal`, after a space.
     pub fn option(&self) -> String {
-        match &self.scope {
-            Scope::Machine | Scope::Engine(None) => String::new(),
-            Scope::Engine(Some(address)) => format!(" --engine {address}"),
-            Scope::Namespace(which) => {
-                let context = which.context.iter().map(|name| format!(" --context {name}"));
-                format!(" --namespace {}{}", which.namespace, context.collect::<String>())
-            }
-        }
+        self.scope.option()
     }
 }
 

@@ -113,6 +113,8 @@ pub enum PlanError {
     Group(GroupError),
     #[error(transparent)]
     Rate(super::RateError),
+    #[error(transparent)]
+    Rule(super::RuleError),
     #[error("{fault}: {error}")]
     Fault { fault: &'static str, error: FaultError },
     #[error("the load ends at {duration}, before the last fault ends at {end}")]
@@ -142,6 +144,7 @@ impl PlanError {
             Self::Selection(error) | Self::Fault { error, .. } => return error.help(),
             Self::Group(error) => return error.help(),
             Self::Rate(_) => return None,
+            Self::Rule(error) => return error.help(),
             Self::LoadTooShort { end, .. } => {
                 &format!("set `duration` to at least {end} plus time to recover, or leave it out")
             }

@@ -38,6 +38,8 @@ pub enum RuleError {
     #[error(transparent)]
     Geography(GeographyError),
     #[error(transparent)]
+    Site(super::SiteError),
+    #[error(transparent)]
     Dependency(super::DependencyError),
     #[error("expected one of {}, found none", list(.0))]
     NoneOf(Vec<&'static str>),

@@ -8,10 +8,9 @@ use super::disks::without_power;
 use super::link_faults::{Direction, LinkFaults};
 use super::nodes::Zone;
 use super::partition::without;
-use super::process::life_effect;
 use super::selection::Selector;
 use crate::error::FaultError;
-use firedrill_core::condition::{Closed, Life, Link, Machine, Power};
+use firedrill_core::condition::{Closed, Condition, Life, Link, Machine, Power};
 use firedrill_record::inventory::NodeId;
 
 /// Take down a whole datacenter.
@@ -20,9 +19,10 @@ use firedrill_record::inventory::NodeId;
 pub struct DatacenterLoss {
     /// The datacenter.
     pub zone: Zone,
-    /// How it fails. Default: kill.
-    #[serde(default)]
-    pub how: Loss,
+    /// How it fails. Default: kill, but cut for a site on Kubernetes. External nodes are always cut off from their
+    /// callers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub how: Option<Loss>,
 }
 
 /// How a datacenter fails.
@@ -46,7 +46,7 @@ pub enum Loss {
 
 impl DatacenterLoss {
     pub(super) fn describe(&self, zone: &str) -> String {
-        match self.how {
+        match self.how.unwrap_or_default() {
             Loss::Kill => format!("lose {zone}"),
             Loss::Cut => format!("cut off {zone}, also from the clients"),
             Loss::Pause => format!("freeze {zone}"),
@@ -57,36 +57,37 @@ impl DatacenterLoss {
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
         let (zone, victims) = selector.zone(&self.zone)?;
-        let what = self.describe(&describe_zone(&zone, &victims));
-        Ok(match self.how {
-            Loss::Pause => life_effect(what, victims, Life::Paused),
-            Loss::Power => {
-                let conditions = victims.iter().map(|n| (n.clone(), without_power())).collect();
-                Effect { what, victims, conditions }
+        let (how, inventory) = (self.how.unwrap_or_default(), selector.inventory);
+        let is_cut = |node: &NodeId| match inventory.kind_of_site(node) {
+            "external" => true,
+            "kubernetes" if self.how.is_none() => true,
+            _ => how == Loss::Cut,
+        };
+        let (cut, ended): (Vec<_>, Vec<_>) = victims.iter().cloned().partition(is_cut);
+        let mut link_faults = LinkFaults::default();
+        link_faults.between(&cut, &others(selector, &victims), Direction::Both, Link::CUT);
+        if selector.clients_in != Some(zone.as_str()) || how != Loss::Cut {
+            link_faults.with_clients(&cut, Direction::Both, Link::CUT);
+        }
+        let mut conditions = link_faults.conditions();
+        for (node, condition) in &mut conditions {
+            condition.links.confined = cut.contains(node);
+        }
+        let end = match how {
+            Loss::Pause => Condition { life: Life::Paused, ..Condition::default() },
+            Loss::Power => without_power(),
+            Loss::Kill | Loss::Nodes | Loss::Cut => {
+                let power = if how == Loss::Nodes { Power::Off } else { Power::On };
+                let machine = Machine { closed: Closed::Zone, power, ..Machine::default() };
+                Condition { life: Life::Killed, machine, ..Condition::default() }
             }
-            Loss::Kill | Loss::Nodes => {
-                let power = if self.how == Loss::Nodes { Power::Off } else { Power::On };
-                let mut effect = life_effect(what, victims, Life::Killed);
-                for condition in effect.conditions.values_mut() {
-                    condition.machine =
-                        Machine { closed: Closed::Zone, power, ..Machine::default() };
-                }
-                effect
-            }
-            Loss::Cut => {
-                let mut link_faults = LinkFaults::default();
-                let rest = others(selector, &victims);
-                link_faults.between(&victims, &rest, Direction::Both, Link::CUT);
-                if selector.clients_in != Some(zone.as_str()) {
-                    link_faults.with_clients(&victims, Direction::Both, Link::CUT);
-                }
-                let mut conditions = link_faults.conditions();
-                for (node, condition) in &mut conditions {
-                    condition.links.confined = victims.contains(node);
-                }
-                Effect { what, victims, conditions }
-            }
-        })
+        };
+        let mut what = self.describe(&describe_zone(&zone, &victims));
+        if how != Loss::Cut && ended.is_empty() {
+            what += ", by a cut";
+        }
+        conditions.extend(ended.into_iter().map(|node| (node, end.clone())));
+        Ok(Effect { what, victims, conditions })
     }
 }
 

@@ -398,7 +398,8 @@ impl Spec {
     /// What it does to the drives of its nodes.
     pub fn drive(&self) -> Drive {
         match self {
-            Spec::PowerLoss(_) | Spec::DatacenterLoss(DatacenterLoss { how: Loss::Power, .. }) => {
+            Spec::PowerLoss(_)
+            | Spec::DatacenterLoss(DatacenterLoss { how: Some(Loss::Power), .. }) => {
                 disks::without_power().drive
             }
             Spec::DiskStall(stall) => stall.condition().drive,

@@ -29,7 +29,7 @@ impl<'a> Procedure<'a> {
             Spec::Switchover(switchover) => Procedure::Switchover(switchover),
             Spec::Deploy(deploy) => Procedure::Deploy(deploy),
             PowerLoss(_) | DiskStall(_) | Damage(_) => Procedure::Disk(spec),
-            DatacenterLoss(loss) if loss.how == self::Loss::Power => Procedure::Disk(spec),
+            DatacenterLoss(loss) if loss.how == Some(self::Loss::Power) => Procedure::Disk(spec),
             Disaster(_) | RestoreCopy(_) => Procedure::Restore(spec),
             Kill(_)
             | Crash(_)

@@ -6,12 +6,13 @@ use crate::fault::{Effect, Leaders};
 use crate::plan::{Plan, PlannedFault, all_leaders};
 use firedrill_core::condition::{Life, Peer};
 use firedrill_judge::{ends_by_itself, heal_takes_effect};
-use firedrill_record::abilities::Abilities;
+use firedrill_record::abilities::{Abilities, kind_of};
 use firedrill_record::inventory::{Groups, NodeId};
 
 /// Whether only firedrill's heal ends a fault.
 pub fn needs_heal(fault: &PlannedFault, plan: &Plan) -> bool {
-    !ends_by_itself(&fault.fault, &plan.target)
+    let effects = fault.possible_effects(&plan.inventory).into_iter();
+    !ends_by_itself(&fault.fault, &plan.target, &Vec::from_iter(effects.flat_map(|e| e.victims)))
         && fault.by_runner.as_ref().is_none_or(|spec| spec.needs_length())
         // Whether a restart policy brings a container back shows only in the drill.
         && !(fault.fault == "crash" && Abilities::of(&plan.target).may_restart_crashes())
@@ -25,10 +26,10 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
         return heal;
     }
     // A cluster replaces a pod at once.
-    let target = Abilities::of(&plan.target);
-    let stays_down = |life| match life {
-        Life::Killed | Life::Stopped => !target.has_orchestrator,
-        Life::Crashed => !target.may_restart_crashes(),
+    let target = |node: &NodeId| Abilities::of(kind_of(&plan.target, node));
+    let stays_down = |node: &NodeId, life| match life {
+        Life::Killed | Life::Stopped => !target(node).has_orchestrator,
+        Life::Crashed => !target(node).may_restart_crashes(),
         life => life == Life::Paused,
     };
     let time = |leaders: &Leaders| {
@@ -36,7 +37,10 @@ pub fn effect_time(fault: &PlannedFault, plan: &Plan, groups: &Groups) -> Durati
         let others = Vec::from_iter(active.iter().filter_map(|f| Some((f.end(), bind(f)?))));
         let runs_at = |node: &NodeId| {
             let stops = others.iter().filter(|(_, effect)| {
-                effect.conditions.get(node).is_some_and(|condition| stays_down(condition.life))
+                effect
+                    .conditions
+                    .get(node)
+                    .is_some_and(|condition| stays_down(node, condition.life))
             });
             stops.map(|(end, _)| *end).fold(heal, Duration::max)
         };

@@ -30,11 +30,13 @@ pub fn build(
     seed: u64,
     unsupported: &UnsupportedReason,
 ) -> Result<Plan, Vec<Diagnostic>> {
+    if let Some(plan) = scenario.site.as_ref().and_then(|site| site.plan.clone()) {
+        let reason = plan.upcoming().iter().find_map(|(node, all)| unsupported(node, all));
+        let refuse = |why| Err(vec![scenario.sources.diagnose(scenario.target.place, why, None)]);
+        return reason.map_or(Ok(plan), refuse);
+    }
     let without_endpoints = |node: &Node| Node { endpoints: Default::default(), ..node.clone() };
-    let alias = |name: &str| Some((name.to_string(), inventory.get(name)?.id.clone()));
-    let aliases = inventory.names().filter_map(alias).filter(|(name, id)| name != id.as_str());
-    let nodes = inventory.nodes().iter().map(without_endpoints).collect();
-    let inventory = Inventory::new(nodes).with_aliases(aliases.collect());
+    let inventory = inventory.with_nodes(inventory.nodes().iter().map(without_endpoints).collect());
     let mut builder = Builder::new(scenario, &inventory, seed, unsupported);
     builder.target();
     builder.errors.extend(super::geography::check(scenario, &inventory, unsupported));
@@ -72,7 +74,7 @@ pub fn build(
     let mut plan = Plan {
         scenario: scenario.name.clone(),
         seed,
-        target: scenario.target.kind().to_string(),
+        target: scenario.target.name(),
         faults: numbered.map(|(id, p)| PlannedFault { id: id as u32, ..p.fault }).collect(),
         inventory: inventory.clone(),
         load,
@@ -421,7 +423,14 @@ impl<'a> Builder<'a> {
     }
 
     fn written(&self, spec: &At<Spec>) -> Result<StoredSpec, FaultError> {
-        let fault = serde_json::to_value(&spec.value)
+        let mut fault = spec.value.clone();
+        // Only sites have another default, and the digests of other plans include it.
+        if let Spec::DatacenterLoss(loss) = &mut fault
+            && self.scenario.target.kind() != crate::TargetKind::Sites
+        {
+            loss.how.get_or_insert_default();
+        }
+        let fault = serde_json::to_value(fault)
             .map_err(|error| FaultError::Serialize(error.to_string()))?;
         let (named, mut groups) = (spec.groups(), self.scenario.members.clone());
         let has_dependency = matches!(spec.value, Spec::Dependency(_));

@@ -2,9 +2,11 @@
 
 use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
+use crate::error::{RuleError, SiteError};
 use crate::fault::{Argv, At, Nodes, Place, SeededRng};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
+use firedrill_record::abilities::kind_of;
 use firedrill_record::inventory::Inventory;
 
 /// Returns why nothing can find the leader that `user` needs.
@@ -85,10 +87,37 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
     let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
     let selections = selections().cloned().chain(probed);
+    let steered = fences().map(|nodes| (nodes, true));
+    let steered =
+        steered.chain(commands.iter().filter_map(|one| Some((one.nodes.as_ref()?, false))));
     errors
+        .chain(
+            steered
+                .filter_map(|(nodes, is_fence)| out_of_reach(scenario, inventory, nodes, is_fence)),
+        )
         .chain(super::scaling::check(scenario))
         .chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes)))
         .collect()
+}
+
+/// Returns why a command cannot run in one of these nodes, or why a step cannot stop or start it.
+fn out_of_reach(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    nodes: &At<Nodes>,
+    is_fence: bool,
+) -> Option<(Place, PlanError)> {
+    let all = super::all_leaders(&nodes.leaders(), inventory, &scenario.members).ok()?;
+    let choose =
+        |leaders| scenario.selector(inventory, leaders, SeededRng::new(0, "trial")).choose(nodes);
+    let target = scenario.target.name();
+    let error =
+        all.iter().flat_map(choose).flatten().find_map(|node| match kind_of(&target, &node) {
+            "external" => Some(RuleError::Site(SiteError::NoAccess(node.to_string()))),
+            "kubernetes" if is_fence => Some(RuleError::FenceOfPods),
+            _ => None,
+        });
+    Some((nodes.place, PlanError::Rule(error?)))
 }
 
 /// Returns why these nodes cannot be selected.

@@ -25,6 +25,7 @@ mod geography;
 mod groups;
 mod possible;
 mod scaling;
+mod site;
 mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +44,8 @@ pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
 pub use build::{FAULTS_MAX, build};
 pub use gate::{Gate, GateCondition};
 pub(crate) use possible::all_leaders;
-pub use possible::{PossibleFault, possible_faults};
+pub use possible::{PossibleFault, possible_faults, possible_faults_in};
+pub use site::SiteShare;
 
 /// Returns why a target cannot apply a condition to a node.
 pub type UnsupportedReason<'a> = dyn Fn(&NodeId, &Condition) -> Option<String> + 'a;
@@ -55,7 +57,7 @@ pub struct Plan {
     pub scenario: String,
     /// The seed of the random choices.
     pub seed: u64,
-    /// `local`, `docker` or `kubernetes`.
+    /// See [`crate::Target::name`].
     pub target: String,
     /// The nodes, without endpoints.
     pub inventory: Inventory,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use crate::Scenario;
-use crate::fault::{Effect, FaultError, Leaders, SeededRng, Selector, Spec};
+use crate::fault::{Effect, FaultError, Leaders, Place, SeededRng, Selector, Spec};
 use firedrill_core::condition::Condition;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
 
@@ -26,34 +26,61 @@ pub struct PossibleFault {
 /// All faults in the scenario, including those that a seed may leave out. Skips faults that cannot affect these
 /// nodes, because [`build`](super::build) reports them.
 pub fn possible_faults(scenario: &Scenario, inventory: &Inventory) -> Vec<PossibleFault> {
-    let faults = scenario
-        .all_faults()
-        .map(|(place, spec)| (spec, spec.place.file_line().or(place.file_line())));
-    let all = faults.filter_map(|(spec, line)| {
-        let effects = sample_effects(spec, scenario, inventory, 0).ok()?;
-        let conditions = effects.into_iter().flat_map(|effect| effect.conditions.into_values());
-        let condition = conditions.fold(Condition::default(), Condition::join);
-        let nodes = spec.candidates(inventory, &scenario.members);
-        Some(PossibleFault { fault: spec.name(), line: line.unwrap_or(1), condition, nodes })
+    if let Some(site) = &scenario.site {
+        return site.possible_faults.clone();
+    }
+    let effects = |spec: &Spec| sample_effects(spec, scenario, inventory, 0).unwrap_or_default();
+    collect(scenario, inventory, &effects, &|_, condition| Some(condition))
+}
+
+/// How many seeds stand for all. A choice among a few sites misses none of them in so many.
+const SEEDS: u64 = 64;
+
+/// Returns what a condition means for one site. `None`: the node is in another one.
+pub type ShareOfSite<'a> = dyn Fn(NodeId, Condition) -> Option<Condition> + 'a;
+
+/// Like [`possible_faults`], for one site. There it matters which nodes a fault selects.
+pub fn possible_faults_in(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    share: &ShareOfSite,
+) -> Vec<PossibleFault> {
+    let effects = |spec: &Spec| {
+        let all = all_leaders(&spec.leaders(), inventory, &scenario.members).unwrap_or_default();
+        let draws = (0..SEEDS.max(all.len() as u64)).zip(all.iter().cycle());
+        let effects = draws
+            .flat_map(|(seed, leaders)| effects_with(spec, scenario, inventory, leaders, seed));
+        effects.flatten().collect()
+    };
+    collect(scenario, inventory, &effects, share)
+}
+
+fn collect(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    effects: &dyn Fn(&Spec) -> Vec<Effect>,
+    share: &ShareOfSite,
+) -> Vec<PossibleFault> {
+    let possible = |fault, place: Place, conditions: Vec<(NodeId, Condition)>, nodes| {
+        let shares = conditions.into_iter().filter_map(|(node, condition)| share(node, condition));
+        let condition = shares.reduce(Condition::join)?;
+        Some(PossibleFault { fault, line: place.file_line().unwrap_or(1), condition, nodes })
+    };
+    let faults = scenario.all_faults().filter_map(|(place, spec)| {
+        let conditions = effects(spec).into_iter().flat_map(|effect| effect.conditions).collect();
+        let place = if spec.place.file_line().is_some() { spec.place } else { place };
+        possible(spec.name(), place, conditions, spec.candidates(inventory, &scenario.members))
     });
     let watches = scenario.call_checks().filter_map(|(place, check)| {
-        let condition =
-            super::watches::of(scenario, inventory, (place, check)).ok()?.into_values().next()?;
-        Some(PossibleFault {
-            fault: "calls",
-            line: place.file_line().unwrap_or(1),
-            condition,
-            nodes: None,
-        })
+        let conditions = super::watches::of(scenario, inventory, (place, check)).ok()?;
+        possible("calls", place, conditions.into_iter().collect(), None)
     });
     let links = scenario.links.iter().filter_map(|link| {
         let conditions = crate::ZoneLink::conditions([&link.value], inventory);
-        let (line, nodes) =
-            (link.place.file_line().unwrap_or(1), conditions.keys().cloned().collect());
-        let condition = conditions.into_values().next()?;
-        Some(PossibleFault { fault: "links", line, condition, nodes: Some(nodes) })
+        let nodes = conditions.keys().cloned().collect();
+        possible("links", link.place, conditions.into_iter().collect(), Some(nodes))
     });
-    all.chain(watches).chain(links).collect()
+    faults.chain(watches).chain(links).collect()
 }
 
 /// Whether a fault, as JSON, selects by zone or names one in a command.
@@ -101,6 +128,16 @@ pub(super) fn sample_effects(
     seed: u64,
 ) -> Result<Vec<Effect>, FaultError> {
     let leaders = &sample_leaders(&spec.leaders(), inventory, &scenario.members);
+    effects_with(spec, scenario, inventory, leaders, seed)
+}
+
+fn effects_with(
+    spec: &Spec,
+    scenario: &Scenario,
+    inventory: &Inventory,
+    leaders: &Leaders,
+    seed: u64,
+) -> Result<Vec<Effect>, FaultError> {
     let mut selector = scenario.selector(inventory, leaders, SeededRng::new(seed, "trial"));
     match spec {
         Spec::RollingRestart(rolling) => {

@@ -37,7 +37,7 @@ fn error(scenario: &Scenario, check: &ScalingCheck) -> Option<PlanError> {
     let mut known: Vec<String> = scenario.members.keys().cloned().collect();
     match &scenario.target.value {
         Target::Local(_) => return Some(PlanError::Rate(RateError::ScalingOfLocalNodes)),
-        Target::Docker(_) => {}
+        Target::Docker(_) | Target::External(_) | Target::Sites(_) => {}
         Target::Kubernetes(pods) => {
             let controllers = pods
                 .pod_sets()

@@ -97,16 +97,23 @@ impl Scenario {
                 number.to_string()
             }
             (_, Some(ports)) => ports.into_iter().next().unwrap_or_default(),
-            (Some(Port::Number(_)), None) => format!("{group}/{CLIENT}"),
+            (Some(Port::Number(_)), None) => format!("{}/{CLIENT}", self.owner_of_ports(group)),
             (None, None) => CLIENT.into(),
         }
+    }
+
+    /// The name of a group in the names of its ports, which each site gives to its own nodes.
+    fn owner_of_ports<'a>(&self, group: &'a str) -> &'a str {
+        self.site_of_group(group).map_or(group, |(_, short)| short)
     }
 
     /// The name of the port to which the request for a group's leader goes.
     pub fn leader_port(&self, group: &str) -> String {
         let request = self.groups.get(group).and_then(|group| group.leader_request());
         match request.and_then(|request| request.port.as_deref()) {
-            Some(Port::Number(_)) if self.local_ports(group).is_none() => format!("{group}/leader"),
+            Some(Port::Number(_)) if self.local_ports(group).is_none() => {
+                format!("{}/leader", self.owner_of_ports(group))
+            }
             Some(port) => port.to_string(),
             None => self.group_port(group),
         }
@@ -140,6 +147,14 @@ impl Scenario {
             }
             Target::Docker(docker) => docker.ready.timeout.0,
             Target::Kubernetes(pods) => pods.ready.timeout.0,
+            Target::External(_) => crate::Ready::default().timeout.0,
+            Target::Sites(_) => {
+                let sites = self.target.sites().into_iter();
+                sites
+                    .map(|(name, site)| self.of_site(name, site).ready_timeout())
+                    .max()
+                    .unwrap_or_default()
+            }
         }
     }
 
@@ -198,7 +213,7 @@ impl Scenario {
                 ContainerPort::ByService(ports) => Some(ports.keys().map(|name| size(name)).sum()),
                 ContainerPort::Same(_) => None,
             },
-            Target::Local(_) | Target::Kubernetes(_) => None,
+            _ => None,
         }
     }
 }

@@ -103,7 +103,7 @@ impl Target {
         match self {
             Target::Local(_) => true,
             Target::Docker(docker) => docker.compose.is_some(),
-            Target::Kubernetes(_) => false,
+            Target::Kubernetes(_) | Target::External(_) | Target::Sites(_) => false,
         }
     }
 }

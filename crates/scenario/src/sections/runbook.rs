@@ -57,6 +57,9 @@ impl Scenario {
     /// The *cold standbys*: the nodes that a failover or a switchover starts, although neither its fault nor an earlier
     /// `stop` names them.
     pub fn standbys(&self, inventory: &Inventory) -> BTreeSet<NodeId> {
+        if let Some(site) = &self.site {
+            return site.standbys.clone();
+        }
         let leaders = &Leaders::new();
         let selector = || self.selector(inventory, leaders, SeededRng::new(0, "standbys"));
         let is_certain = |nodes: &&At<Nodes>| {
@@ -88,6 +91,10 @@ impl Scenario {
             Nodes::Names(all) => all.iter().map(|name| name.value.clone()).collect(),
             other => other.groups(),
         };
-        self.runbook_steps().flat_map(|(.., step)| step.selections()).flat_map(names).collect()
+        self.runbook_steps()
+            .flat_map(|(.., step)| step.selections())
+            .flat_map(names)
+            .map(|name| self.short_name(&name))
+            .collect()
     }
 }

@@ -38,6 +38,8 @@ pub fn starter(target: TargetKind) -> Starter {
     let system = |suffix, text| Some(System { suffix, text });
     match target {
         TargetKind::Local => Starter { scenario: template(), system: None },
+        TargetKind::External => Starter { scenario: include_str!("external.yaml"), system: None },
+        TargetKind::Sites => Starter { scenario: include_str!("sites.yaml"), system: None },
         TargetKind::Docker => Starter {
             scenario: include_str!("docker.yaml"),
             system: system("-compose.yaml", include_str!("compose.yaml")),

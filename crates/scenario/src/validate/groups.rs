@@ -177,8 +177,16 @@ impl Rules<'_> {
                 None => return, // planning reports the unknown group
             },
             (_, Port::Number(_)) => return,
-            (Target::Docker(docker), _) => docker.ports.keys().cloned().collect(),
-            (Target::Kubernetes(pods), _) => pods.ports.keys().cloned().collect(),
+            (target, _) => {
+                let names = |target| match target {
+                    Target::Docker(docker) => docker.ports.into_keys().collect(),
+                    Target::Kubernetes(pods) => pods.ports.into_keys().collect(),
+                    _ => vec!["client".into()],
+                };
+                BTreeSet::from_iter(target.platforms().into_iter().flat_map(names))
+                    .into_iter()
+                    .collect()
+            }
         };
         if !known.contains(&port.to_string()) {
             let error =

@@ -13,6 +13,7 @@ mod pods;
 mod probes;
 mod protection;
 mod runbooks;
+mod sites;
 mod steering;
 mod traffic;
 
@@ -94,6 +95,12 @@ impl Rules<'_> {
         }
         if let Target::Kubernetes(pods) = &self.scenario.target.value {
             self.pods(pods);
+        }
+        if let Target::External(external) = &self.scenario.target.value {
+            self.external(external);
+        }
+        if let Target::Sites(sites) = &self.scenario.target.value {
+            self.sites(sites);
         }
     }
 
@@ -345,7 +352,8 @@ impl Rules<'_> {
             Target::Local(local) if !local.groups.is_empty() => vec![],
             Target::Local(local) => local.ports.iter().map(String::as_str).collect(),
             Target::Docker(docker) => docker.ports.keys().map(String::as_str).collect(),
-            Target::Kubernetes(_) => vec![], // the runner compares these with the cluster
+            Target::External(_) => vec!["client"],
+            Target::Kubernetes(_) | Target::Sites(_) => vec![], // the runner compares these with the nodes
         };
         let port = client.node_access().and_then(|to| to.port);
         if let Some(port) = port.filter(|port| !known.is_empty() && !known.contains(port)) {

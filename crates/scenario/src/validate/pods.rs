@@ -5,7 +5,7 @@ use std::num::NonZeroU16;
 
 use super::Rules;
 use crate::error::{PodError, RuleError};
-use crate::fault::{At, Place, Spec};
+use crate::fault::{At, Place};
 use crate::{Kubernetes, LeaderQuery, PodSet, Target};
 
 /// Whether a text can be the name of an object in a cluster.
@@ -27,7 +27,8 @@ fn is_object(text: &str) -> bool {
 impl Rules<'_> {
     /// Checks a query for a leader that asks the cluster.
     pub(super) fn leader_in_cluster(&mut self, query: &At<LeaderQuery>) {
-        let is_cluster = matches!(self.scenario.target.value, Target::Kubernetes(_));
+        let is_cluster =
+            self.scenario.target.platforms().iter().any(|one| matches!(one, Target::Kubernetes(_)));
         let error = match &query.value {
             LeaderQuery::Label(_) if !is_cluster => PodError::LeaderWithoutCluster("label"),
             LeaderQuery::Lease(_) if !is_cluster => PodError::LeaderWithoutCluster("lease"),
@@ -104,8 +105,9 @@ impl Rules<'_> {
 
     /// Checks that faults of a controller each change one controller. Planning refuses nodes without one.
     fn controller_faults(&mut self, pods: &Kubernetes, sets: &[(Option<&str>, PodSet)]) {
-        for (place, fault) in self.scenario.all_faults() {
-            let Some(group) = Spec::controller_group(fault) else { continue };
+        for (at, group) in self.scenario.controller_groups() {
+            let Some((place, fault)) = self.scenario.all_faults().nth(at) else { continue };
+            let group = group.as_deref();
             let sets = sets.iter().filter(|(name, _)| group.is_none() || *name == group);
             let describe = |set: &PodSet| {
                 let ((kind, name), namespace) = (set.controller()?, pods.namespace_of(set));

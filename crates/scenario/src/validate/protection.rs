@@ -94,6 +94,9 @@ impl Rules<'_> {
                 variable.port().is_none_or(has)
             }
             (Variable::Data, Some(Target::Docker(_))) => is_inside || is_disaster,
+            (Variable::Data, Some(Target::Sites(all))) => {
+                is_inside && all.values().any(|site| site.docker.is_some())
+            }
             _ => false,
         };
         if let Some(variable) = placeholders_in(&command.run).into_iter().find(|v| !has_value(v)) {
@@ -170,7 +173,8 @@ impl Rules<'_> {
         let scenario = self.scenario;
         self.require_model(place, check.name(), check.models());
         let Some(workload) = &scenario.workload else { return };
-        let is_in_pods = scenario.target.abilities().has_orchestrator;
+        let is_in_pods =
+            scenario.target.platforms().iter().any(|one| one.abilities().has_orchestrator);
         let has_texts = !matches!(workload.client.value, ClientSpec::Store | ClientSpec::Exec(_));
         let http = workload.http().filter(|_| workload.model == Model::Set);
         let error = match check {

@@ -2,6 +2,7 @@
 //!
 //! May use `error`.
 
+pub(crate) mod address;
 pub(crate) mod argv;
 pub(crate) mod bounds;
 pub(crate) mod host;

@@ -82,10 +82,13 @@ fn is_local(host: IpAddr) -> bool {
 /// Returns the node that has this name, also with a domain.
 fn node_by_name(book: &AddressBook, host: &str) -> Option<NodeId> {
     let is_named = |node: &NodeId| {
-        let rest = host.strip_prefix(node.as_str());
+        let rest = host.strip_prefix(book.short_name(node).as_str());
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    book.nodes().into_iter().rfind(is_named)
+    let mut named = book.nodes().into_iter().filter(is_named);
+    let last = named.next_back()?;
+    // Several sites may have a node of this name.
+    named.all(|other| book.short_name(&other) != book.short_name(&last)).then_some(last)
 }
 
 /// Returns the node that has this name, also with a domain, or this IP address.

@@ -176,8 +176,9 @@ fn ask(
     preview: &str,
     verbosity: Verbosity,
 ) -> Result<bool, ExploreError> {
-    let asks =
-        base.scenario.target.abilities().has_containers && !args.yes && terminal::is_attended();
+    let asks = base.scenario.target.kind() != firedrill_scenario::TargetKind::Local
+        && !args.yes
+        && terminal::is_attended();
     let guards =
         base.scenario.guards.iter().map(confirm::describe_guard).reduce(|a, b| format!("{a}; {b}"));
     let system = if base.keeps_data {

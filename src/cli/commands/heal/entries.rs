@@ -136,6 +136,15 @@ impl Entries {
                     "{name}: kept the clients' data, which you may remove: {data}\n"
                 ))?;
             }
+            let is_unread = |option: &&String| {
+                self.found.iter().all(|found| found.store.pinned().option() != **option)
+            };
+            for option in result.sites.iter().filter(is_unread) {
+                let option = printable(option);
+                terminal::data(&format!(
+                    "{name}: it also ran in another site; to heal that one: firedrill heal{option}\n"
+                ))?;
+            }
             for what in &result.left {
                 terminal::say(&format!("{name}: not restored: {}", printable(what)));
             }

@@ -38,13 +38,18 @@ impl Cluster {
         let read = read_for_cleanup(scenario);
         let Ok(read) = read.inspect_err(output::print_errors) else { return Ok(None) };
         let file = scenario.display().to_string();
-        let Target::Kubernetes(spec) = &read.target.value else {
+        let mut namespaces = vec![];
+        for target in read.target.platforms() {
+            let Target::Kubernetes(spec) = &target else { continue };
+            let which =
+                provider::may_log_in(spec, scenario, &Programs::allowed(args.allow_commands));
+            let which = which.map_err(|refused| CliError::of(&file, refused.why))?;
+            namespaces.extend(spec.namespaces().iter().map(|name| which.with_namespace(name)));
+        }
+        if namespaces.is_empty() {
             let found = read.target.kind();
             return Err(UsageError::NotKubernetes { file, requirement: "expected", found }.into());
-        };
-        let which = provider::may_log_in(spec, scenario, &Programs::allowed(args.allow_commands));
-        let which = which.map_err(|refused| CliError::of(&file, refused.why))?;
-        let namespaces = spec.namespaces().iter().map(|name| which.with_namespace(name)).collect();
+        }
         Ok(Some(Cluster { namespaces, lease: read.lease.0, file }))
     }
 
@@ -86,7 +91,10 @@ impl Cluster {
         let option = format!(" --cluster-of {}", shell_quote(&file.to_string()));
         let (mut count, mut exit) = (0, Exit::Pass);
         for (at, which) in namespaces.iter().enumerate() {
-            let (restored, left) = sweep(which, at == 0, &option, &is_running, folders, args)?;
+            let is_first = namespaces[..at]
+                .iter()
+                .all(|other| other.with_namespace(&which.namespace) != *which);
+            let (restored, left) = sweep(which, is_first, &option, &is_running, folders, args)?;
             (count, exit) = (count + restored, exit.max(left));
         }
         let is_idle = drills.running.is_empty() && drills.errors.is_empty();

@@ -75,7 +75,8 @@ pub fn to_drill(
 ) -> Result<bool, CliError> {
     let asks = asks(yes);
     let is_shared = |Prepared { scenario, .. }: &Prepared| {
-        scenario.target.abilities().has_containers || !scenario.describe_outside_calls().is_empty()
+        scenario.target.kind() != firedrill_scenario::TargetKind::Local
+            || !scenario.describe_outside_calls().is_empty()
     };
     let shared: Vec<&&Prepared> = drills.iter().filter(|drill| is_shared(drill)).collect();
     if shared.is_empty() || !asks && verbosity.quiet {

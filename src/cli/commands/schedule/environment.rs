@@ -91,7 +91,8 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
     variables.extend(search_path().filter(|_| is_on_this_machine).map(|path| ("PATH", path)));
     // A folder may get scenarios of other targets later.
     let has_folder = args.scenarios.iter().any(|path| path.is_dir());
-    let may_use = |kind| has_folder || scenarios.iter().any(|other| other.target.kind() == kind);
+    let targets = Vec::from_iter(scenarios.iter().flat_map(|scenario| scenario.target.platforms()));
+    let may_use = |kind| has_folder || targets.iter().any(|target| target.kind() == kind);
     // A service of systemd runs as root, and without HOME.
     let home = std::env::home_dir().filter(|_| is_on_this_machine);
     let add_default = |variables: &mut Variables, name, path: &str| {
@@ -101,7 +102,7 @@ fn variables(args: &ScheduleArgs, scenarios: &[Scenario]) -> Result<Variables, C
     };
     if may_use(TargetKind::Docker) {
         add_default(&mut variables, "DOCKER_CONFIG", ".docker");
-        let needs_engine = scenarios.iter().any(|scenario| match &scenario.target.value {
+        let needs_engine = targets.iter().any(|target| match target {
             Target::Docker(spec) => spec.engine.is_none(),
             _ => false,
         });

@@ -13,6 +13,7 @@ use crate::cli::steering::Session;
 use crate::cli::terminal::Show;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_core::condition::Condition;
+use firedrill_record::abilities::kind_of;
 use firedrill_record::history::action::ActionKind;
 use firedrill_record::history::run::{Run, find_history};
 use firedrill_record::inventory::NodeId;
@@ -89,14 +90,19 @@ pub fn measure(
 
 /// Pods get network agents only for a network fault, so their target prepares for one that is never applied.
 fn agent_conditions(prepared: &Prepared) -> Result<BTreeMap<NodeId, Condition>, UsageError> {
-    let Target::Kubernetes(pods) = &prepared.scenario.target.value else {
-        return Ok(BTreeMap::new());
-    };
-    pods.agent_image.as_ref().ok_or(UsageError::Expected(
+    let lacks_image =
+        |target: &Target| matches!(target, Target::Kubernetes(pods) if pods.agent_image.is_none());
+    (!prepared.scenario.target.platforms().iter().any(lacks_image)).then_some(()).ok_or(UsageError::Expected(
         "--agent-image, or `agent_image` in the scenario, because only an agent can measure the \
          traffic of a pod; `firedrill image` builds the image",
     ))?;
     let mut condition = Condition::default();
     condition.links.confined = true;
-    Ok(prepared.plan.inventory.ids().map(|node| (node.clone(), condition.clone())).collect())
+    Ok(prepared
+        .plan
+        .inventory
+        .ids()
+        .filter(|node| kind_of(&prepared.plan.target, node) == "kubernetes")
+        .map(|node| (node.clone(), condition.clone()))
+        .collect())
 }

@@ -259,7 +259,19 @@ impl NodeNetwork {
         };
         let ports_in = ports_from.iter().filter_map(|cut| port_cut(cut, Direction::In));
         let ports_out = ports_to.iter().filter_map(|cut| port_cut(cut, Direction::Out));
-        arriving
+        let gateways = links.gateways.iter().flat_map(|(gateway, [to, from])| {
+            [(Direction::Out, *to), (Direction::In, *from)].map(|(way, link)| LinkFault {
+                peers: [gateway.first].into(),
+                way,
+                ports: BTreeSet::new(),
+                link,
+                segment: Segment::default(),
+                scope: Scope::Gateway(*gateway),
+            })
+        });
+        gateways
+            .filter(|fault| !fault.link.is_healthy())
+            .chain(arriving)
             .chain(sent)
             .chain(ports_in)
             .chain(ports_out)

@@ -31,7 +31,7 @@ use super::netfilter::Lane as LaneDevices;
 use super::protocol::{Direction, LinkFault};
 use super::shaper::{Jitter, TestTap};
 use crate::error::NetemError;
-use firedrill_core::condition::Link;
+use firedrill_core::condition::{Gateway, Link};
 use firedrill_record::quantity::Span;
 
 /// Maximum time to wait for the frames in an unused lane.
@@ -93,7 +93,7 @@ pub(super) struct Netem {
 #[derive(Debug)]
 struct Lane {
     number: usize,
-    peers: BTreeSet<IpAddr>,
+    peers: (BTreeSet<IpAddr>, Option<Gateway>),
     /// Index of the device where frames enter.
     entry: u32,
     settings: Settings,
@@ -175,7 +175,8 @@ impl Lane {
         create_veth_pair(&entry, &exit)?;
         // Dropping the lane removes the devices, so create it before the remaining steps.
         let index = index_of(&entry)?;
-        let (peers, link, jitter_state) = (fault.peers.clone(), fault.link, Jitter::default());
+        let (peers, link, jitter_state) =
+            ((fault.peers.clone(), fault.gateway()), fault.link, Jitter::default());
         let mut lane = Lane {
             number,
             peers,
@@ -194,7 +195,7 @@ impl Lane {
     }
 
     fn serves(&self, fault: &LinkFault) -> bool {
-        self.remove_at.is_none() && self.peers == fault.peers
+        self.remove_at.is_none() && self.peers.0 == fault.peers && self.peers.1 == fault.gateway()
     }
 
     /// Sends all settings to netem, with the current delay.

@@ -157,6 +157,20 @@ impl Expressions<'_> {
         self.compare_address(end, Compare::Equal, address);
     }
 
+    /// Like [`Expressions::address`], for the addresses from the first to the last.
+    pub(super) fn address_range(&mut self, end: End, [first, last]: [IpAddr; 2], in_frame: bool) {
+        self.version(Version::from(first), in_frame);
+        self.compare_address(end, Compare::AtLeast, first);
+        self.compare_address(end, Compare::AtMost, last);
+    }
+
+    /// Matches packets of any protocol whose source or destination port is from the first to the last.
+    pub(super) fn port_range(&mut self, end: End, [first, last]: [u16; 2]) {
+        self.payload(Header::Transport, port_offset(end), 2);
+        self.compare(Compare::AtLeast, &first.to_be_bytes());
+        self.compare(Compare::AtMost, &last.to_be_bytes());
+    }
+
     /// Matches packets with another source or destination address. Their IP version must be that of the address.
     pub(super) fn other_address(&mut self, end: End, address: IpAddr) {
         self.compare_address(end, Compare::NotEqual, address);

@@ -5,7 +5,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::expression::{End, Expressions, Version};
-use crate::network::protocol::{Direction, LinkFault, Mac, Scope};
+use crate::network::protocol::{Direction, EPHEMERAL, LinkFault, Mac, Scope};
+use firedrill_core::condition::Gateway;
 
 /// IP traffic without neighbour discovery, in parts that one rule each can match.
 const KINDS: [Kind; 3] = [Kind::V4, Kind::V6, Kind::IcmpV6];
@@ -27,6 +28,7 @@ enum By {
     Port(IpAddr, u16),
     /// The packets of all addresses that the link does not list, in the IP version of this one.
     Others(IpAddr),
+    Gateway(Gateway),
     Hardware(Mac, Kind),
     Multicast(Kind),
 }
@@ -50,6 +52,7 @@ pub(super) fn selectors(
         let peers = fault.peers.iter().map(IpAddr::to_canonical);
         let addresses: Vec<By> = match &fault.scope {
             Scope::Others => ANY_ADDRESS.map(By::Others).into(),
+            Scope::Gateway(gateway) => vec![By::Gateway(*gateway)],
             Scope::Shared(ports) if direction == Direction::In => {
                 peers.flat_map(|peer| ports.iter().map(move |port| By::Port(peer, *port))).collect()
             }
@@ -71,15 +74,16 @@ impl Selector<'_> {
     pub fn address(&self) -> Option<IpAddr> {
         match self.by {
             By::Address(address) | By::Port(address, _) | By::Others(address) => Some(address),
+            By::Gateway(gateway) => Some(gateway.first),
             By::Hardware(..) | By::Multicast(_) => None,
         }
     }
 
     /// Matches the packets that travel in this direction. `in_frame`: the rule is in the table of devices.
     pub fn write(&self, e: &mut Expressions, direction: Direction, in_frame: bool) {
-        let end = match direction {
-            Direction::In => End::Source,
-            Direction::Out => End::Destination,
+        let (end, local) = match direction {
+            Direction::In => (End::Source, End::Destination),
+            Direction::Out => (End::Destination, End::Source),
         };
         let kind = match self.by {
             By::Address(address) => {
@@ -96,6 +100,14 @@ impl Selector<'_> {
             By::Others(any) => {
                 e.version(Version::from(any), in_frame);
                 return self.exclude_peers(e, end, Version::from(any));
+            }
+            By::Gateway(Gateway { first, last, port }) => {
+                e.address_range(end, [first, last], in_frame);
+                port.into_iter().for_each(|port| e.port_range(end, [port, port]));
+                if self.fault.spares_servers() {
+                    e.port_range(local, [EPHEMERAL, u16::MAX]);
+                }
+                return;
             }
             By::Hardware(mac, kind) => {
                 e.hardware(end, mac);

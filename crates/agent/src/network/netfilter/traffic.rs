@@ -11,6 +11,7 @@ use super::batch::{Batch, Hook, Table};
 use super::expression::{End, Expressions, Transport, Version};
 use super::redirect::AGENT_QUERY_MARK;
 use crate::network::netlink::{Attributes, Reply};
+use crate::network::protocol::EPHEMERAL;
 
 /// Mark of the connections and queries with which the agent proves a fault.
 pub(in crate::network) const PROBE_MARK: u32 = AGENT_QUERY_MARK + 1;
@@ -26,8 +27,6 @@ pub(in crate::network) const ACK: u8 = 0x10;
 
 pub(super) const COUNTERS: &str = "traffic";
 const SERVER_PORTS: &str = "server ports";
-/// The first port that Linux gives to callers. A lower UDP port is taken for that of a server.
-const EPHEMERAL: u16 = 32_768;
 
 /// The address, then four bytes each for the port, the role and direction, and the flags.
 const KEY_LENGTH: u32 = 28;
@@ -94,6 +93,7 @@ pub(super) fn write(batch: &mut Batch, listeners: &BTreeSet<u16>, probes: [(Tran
         for port in listeners {
             rule(Some(&serving), &|e| e.port(Transport::Tcp, local, *port));
         }
+        // A lower UDP port is taken for that of a server.
         rule(Some(&serving), &|e| e.udp_port_below(local, EPHEMERAL));
         rule(Some(&calling), &|_| {});
     }

@@ -1,19 +1,25 @@
 //! Parses the addresses of a frame.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// Offset of an Ethernet frame's payload.
 pub(super) const HEADER: usize = 14;
 
-/// Returns the source and destination address of an IPv4 or IPv6 frame.
-pub(super) fn addresses(frame: &[u8]) -> Option<[IpAddr; 2]> {
+/// Returns the source and destination of an IPv4 or IPv6 frame. The ports mean something only for TCP and UDP.
+pub(super) fn addresses(frame: &[u8]) -> Option<[SocketAddr; 2]> {
     let v4 = |at: usize| Some(<[u8; 4]>::try_from(frame.get(at..at + 4)?).ok()?.into());
     let v6 = |at: usize| Some(<[u8; 16]>::try_from(frame.get(at..at + 16)?).ok()?.into());
-    match frame.get(12..HEADER)? {
-        [0x08, 0x00] => Some([v4(26)?, v4(30)?]),
-        [0x86, 0xdd] => Some([v6(22)?, v6(38)?]),
-        _ => None,
-    }
+    let ([from, to], length): ([IpAddr; 2], _) = match frame.get(12..=HEADER)? {
+        [0x08, 0x00, first] => ([v4(26)?, v4(30)?], usize::from(first & 0x0f) * 4),
+        [0x86, 0xdd, _] => ([v6(22)?, v6(38)?], 40),
+        _ => return None,
+    };
+    let [a, b, c, d] =
+        frame.get(HEADER + length..).and_then(<[u8]>::first_chunk).copied().unwrap_or_default();
+    Some(
+        [(from, [a, b]), (to, [c, d])]
+            .map(|(ip, port)| (ip.to_canonical(), u16::from_be_bytes(port)).into()),
+    )
 }
 
 /// Returns the destination hardware address.

@@ -99,9 +99,7 @@ impl Queue {
     pub(super) fn set(&mut self, links: Vec<LinkFault>, now: Instant) {
         let mut before = std::mem::take(&mut self.links);
         for fault in links {
-            let same = before.iter().position(|shaped| {
-                shaped.fault.peers == fault.peers && shaped.fault.way == fault.way
-            });
+            let same = before.iter().position(|shaped| shaped.fault.has_same_peers(&fault));
             let shaped = match same.map(|at| before.swap_remove(at)) {
                 Some(shaped) => ShapedLink { fault, ..shaped },
                 None => {
@@ -122,7 +120,7 @@ impl Queue {
         }
         let links = self.links.iter().enumerate();
         self.by_address = links
-            .filter(|(_, shaped)| shaped.fault.scope != Scope::Others)
+            .filter(|(_, shaped)| matches!(shaped.fault.scope, Scope::Peer | Scope::Shared(_)))
             .flat_map(|(at, ShapedLink { fault, .. })| {
                 fault.peers.iter().map(move |peer| ((fault.way, peer.to_canonical()), at))
             })
@@ -143,13 +141,14 @@ impl Queue {
     pub(super) fn enqueue(&mut self, interface_id: InterfaceId, frame: &[u8], now: Instant) {
         let arrives = receiver(frame) == Some(interface_id.hardware);
         let link = addresses(frame).map(|[from, to]| match arrives {
-            true => (Direction::In, from.to_canonical()),
-            false => (Direction::Out, to.to_canonical()),
+            true => (Direction::In, from, to.port()),
+            false => (Direction::Out, to, from.port()),
         });
-        let by_address = link.and_then(|link| self.by_address.get(&link).copied());
+        let by_address =
+            link.and_then(|(way, peer, _)| self.by_address.get(&(way, peer.ip())).copied());
         let of_others = || {
-            let (way, address) = link?;
-            self.links.iter().position(|s| s.fault.way == way && s.fault.covers(address))
+            let (way, peer, port) = link?;
+            self.links.iter().position(|s| s.fault.way == way && s.fault.covers(peer, port))
         };
         let Some(at) =
             by_address.or_else(of_others).or_else(|| self.by_hardware(interface_id, frame))

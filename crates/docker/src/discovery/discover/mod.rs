@@ -138,6 +138,8 @@ pub(crate) struct ContainerState {
     pub published: BTreeMap<u16, String>,
     /// It shares the host's network, so a network fault would affect the host.
     pub host_network: bool,
+    /// In that case, the host as the runner reaches it.
+    pub host: Option<String>,
     /// The engine removes it, with its anonymous volumes, when it ends.
     pub auto_remove: bool,
     /// The hardware addresses of its interfaces.
@@ -439,6 +441,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
         has_completed: exited && state.exit_code == Some(0) && !restarts,
         published,
         auto_remove: host.auto_remove.unwrap_or_default(),
+        host: None,
         host_network: host.network_mode.as_deref() == Some("host"),
         hardware: hardware.collect(),
         bindings: bindings.into_iter().flatten().collect(),
@@ -455,6 +458,14 @@ fn mac(text: &str) -> Option<Mac> {
 impl ContainerState {
     /// The address at which clients reach one port.
     pub fn endpoint(&self, port: u16) -> Option<String> {
+        if let Some(host) = &self.host {
+            let is_bare = host.contains(':') && !host.starts_with('[');
+            return Some(if is_bare {
+                format!("[{host}]:{port}")
+            } else {
+                format!("{host}:{port}")
+            });
+        }
         let published = self.published.get(&port).cloned();
         let direct = self.addresses.first().map(|ip| SocketAddr::new(*ip, port).to_string());
         // Prefer a fixed address to a published port, because a proxy listens on the published port even if the node

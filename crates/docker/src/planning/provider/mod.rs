@@ -73,9 +73,17 @@ impl Provider for DockerProvider {
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
-        let revert = |change: &&PlatformChange| match change {
-            PlatformChange::Docker(restore) => Ok(docker::revert(restore)?),
-            other => Err(TargetError::NotBuilt(other.kind())),
+        // All are at one engine. If it does not answer, only the first waits for it.
+        let mut silence = None;
+        let revert = |change: &&PlatformChange| match (change, silence.clone()) {
+            (_, Some(why)) => Err(TargetError::SiteGone(why)),
+            (PlatformChange::Docker(restore), None) => {
+                Ok(docker::revert(restore).inspect_err(|error| {
+                    silence =
+                        matches!(error, Error::NoPinnedEngine { .. }).then(|| error.to_string());
+                })?)
+            }
+            (other, None) => Err(TargetError::NotBuilt(other.kind())),
         };
         changes.iter().map(revert).collect()
     }
@@ -337,6 +345,17 @@ impl DockerPlatform {
         })
     }
 
+    fn cannot_use_host(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let is_own =
+            |service: &&crate::compose::Service| self.service_of.get(node) == Some(&service.name);
+        let is_on_host = || {
+            self.services.iter().find(is_own).is_some_and(|service| service.host_network)
+                || self.survey().is_some_and(|survey| survey.on_host.contains(node))
+        };
+        (control::is_networked(condition) && is_on_host())
+            .then(|| format!("{node}: {}", crate::error::NodeError::HostNetwork))
+    }
+
     /// Whether the engine's kernel may not support all network faults.
     fn is_old(&self) -> bool {
         let query = || {
@@ -361,6 +380,7 @@ impl Platform for DockerPlatform {
         undefined_port(self.spec.ports.keys(), condition)
             .or_else(|| supported_faults::cannot(condition))
             .or_else(|| self.survey()?.cannot(node, condition))
+            .or_else(|| self.cannot_use_host(node, condition))
             .or_else(|| self.cannot_replace(node, condition))
             .or_else(|| self.cannot_shape(condition))
             .or_else(|| firedrill_target::disks::conflict(condition))

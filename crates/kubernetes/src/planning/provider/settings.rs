@@ -41,8 +41,6 @@ pub(super) fn pods(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Pod
 }
 
 pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Needs {
-    let faults = scenario.all_faults().map(|(_, fault)| fault);
-    let controller_groups = faults.filter_map(|fault| fault.controller_group());
     Needs {
         clients: match spec.clients {
             PodClients::Auto => ClientAccess::Auto,
@@ -58,7 +56,7 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
             .any(|command| command.nodes.is_some()),
         uses_relays: spec.service.is_some() && spec.agent_image.is_some(),
         judges_scaling: scenario.has_check("scaling"),
-        controller_groups: controller_groups.map(|group| group.map(String::from)).collect(),
+        controller_groups: scenario.controller_groups().map(|(_, group)| group).collect(),
         uses_zones: scenario.uses_zones(),
         loses_zones: loses_zones(scenario),
         leases: scenario

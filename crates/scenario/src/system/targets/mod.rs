@@ -2,6 +2,7 @@
 
 mod groups;
 mod pod_groups;
+mod sites;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,6 +23,7 @@ use firedrill_record::inventory::{Inventory, Node, NodeId};
 use firedrill_record::quantity::Span;
 pub use groups::{ContainerGroup, LabelSelector, LocalGroup};
 pub use pod_groups::{PodGroup, PodSet};
+pub use sites::{External, Site};
 
 /// The system under test, and where it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -34,6 +36,10 @@ pub enum Target {
     Docker(Docker),
     /// Pods in a Kubernetes cluster.
     Kubernetes(Kubernetes),
+    /// A system that firedrill does not run.
+    External(External),
+    /// Several clusters, engines and outside services, by name.
+    Sites(BTreeMap<String, At<Site>>),
 }
 
 /// The kind of a target.
@@ -46,6 +52,10 @@ pub enum TargetKind {
     Docker,
     /// Pods in a Kubernetes cluster.
     Kubernetes,
+    /// A system that firedrill does not run.
+    External,
+    /// Several clusters, engines and outside services.
+    Sites,
 }
 
 impl fmt::Display for TargetKind {
@@ -54,6 +64,8 @@ impl fmt::Display for TargetKind {
             TargetKind::Local => "local",
             TargetKind::Docker => "docker",
             TargetKind::Kubernetes => "kubernetes",
+            TargetKind::External => "external",
+            TargetKind::Sites => "sites",
         })
     }
 }
@@ -65,6 +77,8 @@ impl Target {
             Target::Local(_) => TargetKind::Local,
             Target::Docker(_) => TargetKind::Docker,
             Target::Kubernetes(_) => TargetKind::Kubernetes,
+            Target::External(_) => TargetKind::External,
+            Target::Sites(_) => TargetKind::Sites,
         }
     }
 
@@ -82,6 +96,8 @@ impl Target {
             Target::Local(local) => names(&local.groups),
             Target::Docker(docker) => names(&docker.groups),
             Target::Kubernetes(pods) => names(&pods.groups),
+            Target::External(external) => names(&external.groups),
+            Target::Sites(_) => vec![], // each site has its own
         }
     }
 }

@@ -1,0 +1,400 @@
+//! The faults and the traffic between the sites of a running drill.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::error::Unsupported;
+use super::layout::{Layout, RemoteLinks, cuts_clients};
+use super::leaks::{Caller, Listener, trace};
+use super::paths::Paths;
+use super::site::RunningSite;
+use super::traffic::{self, Servers};
+use firedrill_agent::control::Agent;
+use firedrill_core::condition::measurement::{confirmed, refuted};
+use firedrill_core::condition::{Condition, Delivery, GatewayLinks, Link};
+use firedrill_core::runtime;
+use firedrill_record::history::traffic::{Reading, Volume};
+use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_target::{Proof, SiteEvent, SiteObserver};
+
+/// How long to wait for a node that is being changed, outside of its own change.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The most addresses that are traced during one cut.
+const TRACES_MAX: usize = 20;
+/// Lookups go to the resolver of the node's own site.
+const DNS_PORT: u16 = 53;
+
+pub(super) struct Between {
+    pub layout: Arc<Layout>,
+    pub sites: Vec<RunningSite>,
+    pub book: Mutex<AddressBook>,
+    pub observer: Mutex<Option<SiteObserver>>,
+    /// Cancelled when the target stops.
+    pub end: CancellationToken,
+    /// The `HOST:PORT` of the workload's URLs.
+    urls: Vec<String>,
+    state: Mutex<State>,
+    /// Each running trace holds it for reading.
+    traces: Arc<tokio::sync::RwLock<()>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// By node and destination.
+    paths: BTreeMap<(NodeId, usize), Paths>,
+    requested: BTreeMap<NodeId, RemoteLinks>,
+    /// The destinations whose heal a node has yet to measure.
+    healed: BTreeMap<NodeId, BTreeSet<usize>>,
+    cut_from_clients: BTreeSet<NodeId>,
+    servers: Servers,
+    /// The addresses that were traced during the current cuts, each with the site of its caller or of its server.
+    traced: BTreeSet<(usize, String)>,
+    lapses: BTreeMap<NodeId, Vec<String>>,
+    notes: BTreeSet<String>,
+}
+
+fn is_cut(links: &[Link; 2]) -> bool {
+    links.iter().all(|link| link.delivery != Delivery::Pass)
+}
+
+impl State {
+    /// The destinations from which a node is cut off.
+    fn cuts(&self, node: &NodeId) -> impl Iterator<Item = usize> {
+        self.requested
+            .get(node)
+            .into_iter()
+            .flatten()
+            .filter(|(_, links)| is_cut(links))
+            .map(|(to, _)| *to)
+    }
+}
+
+impl Between {
+    pub fn new(layout: Arc<Layout>, sites: Vec<RunningSite>, urls: Vec<String>) -> Between {
+        let (book, observer, end, state, traces) = Default::default();
+        Between { layout, sites, book, observer, end, urls, state, traces }
+    }
+
+    pub fn report(&self, event: SiteEvent) {
+        self.observer.lock().iter().for_each(|observer| observer(event.clone()));
+    }
+
+    fn note(&self, text: String) {
+        let is_new = self.state.lock().notes.insert(text.clone());
+        is_new.then(|| self.report(SiteEvent::Note(text)));
+    }
+
+    async fn agent(&self, node: &NodeId) -> Option<Arc<Agent>> {
+        let (at, name) = self.layout.find(node)?;
+        let site = &self.sites[at];
+        site.unless_gone(site.target.network()?.agent(&name)).await.ok()?
+    }
+
+    /// Resolves a destination at a node, and tests its new addresses.
+    async fn refresh(&self, node: &NodeId, agent: &Agent, to: usize) {
+        let (destination, locations) =
+            (&self.layout.destinations[to], self.book.lock().locations());
+        let servers =
+            destination.nodes.iter().filter_map(|node| locations.get(node)).flat_map(|at| {
+                let ports = at.ports.values().chain(at.published.keys());
+                ports.flat_map(|port| at.hosts.iter().map(|host| SocketAddr::new(*host, *port)))
+            });
+        let (key, servers) = ((node.clone(), to), Vec::from_iter(servers));
+        let mut paths = self.state.lock().paths.get(&key).cloned().unwrap_or_default();
+        paths.refresh(agent, &destination.addresses, &servers).await;
+        self.state.lock().paths.insert(key, paths);
+    }
+
+    /// Whether a node of one of these sites has had an answer from the other.
+    fn has_path(&self, a: usize, b: usize) -> bool {
+        self.state.lock().paths.iter().any(|((node, to), paths)| {
+            let ends =
+                (self.layout.find(node).map(|(site, _)| site), self.layout.destinations[*to].site);
+            [(Some(a), b), (Some(b), a)].contains(&ends) && paths.answering().next().is_some()
+        })
+    }
+
+    fn no_path(&self, a: usize, b: usize) -> Unsupported {
+        let [first, second] = [a.min(b), a.max(b)].map(|site| self.layout.sites[site].name.clone());
+        let addresses =
+            [a.min(b), a.max(b)].into_iter().flat_map(|site| self.layout.addresses_of(site));
+        Unsupported::NoPath(
+            first,
+            second,
+            Vec::from_iter(addresses.map(ToString::to_string)).join(", "),
+        )
+    }
+
+    /// Tests all paths that are new, and fails if a fault between one of these sites and destinations cannot work.
+    pub async fn prepare(&self, pairs: &BTreeSet<(usize, usize)>) -> Result<(), Unsupported> {
+        let nodes = self
+            .layout
+            .sites
+            .iter()
+            .enumerate()
+            .flat_map(|(at, site)| site.nodes.iter().map(move |node| (at, node)));
+        let tests = nodes.map(async |(site, node)| {
+            let Some(agent) = self.agent(node).await else { return Ok(()) };
+            if !agent.hello.knows_gateways && pairs.iter().any(|(own, _)| *own == site) {
+                return Err(Unsupported::OldAgent(node.clone()));
+            }
+            let others =
+                self.layout.destinations.iter().enumerate().filter(|(_, one)| one.site != site);
+            let new = others
+                .filter(|(to, _)| !self.state.lock().paths.contains_key(&(node.clone(), *to)));
+            join_all(new.map(|(to, _)| self.refresh(node, &agent, to))).await;
+            let state = self.state.lock();
+            let faulted = pairs.iter().filter(|(own, _)| *own == site);
+            let mut gateways = faulted
+                .filter_map(|(_, to)| state.paths.get(&(node.clone(), *to)))
+                .flat_map(|paths| &paths.gateways);
+            match gateways.find(|one| {
+                agent.hello.addresses.iter().any(|own| (one.first..=one.last).contains(own))
+            }) {
+                Some(one) => Err(Unsupported::OwnAddress(
+                    format!("from {} to {}", one.first, one.last),
+                    node.clone(),
+                )),
+                None => Ok(()),
+            }
+        });
+        join_all(tests).await.into_iter().collect::<Result<(), _>>()?;
+        for (a, b) in pairs.iter().map(|(site, to)| (*site, self.layout.destinations[*to].site)) {
+            // For a range, only the system's own traffic may show a path.
+            let mut addresses = self.layout.addresses_of(a).chain(self.layout.addresses_of(b));
+            if addresses.all(|one| one.port.is_some() && one.host.is_single())
+                && !self.has_path(a, b)
+            {
+                return Err(self.no_path(a, b));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes the faults that a node gets, and returns them by their addresses. A name is resolved again when a fault
+    /// begins, and not during it: a failover may move it to a server that the fault spares.
+    pub async fn request(
+        self: &Arc<Self>,
+        node: &NodeId,
+        remote: RemoteLinks,
+        condition: &Condition,
+    ) -> GatewayLinks {
+        let before = self.state.lock().requested.get(node).cloned().unwrap_or_default();
+        let has_faults = |all: &RemoteLinks, to: &usize| {
+            all.get(to).is_some_and(|links| links.iter().any(Link::has_faults))
+        };
+        let new = Vec::from_iter(
+            remote.keys().filter(|to| has_faults(&remote, to) && !has_faults(&before, to)),
+        );
+        if !new.is_empty()
+            && let Some(agent) = self.agent(node).await
+        {
+            join_all(new.into_iter().map(|to| self.refresh(node, &agent, *to))).await;
+        }
+        let Some((site, _)) = self.layout.find(node) else { return [].into() };
+        if self.layout.sites[site].is_external && condition.links.confined {
+            self.note(format!("{node} is external: it was cut off from its callers in other zones, and kept running"));
+        }
+        let state = &mut *self.state.lock();
+        state.healed.entry(node.clone()).or_default().extend(before.keys());
+        state.requested.insert(node.clone(), remote.clone());
+        match cuts_clients(&condition.links) {
+            true => state.cut_from_clients.insert(node.clone()),
+            false => state.cut_from_clients.remove(node),
+        };
+        if state.cut_from_clients.is_empty()
+            && !state.requested.values().flat_map(RemoteLinks::values).any(is_cut)
+        {
+            state.traced.clear();
+        }
+        let mut all = GatewayLinks::new();
+        for (to, links) in remote {
+            // A node that was down, or that cannot resolve a name now, may do so later.
+            let known = self.layout.sites[site]
+                .nodes
+                .iter()
+                .filter_map(|one| state.paths.get(&(one.clone(), to)));
+            let own = state.paths.get(&(node.clone(), to)).filter(|own| !own.gateways.is_empty());
+            let gateways = own
+                .or(known.max_by_key(|paths| paths.gateways.len()))
+                .into_iter()
+                .flat_map(|paths| &paths.gateways);
+            all.extend(gateways.map(|gateway| (*gateway, links)));
+        }
+        all
+    }
+
+    /// Measures the faults of a node's paths, and those that have ended since its last proof.
+    pub async fn prove(&self, node: &NodeId) -> Proof {
+        let (mut due, site) =
+            (RemoteLinks::new(), self.layout.find(node).map_or(0, |(site, _)| site));
+        let is_cut_from_clients = {
+            let mut state = self.state.lock();
+            due.extend(
+                state.healed.remove(node).into_iter().flatten().map(|to| (to, Default::default())),
+            );
+            due.extend(state.requested.get(node).into_iter().flatten());
+            state.cut_from_clients.contains(node)
+        };
+        let agent = if due.is_empty() { None } else { self.agent(node).await };
+        let measurements = due.iter().map(async |(to, links)| {
+            let destination = &self.layout.destinations[*to];
+            if !links.iter().all(Link::is_healthy)
+                && links.iter().any(Link::has_faults)
+                && !self.has_path(site, destination.site)
+            {
+                return vec![refuted(self.no_path(site, destination.site).to_string())];
+            }
+            let paths = self.state.lock().paths.get(&(node.clone(), *to)).cloned();
+            let (Some(agent), Some(paths)) = (&agent, paths) else { return vec![] };
+            paths
+                .prove(
+                    agent,
+                    &format!("{node} -> {}", self.layout.sites[destination.site].name),
+                    *links,
+                )
+                .await
+        });
+        let mut measurements = join_all(measurements).await.concat();
+        if is_cut_from_clients && self.sites[site].is_forwarded {
+            measurements.push(confirmed(format!("clients -> {node}: firedrill forwards nothing")));
+        }
+        if !is_cut_from_clients && self.state.lock().cuts(node).next().is_none() {
+            drop(self.traces.write().await);
+        }
+        Proof::of(measurements, self.state.lock().lapses.remove(node).unwrap_or_default())
+    }
+
+    /// The traffic of all sites since the previous call. Starts to trace what has passed a cut.
+    pub async fn traffic(self: &Arc<Self>) -> Reading {
+        let read = async |site: &RunningSite| {
+            site.unless_gone(site.target.network()?.traffic()).await.ok()?
+        };
+        let mut whole = Reading::default();
+        for (site, own) in self.layout.sites.iter().zip(join_all(self.sites.iter().map(read)).await)
+        {
+            match own {
+                Some(own) => traffic::add(&mut whole, &site.name, own),
+                // The callers of an external node count its traffic.
+                None => whole
+                    .unmeasured
+                    .extend(site.nodes.iter().filter(|_| !site.is_external).cloned()),
+            }
+        }
+        let (locations, mut state) = (self.book.lock().locations(), self.state.lock());
+        let State { paths, servers, .. } = &mut *state;
+        servers.join(&mut whole, &locations, |caller, to, volume: Volume| {
+            let mut own = paths.range_mut((caller.clone(), 0)..=(caller.clone(), usize::MAX));
+            let ((_, at), paths) =
+                own.find(|(_, paths)| paths.gateways.iter().any(|one| one.contains(to)))?;
+            if volume.received > 0 && paths.answering().next().is_none() {
+                paths.tested.insert(to, Some(Duration::ZERO));
+            }
+            Some(&self.layout.destinations[*at].nodes)
+        });
+        let used =
+            whole.flows.iter().filter(|(_, volume)| volume.messages > 0 && volume.received > 0);
+        let calls = used
+            .filter_map(|(route, _)| traffic::outside_call(route))
+            .filter(|(_, to)| to.port() != DNS_PORT);
+        let calls = calls.filter(|(node, _)| state.cuts(node).next().is_some());
+        let calls = calls.map(|(node, to)| (node.clone(), to.to_string(), false));
+        let of_clients = state
+            .cut_from_clients
+            .iter()
+            .flat_map(|node| self.urls.iter().map(|to| (node.clone(), to.clone(), true)));
+        for (node, to, is_of_clients) in Vec::from_iter(calls.chain(of_clients)) {
+            let site = self.layout.find(&node).map_or(0, |(site, _)| site);
+            if state.traced.len() < TRACES_MAX && state.traced.insert((site, to.clone())) {
+                let (this, turn) = (self.clone(), self.traces.clone().read_owned());
+                let cut = self.cut_off(&state, &node, is_of_clients);
+                runtime::spawn(self.end.clone().run_until_cancelled_owned(async move {
+                    let _turn = turn.await;
+                    this.trace(node, site, to, is_of_clients, cut).await;
+                }));
+            }
+        }
+        whole
+    }
+
+    /// The nodes that a node, or the clients, must not reach.
+    fn cut_off(&self, state: &State, node: &NodeId, is_of_clients: bool) -> BTreeSet<NodeId> {
+        match is_of_clients {
+            true => state.cut_from_clients.clone(),
+            false => {
+                state.cuts(node).flat_map(|to| self.layout.destinations[to].nodes.clone()).collect()
+            }
+        }
+    }
+
+    /// Adds a lapse to a node if an address leads to one of the nodes that are `cut` off. Names an address that leads to
+    /// no node.
+    async fn trace(
+        &self,
+        node: NodeId,
+        site: usize,
+        to: String,
+        is_of_clients: bool,
+        cut: BTreeSet<NodeId>,
+    ) -> Option<()> {
+        let agent = async |node: &NodeId| timeout(AGENT_TIMEOUT, self.agent(node)).await.ok()?;
+        let caller =
+            if is_of_clients { Caller::Clients } else { Caller::Node(agent(&node).await?) };
+        let address = tokio::net::lookup_host(&to).await.ok()?.next()?;
+        let (mut ports, locations) =
+            (self.state.lock().servers.served.clone(), self.book.lock().locations());
+        for (node, at) in locations {
+            let all =
+                at.ports.into_values().chain(at.published.into_keys()).chain([address.port()]);
+            ports.extend(all.map(|port| (node.clone(), port)));
+        }
+        let listeners = ports.into_iter().map(async |(node, port)| {
+            Some(Listener {
+                site: self.layout.find(&node)?.0,
+                agent: agent(&node).await?,
+                node,
+                port,
+            })
+        });
+        let listeners = Vec::from_iter(join_all(listeners).await.into_iter().flatten());
+        let found = trace(&caller, address, &listeners).await;
+        let state = &mut self.state.lock();
+        let lapse = match found {
+            // After the heal, the clients reach the node anyway.
+            Some(Listener { node: server, .. })
+                if is_of_clients && state.cut_from_clients.contains(server) =>
+            {
+                format!(
+                    "the clients reached {server} at {to} during the cut, because they arrive from an address of its own \
+                 machine; let them come through a load balancer or an ingress"
+                )
+            }
+            Some(Listener { node: server, site: other, .. })
+                if !is_of_clients && cut.contains(server) =>
+            {
+                format!(
+                    "it reached {server} at {to} during the cut; add that address to the `gateways` of site {}",
+                    self.layout.sites[*other].name
+                )
+            }
+            None if !is_of_clients => {
+                let text = format!(
+                    "site {} used {to} during a cut; if that leads to another site, add it to the `gateways` there",
+                    self.layout.sites[site].name
+                );
+                state.notes.insert(text.clone()).then(|| self.report(SiteEvent::Note(text)));
+                return None;
+            }
+            _ => return None,
+        };
+        state.lapses.entry(node).or_default().push(lapse);
+        Some(())
+    }
+}

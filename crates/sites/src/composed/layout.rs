@@ -1,0 +1,224 @@
+//! Which node is in which site, and what a node's condition means there. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use super::error::Unsupported;
+use firedrill_core::condition::{
+    Calls, Condition, Delivery, Dependency, Gateway, Link, Links, Peer, Port, Server,
+};
+use firedrill_record::inventory::NodeId;
+use firedrill_scenario::{Address, Target, TargetKind};
+
+/// Stands for all gateways until a drill has resolved them.
+const UNRESOLVED: Gateway = Gateway {
+    first: std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    last: std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    port: None,
+};
+
+/// The sites of a target.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    pub sites: Vec<Site>,
+    pub destinations: Vec<Destination>,
+}
+
+#[derive(Debug)]
+pub(super) struct Site {
+    pub name: String,
+    pub zone: String,
+    pub is_external: bool,
+    /// Its nodes, by their qualified names.
+    pub nodes: Vec<NodeId>,
+}
+
+/// The smallest part of a site that other sites can tell apart: the whole site, or one external node.
+#[derive(Debug)]
+pub(super) struct Destination {
+    /// The position of its site.
+    pub site: usize,
+    pub nodes: Vec<NodeId>,
+    pub addresses: Vec<Address>,
+}
+
+/// The faults of the packets to each destination and from it, by its position.
+pub(super) type RemoteLinks = BTreeMap<usize, [Link; 2]>;
+
+/// A node's condition in two parts.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Split {
+    /// The part for the target of its site.
+    pub local: Condition,
+    pub remote: RemoteLinks,
+}
+
+impl Split {
+    /// The condition for which the target of the site has to prepare.
+    pub fn unresolved(mut self) -> Condition {
+        let all = self.remote.into_values().reduce(|a, b| [a[0].join(b[0]), a[1].join(b[1])]);
+        self.local.links.gateways.extend(all.map(|links| (UNRESOLVED, links)));
+        self.local
+    }
+}
+
+/// Whether nothing passes between a node and the clients.
+pub(super) fn cuts_clients(links: &Links) -> bool {
+    [&links.from, &links.to]
+        .iter()
+        .all(|all| all.get(&Peer::Clients).is_some_and(|link| link.delivery == Delivery::Drop))
+}
+
+impl Layout {
+    /// `nodes`: those of each site, by their own names.
+    pub fn new(target: &Target, nodes: impl Iterator<Item = Vec<NodeId>>) -> Layout {
+        let (Target::Sites(specs), mut layout) = (target, Layout::default()) else {
+            return Layout::default();
+        };
+        for (site, ((name, spec), nodes)) in specs.iter().zip(nodes).enumerate() {
+            let nodes = Vec::from_iter(nodes.iter().map(|node| node.qualified(name)));
+            match &spec.external {
+                Some(external) => {
+                    layout.destinations.extend(external.nodes.iter().map(|(node, address)| {
+                        Destination {
+                            site,
+                            nodes: vec![NodeId::new(node).qualified(name)],
+                            addresses: vec![address.value.clone()],
+                        }
+                    }))
+                }
+                None => {
+                    let addresses =
+                        spec.gateways.iter().map(|address| address.value.clone()).collect();
+                    layout.destinations.push(Destination { site, nodes: nodes.clone(), addresses });
+                }
+            }
+            let zone = spec.zone.as_deref().unwrap_or(name).clone();
+            let is_external = spec.target().is_some_and(|own| own.kind() == TargetKind::External);
+            layout.sites.push(Site { name: name.clone(), zone, is_external, nodes });
+        }
+        layout
+    }
+
+    /// The position of a node's site, and its name there.
+    pub fn find(&self, node: &NodeId) -> Option<(usize, NodeId)> {
+        self.sites.iter().enumerate().find_map(|(at, site)| Some((at, node.within(&site.name)?)))
+    }
+
+    /// The addresses of all destinations of a site.
+    pub fn addresses_of(&self, site: usize) -> impl Iterator<Item = &Address> {
+        self.destinations.iter().filter(move |one| one.site == site).flat_map(|one| &one.addresses)
+    }
+
+    /// Splits the condition of a node of this site.
+    pub fn split(
+        &self,
+        site: usize,
+        node: &NodeId,
+        condition: &Condition,
+    ) -> Result<Split, Unsupported> {
+        let (own, links) = (&self.sites[site], &condition.links);
+        if own.is_external {
+            // Its callers apply the faults of its links. Only a fault that is meant for the node itself remains.
+            let is_alone = |peer: &Peer| matches!(peer, Peer::Outside(_));
+            let (mut from, mut to) = (links.from.clone(), links.to.clone());
+            [&mut from, &mut to].into_iter().for_each(|all| all.retain(|peer, _| is_alone(peer)));
+            let links = Links { from, to, ..Links::default() };
+            return Ok(Split {
+                local: Condition { links, ..condition.clone() },
+                remote: [].into(),
+            });
+        }
+        let mut remote = RemoteLinks::new();
+        for (at, destination) in
+            self.destinations.iter().enumerate().filter(|(_, one)| one.site != site)
+        {
+            let other = &self.sites[destination.site];
+            let mut all = destination.nodes.iter().cloned().map(Peer::Node).map(|peer| {
+                [&links.to, &links.from].map(|all| all.get(&peer).copied().unwrap_or_default())
+            });
+            let first = all.next().unwrap_or_default();
+            if all.any(|next| next != first) {
+                return Err(Unsupported::PartOfSite {
+                    node: node.clone(),
+                    site: other.name.clone(),
+                    zone: other.zone.clone(),
+                });
+            }
+            if first.iter().all(Link::is_healthy) {
+                continue;
+            }
+            if destination.addresses.is_empty() && self.addresses_of(site).next().is_none() {
+                return Err(Unsupported::NoGateways(own.name.clone(), other.name.clone()));
+            }
+            remote.insert(at, first);
+        }
+        let ports = |all: &BTreeMap<Peer, BTreeSet<Port>>| {
+            Some(within(&own.name, all))
+                .filter(|kept| kept.len() == all.len())
+                .ok_or(Unsupported::Ports)
+        };
+        // Other hosts include those of other sites, whose callers apply a delay or a loss, too.
+        let has_faults = remote.values().flatten().any(Link::has_faults);
+        let others = |link: Link| if has_faults { link.delivery_only() } else { link };
+        let links = Links {
+            from: within(&own.name, &links.from),
+            to: within(&own.name, &links.to),
+            ports_from: ports(&links.ports_from)?,
+            ports_to: ports(&links.ports_to)?,
+            from_others: others(links.from_others),
+            to_others: others(links.to_others),
+            ..links.clone()
+        };
+        let calls = self.calls(site, node, &condition.calls)?;
+        Ok(Split { local: Condition { links, calls, ..condition.clone() }, remote })
+    }
+
+    /// The rules for the calls of a node, with the servers that its site knows.
+    pub fn calls(&self, site: usize, node: &NodeId, calls: &Calls) -> Result<Calls, Unsupported> {
+        let known = |to: &Dependency| {
+            let Server::Nodes(all) = &to.server else { return Ok(to.clone()) };
+            let here = BTreeSet::from_iter(
+                all.iter().filter_map(|one| one.within(&self.sites[site].name)),
+            );
+            let is_it =
+                |one: &&Destination| self.sites[one.site].is_external && all.iter().eq(&one.nodes);
+            match self.destinations.iter().find(is_it).and_then(|one| one.addresses.first()) {
+                Some(Address { host, port }) => {
+                    let own = port.and_then(std::num::NonZeroU16::new).map(Port::Number);
+                    let port =
+                        to.port.clone().filter(|port| matches!(port, Port::Number(_))).or(own);
+                    Ok(Dependency {
+                        server: Server::Host(host.to_string()),
+                        port,
+                        name: to.name.clone(),
+                    })
+                }
+                None if here.is_empty() => {
+                    Err(Unsupported::DependencyElsewhere(to.name.clone(), node.clone()))
+                }
+                None => Ok(Dependency { server: Server::Nodes(here), ..to.clone() }),
+            }
+        };
+        let mut local = Calls::default();
+        for mut fault in calls.faults.iter().cloned() {
+            fault.to = known(&fault.to)?;
+            local.faults.insert(fault);
+        }
+        for mut watch in calls.watches.iter().cloned() {
+            watch.to = known(&watch.to)?;
+            local.watches.insert(watch);
+        }
+        local.proxied.extend(calls.proxied.iter().flat_map(known));
+        Ok(local)
+    }
+}
+
+/// The entries of the peers that are no nodes of another site.
+fn within<T: Clone>(site: &str, all: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
+    let local = |peer: &Peer| match peer {
+        Peer::Node(node) => node.within(site).map(Peer::Node),
+        other => Some(other.clone()),
+    };
+    all.iter().filter_map(|(peer, value)| Some((local(peer)?, value.clone()))).collect()
+}

@@ -1,0 +1,452 @@
+//! Inspects all sites, and gives the platform of each its share of the plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::error::Unsupported;
+use super::layout::{Layout, cuts_clients};
+use super::site::RunningSite;
+use super::target::Sites;
+use crate::external::hosts_of_urls;
+use firedrill_core::condition::{Condition, Peer};
+use firedrill_record::history::spared::Spared;
+use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
+use firedrill_scenario::fault::Effect;
+use firedrill_scenario::plan::{self, Binding, Plan, PlannedFault};
+use firedrill_scenario::{Diagnostic, Scenario, TargetKind, ZoneLink};
+use firedrill_target::provider::{
+    Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection,
+};
+use firedrill_target::state_store::{Scope, StateStore};
+use firedrill_target::{Refused, Target, TargetError, ZoneLoss};
+
+/// Provides the target `sites`, with the providers of the other targets.
+#[derive(Debug, Clone)]
+pub struct SitesProvider(pub Vec<Arc<dyn Provider>>);
+
+impl SitesProvider {
+    /// Asks the provider of each site.
+    fn ask<T>(
+        &self,
+        request: &Request,
+        ask: impl Fn(&dyn Provider, &Request) -> Result<T, Refused>,
+    ) -> Result<Vec<T>, Refused> {
+        let one = |(name, target): (&str, _)| {
+            let scenario = &request.scenario.of_site(name, target);
+            let kind = scenario.target.kind();
+            let provider =
+                self.0.iter().find(|one| one.kind() == kind).ok_or(TargetError::NotBuilt(kind))?;
+            ask(provider.as_ref(), &Request { scenario, ..*request })
+                .map_err(|error| in_site(name, error))
+        };
+        request.scenario.target.sites().into_iter().map(one).collect()
+    }
+}
+
+fn in_site(site: &str, Refused { why, help }: Refused) -> Refused {
+    Refused { why: format!("site {site}: {why}"), help }
+}
+
+impl Provider for SitesProvider {
+    fn kind(&self) -> TargetKind {
+        TargetKind::Sites
+    }
+
+    fn inspect(&self, request: &Request) -> Result<Inspection, Refused> {
+        let found = self.ask(request, |provider, request| {
+            let inspection = provider.inspect(request)?;
+            let stores = inspection.platform.scopes().into_iter();
+            let stores =
+                stores.filter_map(|scope| Some((scope.clone(), provider.state_store(&scope)?)));
+            Ok(Part { stores: stores.collect(), inspection })
+        })?;
+        let nodes = found.iter().map(|part| part.inspection.inventory.ids().cloned().collect());
+        let layout = Arc::new(Layout::new(&request.scenario.target, nodes));
+        let (mut nodes, mut aliases, mut groups, mut notes) =
+            (vec![], BTreeMap::new(), Groups::new(), vec![]);
+        for (site, Part { inspection: own, .. }) in layout.sites.iter().zip(&found) {
+            let qualify = |node: &NodeId| node.qualified(&site.name);
+            nodes.extend(site.nodes.iter().map(|id| Node {
+                id: id.clone(),
+                zone: site.zone.clone(),
+                endpoints: [].into(),
+            }));
+            let names =
+                own.inventory.names().filter_map(|name| Some((name, own.inventory.get(name)?)));
+            aliases.extend(
+                names
+                    .filter(|(name, node)| *name != node.id.as_str())
+                    .map(|(name, node)| (qualify(&name.into()).to_string(), qualify(&node.id))),
+            );
+            for (name, members) in &own.groups {
+                for name in [name.clone(), qualify(&NodeId::new(name)).to_string()] {
+                    groups.entry(name).or_default().extend(members.iter().map(qualify));
+                }
+            }
+            notes.extend(own.notes.iter().map(|note| format!("site {}: {note}", site.name)));
+        }
+        groups.values_mut().for_each(|members| members.sort());
+        let inventory =
+            Inventory::new(nodes).with_aliases(aliases).with_sites(request.scenario.target.name());
+        let platform = Arc::new(SitesPlatform { layout, parts: found });
+        Ok(Inspection { inventory, groups, platform, notes, keeps_data: true })
+    }
+
+    fn resources(&self, request: &Request) -> Result<BTreeSet<String>, Refused> {
+        Ok(self
+            .ask(request, |provider, request| provider.resources(request))?
+            .into_iter()
+            .flatten()
+            .collect())
+    }
+
+    fn selection(&self, request: &Request) -> Result<Option<Selection>, Refused> {
+        let all = self.ask(request, |provider, request| provider.selection(request))?;
+        Ok(all.into_iter().flatten().reduce(|mut all, next| {
+            all.scopes.extend(next.scopes);
+            all.names.extend(next.names);
+            all
+        }))
+    }
+}
+
+/// An inspected site.
+#[derive(Debug)]
+struct Part {
+    inspection: Inspection,
+    stores: Vec<(Scope, Arc<dyn StateStore>)>,
+}
+
+#[derive(Debug)]
+struct SitesPlatform {
+    layout: Arc<Layout>,
+    parts: Vec<Part>,
+}
+
+impl SitesPlatform {
+    /// The platform of each site, with its position and its name.
+    fn platforms(&self) -> impl Iterator<Item = (usize, &str, &dyn Platform)> {
+        let all = self.layout.sites.iter().zip(&self.parts).enumerate();
+        all.map(|(at, (site, part))| (at, site.name.as_str(), part.inspection.platform.as_ref()))
+    }
+
+    fn platform(&self, site: usize) -> &dyn Platform {
+        self.parts[site].inspection.platform.as_ref()
+    }
+
+    /// What a site has to know of a node's condition before the drill. `None`: the node is in another site.
+    fn share(
+        &self,
+        site: usize,
+        node: &NodeId,
+        condition: &Condition,
+    ) -> Option<(NodeId, Condition)> {
+        let (_, name) = self.layout.find(node).filter(|(own, _)| *own == site)?;
+        let mut condition = self.layout.split(site, node, condition).ok()?.unresolved();
+        if self.platform(site).is_forwarded() && cuts_clients(&condition.links) {
+            // The drill holds the forwarded connections.
+            condition.links.from.remove(&Peer::Clients);
+            condition.links.to.remove(&Peer::Clients);
+        }
+        Some((name, condition))
+    }
+
+    fn shares(
+        &self,
+        site: usize,
+        all: &BTreeMap<NodeId, Condition>,
+    ) -> BTreeMap<NodeId, Condition> {
+        all.iter().filter_map(|(node, condition)| self.share(site, node, condition)).collect()
+    }
+
+    /// The plan of a site. A fault that depends on the leader is there once for each possible effect.
+    fn plan(&self, site: usize, plan: &Plan) -> Plan {
+        let name = &self.layout.sites[site].name;
+        let faults = plan.faults.iter().flat_map(|fault| {
+            fault.possible_effects(&plan.inventory).into_iter().map(move |effect| {
+                let victims = effect.victims.iter().filter_map(|node| node.within(name)).collect();
+                let effect =
+                    Effect { victims, conditions: self.shares(site, &effect.conditions), ..effect };
+                PlannedFault { effect: Binding::Known(effect), written: None, ..fault.clone() }
+            })
+        });
+        let mut watched = self.shares(site, &ZoneLink::conditions(&plan.links, &plan.inventory));
+        for (node, condition) in self.shares(site, &plan.watched) {
+            let distances = watched.remove(&node).unwrap_or_default();
+            watched.insert(node, condition.join(distances));
+        }
+        let inventory = self.parts[site].inspection.inventory.clone();
+        Plan { inventory, faults: faults.collect(), links: vec![], watched, ..plan.clone() }
+    }
+
+    /// Whether the workload may connect to a node of this site.
+    fn serves_workload(&self, site: usize, scenario: &Scenario) -> bool {
+        let has_ports = |target: &firedrill_scenario::Target| match target {
+            firedrill_scenario::Target::Docker(docker) => !docker.ports.is_empty(),
+            firedrill_scenario::Target::Kubernetes(pods) => !pods.ports.is_empty(),
+            _ => false,
+        };
+        let (own, all) = (&self.layout.sites[site], scenario.target.platforms());
+        match scenario
+            .workload
+            .as_ref()
+            .and_then(|load| scenario.members.get(load.group.as_deref()?))
+        {
+            Some(members) => members.iter().any(|node| own.nodes.contains(node)),
+            // Without any port, each site says what is missing.
+            None if own.is_external => self.layout.sites.iter().all(|other| other.is_external),
+            None => has_ports(&all[site]) || !all.iter().any(has_ports),
+        }
+    }
+
+    /// Fails if the clients cannot feel a fault that is meant for them.
+    fn check_clients(
+        &self,
+        scenario: &Scenario,
+        all: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        let load = scenario.workload.as_ref();
+        let uses_nodes =
+            load.is_some_and(|load| load.http().is_none_or(|http| http.node_access().is_some()));
+        let group = load.and_then(|load| scenario.members.get(load.group.as_deref()?));
+        let links = |node: &NodeId| all.get(node).map(|condition| &condition.links);
+        for (at, site) in self.layout.sites.iter().enumerate() {
+            let mut affected = site
+                .nodes
+                .iter()
+                .filter(|node| links(node).is_some_and(|own| own.involves(&Peer::Clients)));
+            let error = match site.is_external {
+                true => affected
+                    .find(|node| {
+                        uses_nodes
+                            && self.serves_workload(at, scenario)
+                            && group.is_none_or(|all| all.contains(node))
+                    })
+                    .map(|node| Unsupported::ClientsOfExternal(node.clone())),
+                false => affected
+                    .next()
+                    .filter(|_| {
+                        self.platform(at).is_forwarded()
+                            && !site.nodes.iter().all(|node| links(node).is_some_and(cuts_clients))
+                    })
+                    .map(|_| Unsupported::ForwardedClients(site.name.clone())),
+            };
+            error.map_or(Ok(()), |error| Err(Refused::because(error.to_string())))?;
+        }
+        Ok(())
+    }
+
+    /// Lets the platform of each site check its share, and keeps the new remarks.
+    fn check_each(
+        &self,
+        prepared: &mut Prepared,
+        check: impl Fn(&dyn Platform, &mut Prepared) -> Result<(), Vec<Diagnostic>>,
+    ) -> Result<(), Vec<Diagnostic>> {
+        let mut shaping = vec![];
+        for (name, mut own) in self.sites(prepared) {
+            check(own.platform.clone().as_ref(), &mut own)?;
+            prepared.notes.extend(own.notes.iter().map(|note| format!("site {name}: {note}")));
+            shaping.extend(own.shaping.map(|how| (name, how)));
+        }
+        prepared.shaping = describe_shaping(shaping);
+        Ok(())
+    }
+
+    fn collect(&self, plan: &Plan, ask: fn(&dyn Platform, &Plan) -> Vec<String>) -> Vec<String> {
+        let texts = self.platforms().flat_map(|(at, name, platform)| {
+            ask(platform, &self.plan(at, plan))
+                .into_iter()
+                .map(move |text| format!("site {name}: {text}"))
+        });
+        texts.collect()
+    }
+}
+
+fn describe_shaping(all: Vec<(String, String)>) -> Option<String> {
+    let (_, first) = all.first()?;
+    Some(match all.iter().all(|(_, how)| how == first) {
+        true => first.clone(),
+        false => {
+            Vec::from_iter(all.iter().map(|(site, how)| format!("in {site}, {how}"))).join("; ")
+        }
+    })
+}
+
+impl Platform for SitesPlatform {
+    fn cannot(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let (site, _) = self.layout.find(node)?;
+        if let Err(error) = self.layout.split(site, node, condition) {
+            return Some(error.to_string());
+        }
+        let (name, condition) = self.share(site, node, condition)?;
+        let why = self.platform(site).cannot(&name, &condition)?;
+        Some(format!("site {}: {why}", self.layout.sites[site].name))
+    }
+
+    fn describe(&self) -> String {
+        Vec::from_iter(self.platforms().map(|(_, name, one)| format!("{name}: {}", one.describe())))
+            .join("; ")
+    }
+
+    fn sites(&self, prepared: &Prepared) -> Vec<(String, Prepared)> {
+        let Prepared { scenario: whole, plan, .. } = prepared;
+        let sites = whole.target.sites().into_iter().zip(&self.parts).enumerate();
+        let one = |(at, ((name, target), Part { inspection, .. })): (usize, ((&str, _), &Part))| {
+            let mut scenario = whole.of_site(name, target).with_members(inspection.groups.clone());
+            scenario.workload.take_if(|_| !self.serves_workload(at, whole));
+            let own =
+                |all: BTreeSet<NodeId>| all.iter().filter_map(|node| node.within(name)).collect();
+            let share = |node, condition| Some(self.share(at, &node, &condition)?.1);
+            let mut faults = plan::possible_faults_in(whole, &plan.inventory, &share);
+            faults.iter_mut().for_each(|fault| fault.nodes = fault.nodes.take().map(own));
+            let (standbys, plan) = (own(whole.standbys(&plan.inventory)), self.plan(at, plan));
+            let share = plan::SiteShare {
+                name: name.into(),
+                plan: Some(plan.clone()),
+                possible_faults: faults,
+                standbys,
+            };
+            scenario.site = Some(share.into());
+            let platform = inspection.platform.clone();
+            let shaping = platform.shaping();
+            (
+                name.into(),
+                Prepared { scenario, plan, platform, shaping, notes: vec![], ..prepared.clone() },
+            )
+        };
+        sites.map(one).collect()
+    }
+
+    fn create(
+        &self,
+        prepared: &Prepared,
+        paths: &RunPaths,
+    ) -> Result<Arc<dyn Target>, TargetError> {
+        let mut sites = vec![];
+        for ((name, own), part) in self.sites(prepared).into_iter().zip(&self.parts) {
+            // An engine finds a site's helpers by the run's name, and may have two sites.
+            let is_engine = own.scenario.target.kind() == TargetKind::Docker;
+            let run = if is_engine { format!("{}-{name}", paths.run) } else { paths.run.clone() };
+            let folder = super::site::folder(&paths.folder, &name);
+            let target = own.platform.create(&own, &RunPaths { run, folder, ..paths.clone() })?;
+            let store = part.stores.first().map(|(_, store)| store.clone());
+            sites.push(RunningSite::new(name, target, store, &own));
+        }
+        let urls = hosts_of_urls(&prepared.scenario).collect();
+        Ok(Arc::new(Sites::new(
+            self.layout.clone(),
+            sites,
+            prepared.plan.inventory.clone(),
+            urls,
+            paths,
+        )))
+    }
+
+    fn scopes(&self) -> Vec<Scope> {
+        let mut known = BTreeSet::new();
+        let stores = self.parts.iter().flat_map(|part| &part.stores);
+        stores
+            .filter(|(_, store)| known.insert(store.pinned()))
+            .map(|(scope, _)| scope.clone())
+            .collect()
+    }
+
+    fn lock_name(&self, scope: &Scope, node: &NodeId) -> Option<String> {
+        let (site, name) = self.layout.find(node)?;
+        let (_, store) =
+            self.parts.iter().flat_map(|part| &part.stores).find(|(own, _)| own == scope)?;
+        let (own, _) =
+            self.parts[site].stores.iter().find(|(_, own)| own.pinned() == store.pinned())?;
+        self.platform(site).lock_name(own, &name)
+    }
+
+    fn machine_locks(&self) -> BTreeSet<String> {
+        self.platforms().flat_map(|(.., platform)| platform.machine_locks()).collect()
+    }
+
+    fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
+        let lost = self.platforms().filter(|(at, ..)| self.layout.sites[*at].zone == loss.zone);
+        let all = lost.flat_map(|(at, _, platform)| {
+            let zone = self.parts[at].inspection.inventory.zones().pop_first().unwrap_or_default();
+            platform.spared(ZoneLoss {
+                zone,
+                conditions: &self.shares(at, loss.conditions),
+                ..loss
+            })
+        });
+        all.map(|one| Spared::new(loss.zone, one.name, one.is_certain, one.remedy)).collect()
+    }
+
+    fn warnings(&self, plan: &Plan) -> Vec<String> {
+        self.collect(plan, |platform, plan| platform.warnings(plan))
+    }
+
+    fn notes(&self, plan: &Plan) -> Vec<String> {
+        let mut notes = self.collect(plan, |platform, plan| platform.notes(plan));
+        let is_external = |node: &NodeId| plan.inventory.kind_of_site(node) == "external";
+        for (node, condition) in plan.upcoming().into_iter().filter(|(node, _)| is_external(node)) {
+            let peers = condition.links.to.into_keys().filter_map(|peer| match peer {
+                Peer::Node(other) if node < other && is_external(&other) => Some(other),
+                _ => None,
+            });
+            notes.extend(peers.map(|other| {
+                format!("no fault acts between {node} and {other}, because both are external")
+            }));
+        }
+        notes
+    }
+
+    fn exited(&self) -> Vec<NodeId> {
+        let all = self.platforms().flat_map(|(_, name, one)| {
+            one.exited().into_iter().map(move |node| node.qualified(name))
+        });
+        all.collect()
+    }
+
+    fn discarded_storage(&self, node: &NodeId, condition: &Condition) -> Option<String> {
+        let (site, name) = self.layout.find(node)?;
+        self.platform(site).discarded_storage(&name, condition)
+    }
+
+    fn shaping(&self) -> Option<String> {
+        describe_shaping(
+            self.platforms()
+                .filter_map(|(_, name, one)| Some((name.into(), one.shaping()?)))
+                .collect(),
+        )
+    }
+
+    fn is_forwarded(&self) -> bool {
+        self.platforms().any(|(.., platform)| platform.is_forwarded())
+    }
+
+    fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
+        let Prepared { scenario, plan, .. } = &*prepared;
+        for effect in plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory)) {
+            self.check_clients(scenario, &effect.conditions)
+                .map_err(|refused| refused.diagnose(scenario))?;
+        }
+        self.check_each(prepared, |platform, own| platform.accept(own, is_first))
+    }
+
+    fn accept_unplanned(
+        &self,
+        prepared: &Prepared,
+        conditions: &BTreeMap<NodeId, Condition>,
+    ) -> Result<(), Refused> {
+        self.check_clients(&prepared.scenario, conditions)?;
+        self.sites(prepared).iter().enumerate().try_for_each(|(at, (name, own))| {
+            own.platform
+                .accept_unplanned(own, &self.shares(at, conditions))
+                .map_err(|error| in_site(name, error))
+        })
+    }
+
+    fn dry_run(&self, prepared: &mut Prepared) -> Result<(), Vec<Diagnostic>> {
+        self.check_each(prepared, |platform, own| platform.dry_run(own))
+    }
+
+    fn check_reachable(&self, prepared: &Prepared) -> Result<(), Vec<Diagnostic>> {
+        self.sites(prepared).iter().try_for_each(|(_, own)| own.platform.check_reachable(own))
+    }
+}

@@ -1,0 +1,367 @@
+//! Implements [`Target`] for several sites: passes each call to the site of its node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+
+use super::between::Between;
+use super::layout::{Layout, Split, cuts_clients};
+use super::site::{self, RunningSite};
+use firedrill_core::condition::Condition;
+use firedrill_core::runtime;
+use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
+use firedrill_target::provider::RunPaths;
+use firedrill_target::{
+    Containers, Network, Notice, Orchestrator, Proof, Restore, SiteEvent, SiteObserver, Storage,
+    Target, TargetError, Versions, node_log,
+};
+
+/// How long a site that is back may take to report what has happened to its nodes meanwhile.
+const LATE_NOTICES: Duration = Duration::from_secs(3);
+
+/// The target `sites`.
+pub(super) struct Sites {
+    pub between: Arc<Between>,
+    pub inventory: Inventory,
+    paths: RunPaths,
+    /// The latest condition of each node, as its site gets it.
+    conditions: Arc<Mutex<BTreeMap<NodeId, Condition>>>,
+    /// The latest result of [`Target::restores`] for each node.
+    restores: Mutex<BTreeMap<NodeId, Vec<Restore>>>,
+    /// The IDs of the faults of calls, by those that their sites know.
+    pub call_faults: Mutex<BTreeMap<u32, u32>>,
+}
+
+impl Sites {
+    /// `urls`: the `HOST:PORT` of the workload's URLs.
+    pub fn new(
+        layout: Arc<Layout>,
+        sites: Vec<RunningSite>,
+        inventory: Inventory,
+        urls: Vec<String>,
+        paths: &RunPaths,
+    ) -> Sites {
+        let (conditions, restores, call_faults) = Default::default();
+        let between = Arc::new(Between::new(layout, sites, urls));
+        Sites { between, inventory, paths: paths.clone(), conditions, restores, call_faults }
+    }
+
+    pub fn sites(&self) -> &[RunningSite] {
+        &self.between.sites
+    }
+
+    /// The position of a node's site, and its name there.
+    fn position(&self, node: &NodeId) -> Result<(usize, NodeId), TargetError> {
+        let known = || self.inventory.ids().map(NodeId::to_string).collect();
+        self.between
+            .layout
+            .find(node)
+            .ok_or_else(|| TargetError::UnknownNode { node: node.clone(), known: known() })
+    }
+
+    /// The site of a node, and its name there.
+    pub fn find(&self, node: &NodeId) -> Result<(&RunningSite, NodeId), TargetError> {
+        self.position(node).map(|(at, name)| (&self.sites()[at], name))
+    }
+
+    fn split(&self, node: &NodeId, condition: &Condition) -> Result<Split, TargetError> {
+        let split = self.between.layout.split(self.position(node)?.0, node, condition);
+        split.map_err(|error| TargetError::of_node(node, error))
+    }
+
+    /// The conditions of a site's nodes, by their names there.
+    pub fn shares(
+        &self,
+        site: &RunningSite,
+        all: &BTreeMap<NodeId, Condition>,
+    ) -> BTreeMap<NodeId, Condition> {
+        let share = |(node, condition): (&NodeId, _)| {
+            Some((node.within(&site.name)?, self.split(node, condition).ok()?.unresolved()))
+        };
+        all.iter().filter_map(share).collect()
+    }
+
+    async fn start_all(&self) -> Result<Inventory, TargetError> {
+        let starts = self.sites().iter().map(async |site| {
+            let inventory = site.target.start().await.map_err(|error| site.error(error))?;
+            Ok::<_, TargetError>((site, inventory))
+        });
+        let mut nodes = vec![];
+        // `stop` follows also after an error.
+        for result in join_all(starts).await {
+            let (site, own) = result?;
+            for Node { id, endpoints, .. } in own.nodes().iter().cloned() {
+                nodes.extend(
+                    self.inventory
+                        .get(id.qualified(&site.name).as_str())
+                        .map(|node| Node { endpoints, ..node.clone() }),
+                );
+            }
+        }
+        for at in 0..self.sites().len() {
+            let watch = watch(self.between.clone(), at, self.conditions.clone());
+            runtime::spawn(self.between.end.clone().run_until_cancelled_owned(watch));
+        }
+        Ok(self.inventory.with_nodes(nodes))
+    }
+
+    async fn apply_to(&self, node: &NodeId, condition: &Condition) -> Result<(), TargetError> {
+        let ((at, name), Split { mut local, remote }) =
+            (self.position(node)?, self.split(node, condition)?);
+        let site = &self.sites()[at];
+        for fault in &condition.calls.faults {
+            let alone = firedrill_core::condition::Calls {
+                faults: [fault.clone()].into(),
+                ..Default::default()
+            };
+            let known = self
+                .between
+                .layout
+                .calls(at, node, &alone)
+                .into_iter()
+                .flat_map(|calls| calls.faults);
+            self.call_faults.lock().extend(known.map(|known| (known.id(), fault.id())));
+        }
+        local.links.gateways = self.between.request(node, remote, condition).await;
+        let is_held = {
+            let mut all = self.conditions.lock();
+            all.insert(node.clone(), local.clone());
+            self.between.layout.sites[at]
+                .nodes
+                .iter()
+                .any(|one| all.get(one).is_some_and(|own| cuts_clients(&own.links)))
+        };
+        if let Some(cluster) = site.target.orchestrator().filter(|_| site.is_forwarded) {
+            cluster.hold_forwarded(is_held);
+        }
+        site.attempt(site.target.apply(&name, &local), Result::is_err)
+            .await?
+            .map_err(|error| site.error(error))
+    }
+
+    async fn prove_at(&self, node: &NodeId) -> Result<Proof, TargetError> {
+        let (site, name) = self.find(node)?;
+        let proofs = async {
+            let (mut own, between) =
+                tokio::join!(site.target.prove(&name), self.between.prove(node));
+            own.measured.extend(between.measured);
+            own.lapses.extend(between.lapses);
+            own.unproven =
+                own.unproven.into_iter().chain(between.unproven).reduce(|a, b| format!("{a}; {b}"));
+            own
+        };
+        site.attempt(proofs, |proof| proof.unproven.is_some() || !proof.lapses.is_empty()).await
+    }
+
+    async fn stop_site(&self, site: &RunningSite) -> Vec<String> {
+        // It continues even if the site is gone, so that the agents' leases end.
+        let target = site.target.clone();
+        let stopped = runtime::spawn(async move { target.stop().await });
+        let is_gone = site.gone.borrow().is_some();
+        let silence = async {
+            match site.failure().await {
+                Some(why) if is_gone => why,
+                _ => site.await_silence().await.0,
+            }
+        };
+        let stopped = async {
+            let left = stopped.await.unwrap_or_default();
+            site.await_answer().await;
+            left
+        };
+        let left = tokio::select! {
+            left = stopped => left,
+            why = silence => vec![format!(
+                "{why}, so the drill's agents and its lock may remain there; when it answers again, \
+                 run `firedrill heal {}`",
+                self.paths.run
+            )],
+        };
+        self.collect_logs(&site.name)
+            .unwrap_or_else(|error| tracing::debug!("logs of site {}: {error}", site.name));
+        left
+    }
+
+    /// Moves the logs of a site's nodes to those of the run.
+    fn collect_logs(&self, site: &str) -> std::io::Result<()> {
+        let own = site::folder(&self.paths.folder, site);
+        let logs = std::fs::read_dir(own.join("nodes"))?;
+        let Some(all) = node_log::folder(&self.paths.folder) else { return Ok(()) };
+        for log in logs.flatten() {
+            std::fs::rename(log.path(), all.join(format!("{site}-{}", log.file_name().display())))?;
+        }
+        std::fs::remove_dir(own.join("nodes")).and_then(|()| std::fs::remove_dir(own))
+    }
+}
+
+/// Reports when a site is gone. When it is back, gives its nodes the conditions that they have missed.
+async fn watch(
+    between: Arc<Between>,
+    at: usize,
+    conditions: Arc<Mutex<BTreeMap<NodeId, Condition>>>,
+) {
+    let (site, nodes) = (&between.sites[at], &between.layout.sites[at].nodes);
+    loop {
+        let (reason, since) = site.await_silence().await;
+        between.report(SiteEvent::Gone { reason: reason.clone(), since, nodes: nodes.clone() });
+        site.gone.send_replace(Some(reason));
+        site.await_answer().await;
+        sleep(LATE_NOTICES).await;
+        let restore = async |node: &NodeId| {
+            let name = node.within(&site.name)?;
+            let latest = || conditions.lock().get(node).cloned().unwrap_or_default();
+            let mut applied = None;
+            while applied != Some(latest()) {
+                let condition = applied.insert(latest());
+                site.target.apply(&name, condition).await.ok()?;
+            }
+            if !latest().links.has_faults() {
+                // Its agent has ended with the site, which is no lapse.
+                site.target.prove(&name).await;
+            }
+            site.target.failure(&name).await.is_none().then(|| node.clone())
+        };
+        let running = join_all(nodes.iter().map(restore)).await;
+        site.gone.send_replace(None);
+        between.report(SiteEvent::Back(running.into_iter().flatten().collect()));
+    }
+}
+
+impl Target for Sites {
+    fn inventory(&self) -> Inventory {
+        self.inventory.clone()
+    }
+
+    fn restores_start(&self) -> Vec<Restore> {
+        self.sites().iter().flat_map(|site| site.target.restores_start()).collect()
+    }
+
+    fn restores<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Vec<Restore>> {
+        Box::pin(async move {
+            let (Ok((site, name)), Ok(split)) = (self.find(node), self.split(node, condition))
+            else {
+                return vec![];
+            };
+            let new = site.unless_gone(site.target.restores(&name, &split.unresolved())).await;
+            let mut all = self.restores.lock();
+            let latest = all.entry(node.clone()).or_default();
+            new.into_iter().for_each(|new| *latest = new);
+            latest.clone()
+        })
+    }
+
+    fn start(&self) -> BoxFuture<'_, Result<Inventory, TargetError>> {
+        self.start_all().boxed()
+    }
+
+    fn keep_addresses(&self, book: AddressBook) {
+        self.sites().iter().for_each(|site| site.target.keep_addresses(book.of_site(&site.name)));
+        *self.between.book.lock() = book;
+    }
+
+    fn prepare(
+        &self,
+        upcoming: BTreeMap<NodeId, Condition>,
+    ) -> BoxFuture<'_, Result<(), TargetError>> {
+        Box::pin(async move {
+            let prepared = self.sites().iter().map(async |site| {
+                let share = self.shares(site, &upcoming);
+                if share.is_empty() && site.gone.borrow().is_some() {
+                    return Ok(());
+                }
+                site.unless_gone(site.target.prepare(share))
+                    .await?
+                    .map_err(|error| site.error(error))
+            });
+            join_all(prepared).await.into_iter().collect::<Result<(), _>>()?;
+            let mut pairs = BTreeSet::new();
+            for (node, condition) in &upcoming {
+                let site = self.position(node)?.0;
+                pairs.extend(
+                    self.split(node, condition)
+                        .into_iter()
+                        .flat_map(|split| split.remote.into_keys())
+                        .map(|to| (site, to)),
+                );
+            }
+            self.between.prepare(&pairs).await.map_err(TargetError::platform)
+        })
+    }
+
+    fn notices(&self) -> mpsc::UnboundedReceiver<Notice> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        for site in self.sites() {
+            let (name, mut own, sender) =
+                (site.name.clone(), site.target.notices(), sender.clone());
+            runtime::spawn(async move {
+                while let Some(notice) = own.recv().await {
+                    let _ = sender.send(Notice { node: notice.node.qualified(&name), ..notice });
+                }
+            });
+        }
+        receiver
+    }
+
+    fn observe_sites(&self, observer: SiteObserver) {
+        *self.between.observer.lock() = Some(observer);
+    }
+
+    fn apply<'a>(
+        &'a self,
+        node: &'a NodeId,
+        condition: &'a Condition,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        self.apply_to(node, condition).boxed()
+    }
+
+    fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {
+        self.prove_at(node).map(|proof| proof.unwrap_or_else(Proof::from)).boxed()
+    }
+
+    fn failure<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<String>> {
+        Box::pin(async {
+            let (site, name) = self.find(node).ok()?;
+            site.unless_gone(site.target.failure(&name))
+                .await
+                .unwrap_or_else(|gone| Some(gone.to_string()))
+        })
+    }
+
+    fn stop(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(async {
+            self.between.end.cancel();
+            self.between.observer.lock().take();
+            join_all(self.sites().iter().map(|site| self.stop_site(site))).await.concat()
+        })
+    }
+
+    fn storage(&self) -> Option<&dyn Storage> {
+        Some(self)
+    }
+
+    fn network(&self) -> Option<&dyn Network> {
+        Some(self)
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        Some(self)
+    }
+
+    fn containers(&self) -> Option<&dyn Containers> {
+        Some(self)
+    }
+
+    fn orchestrator(&self) -> Option<&dyn Orchestrator> {
+        self.sites().iter().any(|site| site.target.orchestrator().is_some()).then_some(self)
+    }
+}

@@ -1,0 +1,150 @@
+//! Joins the traffic of the sites. A caller sees only a gateway, and its server only the address of a NAT, so the two
+//! views of such traffic become one route between two nodes. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
+use firedrill_record::inventory::{Location, NodeId};
+
+/// Adds the reading of a site to that of the whole target.
+pub(super) fn add(whole: &mut Reading, site: &str, own: Reading) {
+    let qualify = |party: Party| match party {
+        Party::Node(node) => Party::Node(node.qualified(site)),
+        other => other,
+    };
+    whole.flows.extend(own.flows.into_iter().map(|(mut route, volume)| {
+        (route.caller, route.server) = (qualify(route.caller), qualify(route.server));
+        (route, volume)
+    }));
+    whole.unmeasured.extend(own.unmeasured.iter().map(|node| node.qualified(site)));
+    whole.stopped.extend(own.stopped.iter().map(|node| node.qualified(site)));
+    whole
+        .failed_queries
+        .extend(own.failed_queries.iter().map(|(node, count)| (node.qualified(site), *count)));
+}
+
+/// The caller of a route and the address that it calls, if that is no node of its site.
+pub(super) fn outside_call(route: &Route) -> Option<(&NodeId, SocketAddr)> {
+    let Party::Outside(host) = &route.server else { return None };
+    Some((route.caller.node()?, SocketAddr::new(host.parse().ok()?, route.port)))
+}
+
+/// Finds the servers behind the gateways.
+#[derive(Debug, Default)]
+pub(super) struct Servers {
+    /// The ports at which the nodes have served callers from outside their sites.
+    pub served: BTreeSet<(NodeId, u16)>,
+    /// The server that each address led to last.
+    latest: BTreeMap<SocketAddr, (NodeId, u16)>,
+}
+
+impl Servers {
+    /// `behind`: the nodes to which an address leads from a node, if it is a gateway.
+    pub fn join<'a>(
+        &mut self,
+        reading: &mut Reading,
+        locations: &BTreeMap<NodeId, Location>,
+        mut behind: impl FnMut(&NodeId, SocketAddr, Volume) -> Option<&'a [NodeId]>,
+    ) {
+        let (mut arrived, mut called) =
+            (BTreeMap::<_, Volume>::new(), BTreeMap::<_, Volume>::new());
+        for (route, volume) in &reading.flows {
+            if let (None, Some(server)) = (route.caller.node(), route.server.node()) {
+                *arrived.entry((server.clone(), route.port)).or_default() += *volume;
+            }
+        }
+        self.served.extend(arrived.keys().cloned());
+        for (route, volume) in &mut reading.flows {
+            let Some((caller, to)) = outside_call(route) else { continue };
+            let nodes = behind(caller, to, *volume).unwrap_or_default();
+            let Some(server) = self.choose(nodes, to, *volume, locations, &arrived) else {
+                continue;
+            };
+            *called.entry(server.clone()).or_default() += *volume;
+            (route.server, route.port) = (Party::Node(server.0), server.1);
+        }
+        let mut flows = BTreeMap::<Route, Volume>::new();
+        for (route, volume) in reading.flows.drain(..) {
+            let own = route.server.node().and_then(|node| called.get(&(node.clone(), route.port)));
+            // The sites are read at slightly different times.
+            let is_counted = own.is_some_and(|own| volume.messages <= own.messages * 3 / 2 + 4);
+            if !(is_counted && matches!(route.caller, Party::Outside(_))) {
+                *flows.entry(route).or_default() += volume;
+            }
+        }
+        reading.flows = flows.into_iter().collect();
+    }
+
+    /// Chooses by the port, and among several servers by the amount of their traffic.
+    fn choose(
+        &mut self,
+        nodes: &[NodeId],
+        to: SocketAddr,
+        volume: Volume,
+        locations: &BTreeMap<NodeId, Location>,
+        arrived: &BTreeMap<(NodeId, u16), Volume>,
+    ) -> Option<(NodeId, u16)> {
+        let (suffix, mut published, mut declared) = (format!(":{}", to.port()), vec![], vec![]);
+        for (node, location) in locations.iter().filter(|(node, _)| nodes.contains(node)) {
+            let ports = location.published.iter().filter(|(_, address)| address.ends_with(&suffix));
+            published.extend(ports.map(|(port, _)| (node.clone(), *port)));
+            declared.extend(
+                location
+                    .ports
+                    .values()
+                    .filter(|port| **port == to.port())
+                    .map(|port| (node.clone(), *port)),
+            );
+        }
+        let served =
+            Vec::from_iter(self.served.iter().filter(|(node, _)| nodes.contains(node)).cloned());
+        let same_port = served.iter().filter(|(_, port)| *port == to.port()).cloned().collect();
+        let any = nodes.iter().map(|node| (node.clone(), to.port())).collect();
+        let candidates = [published, same_port, declared, served, any]
+            .into_iter()
+            .find(|all| !all.is_empty())?;
+        let latest = self.latest.get(&to).filter(|known| candidates.contains(known));
+        let distance = |server: &&(NodeId, u16)| {
+            arrived.get(*server).map(|own| own.bytes().abs_diff(volume.bytes()))
+        };
+        let nearest = candidates
+            .iter()
+            .filter(|one| volume.received > 0 && distance(one).is_some())
+            .min_by_key(distance);
+        let server = nearest.or(latest).or(candidates.first())?.clone();
+        self.latest.insert(to, server.clone());
+        Some(server)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_views_of_a_connection_become_one_route() {
+        let (node, outside) =
+            (|name: &str| Party::Node(name.into()), |host: &str| Party::Outside(host.into()));
+        let flow = |caller, server, port, n| {
+            (Route::new(caller, server, port), Volume::new(0, n, 100 * n, 100 * n))
+        };
+        let mut reading = Reading::default();
+        reading.flows = vec![
+            flow(node("west-db"), outside("192.0.2.1"), 15432, 20),
+            flow(outside("192.0.2.2"), node("east-db"), 5432, 21),
+            flow(outside("192.0.2.9"), node("east-api"), 80, 90),
+            flow(node("west-api"), outside("192.0.2.7"), 443, 5),
+        ];
+        let east = ["east-api", "east-db"].map(NodeId::from);
+        Servers::default()
+            .join(&mut reading, &[].into(), |_, to, _| (to.port() == 15432).then_some(&east[..]));
+        let routes = Vec::from_iter(
+            reading.flows.iter().map(|(r, _)| format!("{} {}:{}", r.caller, r.server, r.port)),
+        );
+        assert_eq!(
+            routes,
+            ["west-api 192.0.2.7:443", "west-db east-db:5432", "192.0.2.9 east-api:80"]
+        );
+    }
+}
