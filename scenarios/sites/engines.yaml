@@ -37,8 +37,8 @@ faults:
     inject: {datacenter-loss: {zone: east}}
     failover:
       - {name: fence, stop: [east-api, east-db]}
-      - {name: promote, in: west-db/all, run: [pg_ctl, promote], until: [ops, is-primary]}
-      - {name: point west at its database, in: west-api/all, run: [ops, use, db]}
+      - {name: promote, in: west-db, run: [pg_ctl, promote], until: [ops, is-primary]}
+      - {name: point west at its database, in: west-api, run: [ops, use, db]}
 
 checks:
   - recovery: {within: 15s}

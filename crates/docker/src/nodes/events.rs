@@ -59,6 +59,9 @@ async fn listen(target: Arc<RunningTarget>) {
         // The engine or the connection to it went away. Reconcile every node to find the changes that were missed.
         tracing::warn!("the stream of engine events ended; subscribing again");
         sleep(RECONNECT_DELAY).await;
+        while target.context.api.ping().await.is_err() {
+            sleep(RECONNECT_DELAY).await;
+        }
         for member in target.members.values() {
             spawn_reconcile(&target, member, "lost contact with the engine");
         }

@@ -263,8 +263,9 @@ impl Reconciler {
         let applied = join_all(nodes.iter().map(|node| self.apply(node, injected))).await;
         let effective = self.clock.now();
         self.generation.fetch_add(1, Ordering::SeqCst);
-        let failed: Vec<String> =
+        let mut failed: Vec<String> =
             applied.into_iter().filter_map(Result::err).map(|e| e.to_string()).collect();
+        failed.dedup(); // a site fails for all its nodes
         let (mut evidence, mut unproven, mut lapses) = (vec![], None, vec![]);
         for _ in 0..PROOFS_MAX {
             let before = self.generation.load(Ordering::SeqCst);

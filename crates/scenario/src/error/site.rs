@@ -46,6 +46,6 @@ pub enum SiteError {
          `run: [ssh, HOST, COMMAND]`"
     )]
     NoAccess(String),
-    #[error("no cluster among the sites has the group of this fault; set `group`")]
+    #[error("this fault needs a controller, and no site on Kubernetes has its group")]
     NoCluster,
 }

@@ -63,11 +63,11 @@ impl Network for Sites {
 
     fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<Report>> {
         Box::pin(async move {
-        let of_site = async |site: &RunningSite| {
-            let mut all = site.unless_gone(site.target.network()?.calls(is_last)).await.ok()?;
-            all.iter_mut().for_each(|report| report.node = report.node.qualified(&site.name));
-            Some(all)
-        };
+            let of_site = async |site: &RunningSite| {
+                let mut all = site.unless_gone(site.target.network()?.calls(is_last)).await.ok()?;
+                all.iter_mut().for_each(|report| report.node = report.node.qualified(&site.name));
+                Some(all)
+            };
             let mut all = Vec::from_iter(
                 join_all(self.sites().iter().map(of_site)).await.into_iter().flatten().flatten(),
             );
@@ -130,12 +130,12 @@ impl Containers for Sites {
             .zip(&self.between.layout.sites)
             .filter(move |(_, site)| site.zone == loss.zone);
         Box::pin(async move {
-        let of_site = async |site: &RunningSite| {
-            let (inventory, conditions) =
-                (site.target.inventory(), &self.shares(site, loss.conditions));
-            let own = ZoneLoss { zone: inventory.zones().pop_first()?, conditions, ..loss };
-            site.unless_gone(site.target.containers()?.spared(own)).await.ok()
-        };
+            let of_site = async |site: &RunningSite| {
+                let (inventory, conditions) =
+                    (site.target.inventory(), &self.shares(site, loss.conditions));
+                let own = ZoneLoss { zone: inventory.zones().pop_first()?, conditions, ..loss };
+                site.unless_gone(site.target.containers()?.spared(own)).await.ok()
+            };
             let all =
                 join_all(lost.map(|(site, _)| of_site(site))).await.into_iter().flatten().flatten();
             all.map(|one| Spared::new(loss.zone, one.name, one.is_certain, one.remedy)).collect()

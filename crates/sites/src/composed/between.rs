@@ -246,10 +246,7 @@ impl Between {
         let agent = if due.is_empty() { None } else { self.agent(node).await };
         let measurements = due.iter().map(async |(to, links)| {
             let destination = &self.layout.destinations[*to];
-            if !links.iter().all(Link::is_healthy)
-                && links.iter().any(Link::has_faults)
-                && !self.has_path(site, destination.site)
-            {
+            if links.iter().any(Link::has_faults) && !self.has_path(site, destination.site) {
                 return vec![refuted(self.no_path(site, destination.site).to_string())];
             }
             let paths = self.state.lock().paths.get(&(node.clone(), *to)).cloned();
