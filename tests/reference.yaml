@@ -3,7 +3,7 @@
 #   place        local (default), root (local processes, as root), docker or kubernetes
 #   images       those of scenarios/images that it needs
 #   manifests    its objects in the cluster; NAME=FOLDER is a ConfigMap
-#   wrapper      the program in `scenarios` that starts firedrill
+#   wrapper      the program in `scenarios` that starts firedrill, with its first arguments
 #   tested_in    it is a search, or needs a person or a cluster to itself, so this file runs it instead
 #   drills       by name; the default is one, `healthy`, which runs the file as it is
 #
@@ -74,6 +74,24 @@ datacenters/regions:
   drills:
     healthy: {}
     hidden-dependency: {env: {USERS_OF_DC2: users1}, fails: [availability-too-low]}
+external/postgres:
+  wrapper: external/provider
+  drills:
+    healthy: {}
+    lagging-standby: {env: {LAG: "3"}, fails: [lost-write]}
+sites/clusters:
+  place: root
+  images: [patroni]
+  wrapper: ../tests/lab/with-sites kubernetes kubernetes
+sites/engines:
+  place: root
+  images: [patroni]
+  wrapper: ../tests/lab/with-sites docker docker
+  drills:                   # the rows of both databases
+    healthy: {}
+    both-write:
+      set: ["faults.0.inject={datacenter-partition: {zone: east}}", "faults.0.failover.0={wait: 1s}"]
+      fails: [data-loss-too-high]
 applications/ioredis/partition:
   drills:
     healthy: {}

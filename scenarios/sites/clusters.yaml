@@ -11,7 +11,7 @@ labels: {system: chat}
 target:
   sites:
     east:
-      kubernetes: &pods
+      kubernetes:
         context: east
         namespace: chat
         groups: {api: {deployment: api}, db: {statefulset: db}}
@@ -19,7 +19,12 @@ target:
         agent_image: lab.local/firedrill:sites
       gateways: ["198.19.0.11:5432"]
     west:
-      kubernetes: {<<: *pods, context: west}
+      kubernetes:
+        context: west
+        namespace: chat
+        groups: {api: {deployment: api}, db: {statefulset: db}}
+        ports: {client: {api: 8080}}
+        agent_image: lab.local/firedrill:sites
       gateways: ["198.19.0.12:5432"]
 groups:
   db: {port: 5432, client: {postgres: {user: drill}}}
@@ -42,8 +47,8 @@ faults:
     inject: {datacenter-loss: {zone: east}}
     failover:
       - {name: fence, run: [kubectl, --context=east, --namespace=chat, scale, --replicas=0, deployment/api, statefulset/db]}
-      - {name: promote, in: west-db, run: [pg_ctl, promote], until: [ops, is-primary]}
-      - {name: point west at its database, in: west-api, run: [ops, use, db]}
+      - {name: promote, in: west-db/all, run: [pg_ctl, promote], until: [ops, is-primary]}
+      - {name: point west at its database, in: west-api/all, run: [ops, use, db]}
 
 checks:
   - recovery: {within: 15s}

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use firedrill::agent::network::protocol::{Direction, LinkFault, Order, Shaping};
-use firedrill::condition::Link;
+use firedrill::agent::network::protocol::{Direction, LinkFault, Order, Scope, Shaping};
+use firedrill::condition::{Gateway, Link};
 use firedrill::quantity::Ratio;
 
 use crate::namespaces::*;
@@ -64,6 +64,38 @@ fn cut_affects_only_the_listed_addresses() {
     agent.hold(&cut());
     wait_until_passes(&near, &other);
     wait_until_passes(&other, &near);
+}
+
+#[test]
+fn cut_of_a_gateway_stalls_only_the_connections_to_its_range_and_port() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent();
+    for (inside, first, last) in [(FAR[0], "10.9.0.0", FAR[0]), (FAR[1], FAR[1], "fd09::ff")] {
+        let listeners = [inside, inside, OTHER].map(|address| lab.listener(address));
+        let [mut called, mut other_port, mut other_host] =
+            listeners.each_ref().map(|one| lab.connect(one).unwrap());
+        for port in [Some(listeners[0].local_addr().unwrap().port()), None] {
+            let scope = Scope::Gateway(Gateway {
+                first: first.parse().unwrap(),
+                last: last.parse().unwrap(),
+                port,
+            });
+            agent.hold(
+                &[Direction::In, Direction::Out].map(|way| LinkFault {
+                    scope: scope.clone(),
+                    ..link(&[first], way, Link::CUT)
+                }),
+            );
+            called.0.write_all(b"x").unwrap();
+            assert_silent(&mut called.1);
+            assert_transfers(&mut other_host.0, &mut other_host.1, b"passes");
+            if port.is_some() {
+                assert_transfers(&mut other_port.0, &mut other_port.1, b"passes");
+            }
+            agent.hold(&[]);
+            std::io::Read::read_exact(&mut called.1, &mut [0]).unwrap();
+        }
+    }
 }
 
 #[test]

@@ -35,6 +35,7 @@ mod safety;
 mod scaling;
 mod services;
 mod shaping;
+mod sites;
 mod steering;
 mod traffic;
 mod witnesses;

@@ -26,6 +26,7 @@ mod scaling;
 mod selection;
 mod service_path;
 mod shipped_scenarios;
+mod sites;
 mod steering;
 mod verdicts;
 mod witnesses;

@@ -6,6 +6,7 @@ mod dependencies;
 mod deploys;
 mod disks;
 mod explore;
+mod external;
 mod generators;
 mod groups;
 mod interruptions;

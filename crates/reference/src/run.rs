@@ -93,7 +93,9 @@ fn command(drill: &Drill, home: &Home) -> Command {
         command.args(["unshare", "--map-user=65534", "--map-group=65534"]);
     }
     let variant = &drill.variant;
-    command.args(drill.wrapper.iter().map(|path| repository().join("scenarios").join(path)));
+    let mut wrapper = drill.wrapper.iter().flat_map(|line| line.split(' '));
+    command.args(wrapper.next().map(|path| repository().join("scenarios").join(path)));
+    command.args(wrapper);
     command.arg(binary()).args(["run", &drill.file()]);
     command.args(variant.target.map(|target| format!("--target={target}")));
     command.args(variant.in_cluster.then_some("--in-cluster"));

@@ -122,6 +122,7 @@ fn condition() -> impl Strategy<Value = Condition> {
             confined,
             from_others,
             to_others,
+            gateways: Default::default(),
         },
     );
     let clock = prop::sample::select(&["0s", "5s", "-5s", "-7s"][..])

@@ -205,7 +205,8 @@ proptest! {
         let mut run = correct_run(random);
         plant(&mut run, fault, random);
         let spec = DeliveryCheck {
- from: None,            to: None,
+            from: None,
+            to: None,
             guarantee: [AtLeastOnce, AtMostOnce, ExactlyOnce][guarantee],
             order: [Order::Publisher, Order::Total, Order::None][order],
             within: Span::secs(1),

@@ -202,13 +202,21 @@ impl Registration {
         self.edit(|draft| draft.data.clear());
         let at_target = self.slots.iter().filter(|slot| slot.position.is_some());
         let is_any_left = at_target.flat_map(|slot| self.entry(slot).changes).any(|c| !c.is_link());
-        let release = async |slot: &Slot| {
+        let release = async |slot: &Slot, keeps_links: bool| {
             let revision = slot.written.lock().await.0.revision;
             let mut entry = DrillEntry { revision, ..self.entry(slot) };
-            entry.changes.retain(|change| is_any_left || !change.is_link());
+            entry.changes.retain(|change| keeps_links || !change.is_link());
             slot.store.end(entry).await.is_ok()
         };
-        let is_released = join_all(self.slots.iter().map(release)).await.into_iter().all(|ok| ok);
+        let (shared, own): (Vec<_>, Vec<_>) =
+            self.slots.iter().partition(|slot| slot.position.is_some());
+        let released = join_all(shared.into_iter().map(|slot| release(slot, is_any_left))).await;
+        let mut is_released = released.into_iter().all(|ok| ok);
+        // A site that is gone keeps its lock, and `heal` has to find it.
+        let has_sites = self.targets.iter().any(|one| one.platform() != self.targets[0].platform());
+        for slot in own {
+            is_released &= release(slot, is_any_left || has_sites && !is_released).await;
+        }
         let draft = self.draft.borrow();
         if let Some(folder) =
             draft.entry.folder.as_ref().filter(|_| is_released && draft.open.is_empty())

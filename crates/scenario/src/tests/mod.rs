@@ -441,6 +441,7 @@ mod delivery;
 mod messages;
 mod operations;
 mod secrets;
+mod sites;
 mod spellings;
 
 #[test]

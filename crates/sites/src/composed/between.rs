@@ -275,14 +275,13 @@ impl Between {
             site.unless_gone(site.target.network()?.traffic()).await.ok()?
         };
         let mut whole = Reading::default();
-        for (site, own) in self.layout.sites.iter().zip(join_all(self.sites.iter().map(read)).await)
-        {
+        let readings = self.sites.iter().zip(join_all(self.sites.iter().map(read)).await);
+        for (site, (running, own)) in self.layout.sites.iter().zip(readings) {
             match own {
                 Some(own) => traffic::add(&mut whole, &site.name, own),
-                // The callers of an external node count its traffic.
-                None => whole
-                    .unmeasured
-                    .extend(site.nodes.iter().filter(|_| !site.is_external).cloned()),
+                // The callers of an external node count its traffic, but the workload does not.
+                None if site.is_external && !running.has_load => {}
+                None => whole.unmeasured.extend(site.nodes.iter().cloned()),
             }
         }
         let (locations, mut state) = (self.book.lock().locations(), self.state.lock());

@@ -31,7 +31,8 @@ pub(super) enum Unsupported {
     ClientsOfExternal(NodeId),
     #[error(
         "the clients reach site {0} through its API server, so they can only be cut off from all \
-         its nodes at once; if its pods' addresses answer here, set `clients: direct`"
+         its nodes at once; limit the fault to other nodes with `between`, or set `clients: \
+         direct` if its pods' addresses answer here"
     )]
     ForwardedClients(String),
     #[error(

@@ -222,3 +222,46 @@ fn within<T: Clone>(site: &str, all: &BTreeMap<Peer, T>) -> BTreeMap<Peer, T> {
     };
     all.iter().filter_map(|(peer, value)| Some((local(peer)?, value.clone()))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use firedrill_scenario::Scenario;
+
+    /// Splits a cut of `east-api` from these nodes.
+    fn split(peers: &[&str]) -> Result<Split, Unsupported> {
+        let text = "name: drill
+target:
+  sites:
+    east: {docker: {project: a}, gateways: ['192.0.2.1']}
+    users: {external: {nodes: {db: 'db.example:5432', cache: 'cache.example:6379'}}}
+    west: {docker: {project: b}, gateways: ['192.0.2.2']}
+faults: [{at: 1s, for: 1s, inject: {kill: {nodes: one}}}]";
+        let scenario = Scenario::parse("drill.yaml", text, &[]).unwrap();
+        let nodes =
+            [["api", "db"], ["cache", "db"], ["api", "db"]].map(|all| all.map(NodeId::from).into());
+        let cut =
+            BTreeMap::from_iter(peers.iter().map(|name| (Peer::Node((*name).into()), Link::CUT)));
+        let links = Links { from: cut.clone(), to: cut, ..Links::default() };
+        Layout::new(&scenario.target, nodes.into_iter()).split(
+            0,
+            &"east-api".into(),
+            &Condition { links, ..Condition::default() },
+        )
+    }
+
+    #[test]
+    fn site_gets_its_own_names_and_the_rest_becomes_destinations() {
+        let Split { local, remote } =
+            split(&["east-db", "users-db", "west-api", "west-db"]).unwrap();
+        assert_eq!(Vec::from_iter(local.links.to.into_keys()), [Peer::Node("db".into())]);
+        assert_eq!(remote, [2, 3].map(|at| (at, [Link::CUT; 2])).into());
+    }
+
+    #[test]
+    fn part_of_a_site_behind_a_gateway_is_refused() {
+        assert!(
+            matches!(split(&["west-db"]), Err(Unsupported::PartOfSite { site, .. }) if site == "west")
+        );
+    }
+}

@@ -120,9 +120,8 @@ fn judge(label: &str, links: [Link; 2], how: Connect, took: Duration) -> Measure
         (Delivery::Reset | Delivery::Reject, Connect::Accepted | Connect::Silent) => {
             "a refusal".into()
         }
-        (Delivery::Pass, Connect::Accepted | Connect::Refused) if took < least => {
-            format!("at least {}", ms(least))
-        }
+        // A refusal may be an ICMP message, which no rule delays.
+        (Delivery::Pass, Connect::Accepted) if took < least => format!("at least {}", ms(least)),
         _ => return confirmed(text),
     };
     refuted(format!("{text}, expected {expected}"))
@@ -166,6 +165,7 @@ mod tests {
         let (far, one_way) =
             ([Link::of_distance(Span::millis(20)); 2], [Link::default(), Link::CUT]);
         assert!(is_proven(far, Connect::Accepted, 41) && !is_proven(far, Connect::Accepted, 21));
+        assert!(is_proven(far, Connect::Refused, 21));
         assert!(
             is_proven(one_way, Connect::Silent, 300) && !is_proven(one_way, Connect::Refused, 1)
         );

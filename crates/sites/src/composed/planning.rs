@@ -11,7 +11,7 @@ use crate::external::hosts_of_urls;
 use firedrill_core::condition::{Condition, Peer};
 use firedrill_record::history::spared::Spared;
 use firedrill_record::inventory::{Groups, Inventory, Node, NodeId};
-use firedrill_scenario::fault::Effect;
+use firedrill_scenario::fault::{Effect, Place};
 use firedrill_scenario::plan::{self, Binding, Plan, PlannedFault};
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind, ZoneLink};
 use firedrill_target::provider::{
@@ -422,9 +422,13 @@ impl Platform for SitesPlatform {
 
     fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
         let Prepared { scenario, plan, .. } = &*prepared;
-        for effect in plan.faults.iter().flat_map(|fault| fault.possible_effects(&plan.inventory)) {
-            self.check_clients(scenario, &effect.conditions)
-                .map_err(|refused| refused.diagnose(scenario))?;
+        for fault in &plan.faults {
+            for effect in fault.possible_effects(&plan.inventory) {
+                let place = Place { line: fault.line, column: 1, width: 1, ..Place::default() };
+                self.check_clients(scenario, &effect.conditions).map_err(|refused| {
+                    vec![scenario.sources.diagnose(place, refused.why, refused.help)]
+                })?;
+            }
         }
         self.check_each(prepared, |platform, own| platform.accept(own, is_first))
     }

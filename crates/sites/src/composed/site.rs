@@ -30,6 +30,8 @@ pub(super) struct RunningSite {
     pub target: Arc<dyn Target>,
     /// Whether the clients reach it through its API server.
     pub is_forwarded: bool,
+    /// Whether the workload may connect to its nodes.
+    pub has_load: bool,
     /// The names of its groups.
     pub groups: BTreeSet<String>,
     /// Why it counts as gone.
@@ -51,6 +53,7 @@ impl RunningSite {
             target,
             groups,
             is_forwarded: own.platform.is_forwarded(),
+            has_load: own.scenario.workload.is_some(),
             gone: Default::default(),
             store,
         }

@@ -100,7 +100,8 @@ mod tests {
         let mut links = Links { to, to_others: delayed, ..Links::default() };
         let paths = ClusterPaths { target_ports, services, spared, entrances: vec![] };
         let faults = paths.take_faults(&mut links, &[client].into(), |_| [node].into());
-        let count = |address| faults.iter().filter(|fault| fault.covers(address)).count();
+        let count =
+            |address| faults.iter().filter(|fault| fault.covers((address, 80).into(), 80)).count();
         assert_eq!([kubelet, node, service, client, other].map(count), [0, 1, 0, 1, 1]);
         assert!(links.to.values().all(Link::is_healthy));
     }

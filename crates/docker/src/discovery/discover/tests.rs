@@ -10,6 +10,7 @@ fn service(name: &str, containers: u32, dc: &str) -> Service {
         labels,
         is_one_shot: false,
         joins: None,
+        host_network: false,
         is_fixed: false,
     }
 }
