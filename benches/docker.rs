@@ -1,6 +1,6 @@
 //! Measures the cost of faults on a real Docker engine: the time to apply and heal partitions of 1 to 50 containers,
 //! the start time and memory of the agents, the requested against the measured effect on links, and the same for
-//! resources, clocks and DNS lookups.
+//! resources, clocks and DNS lookups. Also compares a cut between two sites with one between the zones of one engine.
 //!
 //! `cargo bench --bench docker` prints the results, in milliseconds unless stated otherwise. Needs an engine with the
 //! image `debian:bookworm` (`scenarios/images/build` creates it).
@@ -21,6 +21,7 @@ use firedrill::quantity::{Bandwidth, Bytes, Ratio, Span, Throughput};
 use firedrill::target::docker::{Docker, Options, Selector, Zones, nodes};
 use firedrill::target::{Target, TargetError};
 use futures::future::try_join_all;
+use serde_json::{Value, json};
 
 /// How many times each partition is applied and healed.
 const ROUNDS: usize = 40;
@@ -176,6 +177,46 @@ async fn partitions(folder: &Path) -> Outcome<()> {
     Ok(())
 }
 
+fn address(container: &str) -> Outcome<String> {
+    let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
+    docker(&["inspect", "--format", format, container])
+}
+
+/// Partitions the same four containers in whole drills, as two zones of one target and as two sites.
+fn sites(folder: &Path) -> Outcome<()> {
+    let containers = Containers::start(4, &[])?;
+    let (all, (east, west)) = (&containers.names, containers.names.split_at(2));
+    let site = |names: &[String]| -> Outcome<Value> {
+        let gateways: Outcome<Vec<_>> =
+            names.iter().map(|name| Ok(address(name)? + ":9")).collect();
+        Ok(json!({"docker": {"containers": names}, "gateways": gateways?}))
+    };
+    let zones = BTreeMap::from_iter(all.iter().zip(["east", "east", "west", "west"]));
+    let targets = [
+        ("one engine", json!({"docker": {"containers": all, "zones": zones}})),
+        ("two sites", json!({"sites": {"east": site(east)?, "west": site(west)?}})),
+    ];
+    let fault = |n| json!({"at": format!("{n}s"), "for": "100ms", "inject": {"datacenter-partition": {"zone": "east"}}});
+    let probe = json!({"name": "idle", "exec": {"run": ["true"]}});
+    for (name, target) in targets {
+        let faults = Vec::from_iter((1..=ROUNDS / 2).map(fault));
+        let scenario = json!({"name": "bench", "target": target, "faults": faults, "recover": "1s", "probes": [probe]});
+        std::fs::write(folder.join("s.yaml"), scenario.to_string())?;
+        let mut drill = Command::new(env!("CARGO_BIN_EXE_firedrill"));
+        drill.args(["run", "s.yaml", "--json", "r.json"]).current_dir(folder).output()?;
+        let report: Value = serde_json::from_slice(&std::fs::read(folder.join("r.json"))?)?;
+        let [cut, heal] = ["injected", "healed"].map(|change| {
+            let took = |fault: &Value| {
+                Some(fault[change]["effective_s"].as_f64()? - fault[change]["issued_s"].as_f64()?)
+            };
+            let faults = report["runs"][0]["faults"].as_array().into_iter().flatten();
+            quantile(&mut Vec::from_iter(faults.filter_map(took).map(Duration::from_secs_f64)), 50)
+        });
+        println!("{name}: cut after {cut:.2}, healed after {heal:.2} (medians)");
+    }
+    Ok(())
+}
+
 /// The time until a closed port refuses a connection: one round trip.
 fn round_trip(to: SocketAddr) -> Duration {
     let started_at = Instant::now();
@@ -187,9 +228,7 @@ async fn accuracy(folder: &Path) -> Outcome<()> {
     let containers = Containers::start(2, &[])?;
     let (docker, _) = target("bench-accuracy", &containers.names, folder).await?;
     let ids: Vec<NodeId> = docker.inventory().nodes().iter().map(|node| node.id.clone()).collect();
-    let format = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
-    let address = self::docker(&["inspect", "--format", format, &containers.names[0]])?;
-    let to = SocketAddr::new(address.parse()?, 9);
+    let to = SocketAddr::new(address(&containers.names[0])?.parse()?, 9);
     let link = |peer: Peer, link: Link| Condition {
         links: Links { to: BTreeMap::from([(peer, link)]), ..Links::default() },
         ..Condition::default()
@@ -300,6 +339,7 @@ fn main() -> Outcome<()> {
         return Ok(());
     }
     let folder = tempfile::tempdir()?;
+    sites(folder.path())?;
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(async {
         partitions(folder.path()).await?;

@@ -73,11 +73,15 @@ impl Surroundings {
         let planned = Scenario::parse("example", text, overrides).and_then(|scenario| {
             let node = |(at, id): (usize, &NodeId)| Node {
                 id: id.clone(),
-                zone: format!("dc{}", at % 3 + 1),
+                zone: match &scenario.target.sites()[..] {
+                    [] => format!("dc{}", at % 3 + 1),
+                    sites => sites[at % sites.len()].0.into(),
+                },
                 endpoints: Default::default(),
             };
             let (inventory, members) = match &scenario.target.value {
                 Target::Local(local) => (local.inventory(), local.members()),
+                Target::External(external) => (external.inventory(), external.members()),
                 _ => {
                     let nodes = self.nodes.iter().enumerate().map(node).collect();
                     (Inventory::new(nodes), self.members.clone())

@@ -81,6 +81,9 @@ fn containers(system: &str) -> Inventory {
         "redis" => &[("redis1", "dc1"), ("redis2", "dc2"), ("redis3", "dc3")],
         "docker" => &[("mongo1", "dc1"), ("mongo2", "dc2"), ("mongo3", "dc3")],
         "datacenters" => &[("api1", "dc1"), ("db1", "dc1"), ("api2", "dc2"), ("db2", "dc2")],
+        "sites" => {
+            &[("east-api", "east"), ("east-db", "east"), ("west-api", "west"), ("west-db", "west")]
+        }
         "chat-api" => &[
             ("api1", "dc1"),
             ("api2", "dc1"),
@@ -102,6 +105,13 @@ fn containers(system: &str) -> Inventory {
 
 /// The groups of a system's Compose project.
 fn groups(system: &str) -> Groups {
+    if system == "sites" {
+        let nodes = Vec::from_iter(containers(system).nodes().iter().map(|node| node.id.clone()));
+        let names = ["api", "db"].into_iter().chain(nodes.iter().map(NodeId::as_str));
+        let members =
+            |name| nodes.iter().filter(|node| node.as_str().ends_with(name)).cloned().collect();
+        return names.map(|name| (name.into(), members(name))).collect();
+    }
     let all = [
         ("api", "api1 api2"),
         ("db", if system == "datacenters" { "db1 db2" } else { "pg1 pg2" }),
@@ -204,6 +214,7 @@ fn saved_variants_of_all_scenarios_give_the_same_plan() {
                 scenario.sources = Default::default();
                 let inventory = match &scenario.target.value {
                     Target::Local(local) => local.inventory(),
+                    Target::External(external) => external.inventory(),
                     Target::Kubernetes(_) if groups(&system).is_empty() => {
                         Inventory::new((0..3).map(pod).collect())
                     }
@@ -211,6 +222,7 @@ fn saved_variants_of_all_scenarios_give_the_same_plan() {
                 };
                 let members = match &scenario.target.value {
                     Target::Local(local) => local.members(),
+                    Target::External(external) => external.members(),
                     _ => groups(&system),
                 };
                 let scenario = scenario.with_members(members);

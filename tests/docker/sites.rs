@@ -46,12 +46,12 @@ fn cut_between_sites_holds_for_an_outside_observer_and_locks_both() {
     write_scenario(&nodes, &["n2", "n3"], PARTITION);
     let [n1, n2] = ["n1", "n2"].map(|node| address(&nodes, node));
     let mut drill = nodes.home.start("run s.yaml --set faults.0.for=1h");
-    drill.wait_for("fault 1: holds");
+    drill.wait_for("fault 1: injected");
     assert!(!nodes.can_connect("n1", &n2, 7001) && !nodes.can_connect("n3", &n1, 7001));
     assert!(nodes.can_connect("n3", &n2, 7001) && nodes.can_connect("n1", &n2, 7000));
     let other = Home::new();
     other.write("s.yaml", &format!("name: other\ntarget: {{{}}}\nfaults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: n3}}}}}}]", nodes.target()));
-    other.run("run s.yaml").expect(2, &["sites-"]);
+    other.run("run s.yaml").expect(3, &["sites-"]);
     drill.interrupt();
     assert_eq!(nodes.snapshots(["n1", "n2", "n3"]), before);
     nodes.home.run("run s.yaml").expect(0, &[]);
@@ -97,7 +97,7 @@ recover: 3s
 checks: [lost-writes]"
     );
     home.write("s.yaml", &scenario);
-    home.run("run s.yaml").expect(0, &["fault 1: holds"]);
+    home.run("run s.yaml").expect(0, &["fault 1: injected"]);
     home.write("s.yaml", &scenario.replace("kill: {", "latency: {latency: 50ms, "));
     home.run("plan s.yaml").expect(2, &["network_mode"]);
 }

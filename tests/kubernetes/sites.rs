@@ -118,7 +118,7 @@ impl Sites {
         let mut drill = self.home.start_command(
             self.command("run s.yaml --yes", &[&faults, "lease=3s", "checks=[lost-writes]"]),
         );
-        drill.wait_for("fault 1: holds");
+        drill.wait_for("fault 1: injected");
         assert!(post(0, "during the cut") && !post(1, "during the cut"));
         drill
     }

@@ -35,4 +35,10 @@ faults: [{at: 5s, for: 1s, inject: {kill: {nodes: db}}}]
 checks: [lost-writes]",
     );
     home.run("plan s.yaml").expect(2, &["s.yaml:4", "`switchover`"]);
+    let step = "switchover: {steps: [{in: db, run: [promote]}]}";
+    home.write(
+        "s.yaml",
+        &home.read("s.yaml").replace("for: 1s, ", "").replace("kill: {nodes: db}", step),
+    );
+    home.run("plan s.yaml").expect(2, &["no access to the external node db"]);
 }

@@ -204,7 +204,8 @@ mod tests {
         served.read_exact(&mut [0; 7]).unwrap();
         let socket = open_connections().unwrap().into_iter().find(|s| s.local == address).unwrap();
         assert_eq!((socket.remote, socket.counts), (caller.local_addr().unwrap(), Some([0, 7, 1])));
-        drop(served);
+        // `drop` closes it later if another test is reading this process's descriptors.
+        served.shutdown(std::net::Shutdown::Write).unwrap();
         let is_listed = |low, high| {
             closed_connections(low, high).unwrap().iter().any(|closed| closed.local == address)
         };

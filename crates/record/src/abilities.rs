@@ -3,6 +3,8 @@
 //! A running target hands out its abilities as traits (`firedrill_target::Target`).
 
 use crate::inventory::NodeId;
+use crate::inventory::sites::kind_of_name;
+pub use crate::inventory::sites::name_of_sites;
 
 /// The abilities of a kind of target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,20 +17,9 @@ pub struct Abilities {
     pub occupies_all_nodes: bool,
 }
 
-/// How the name of a target of several sites begins.
-const SITES: &str = "sites (";
-
-/// The name of such a target in plans and records, from the name and the kind of each site.
-pub fn name_of_sites(sites: impl Iterator<Item = (String, String)>) -> String {
-    let sites = Vec::from_iter(sites.map(|(name, kind)| format!("{name}: {kind}")));
-    format!("{SITES}{})", sites.join(", "))
-}
-
 /// The kind of the site of a node, or else the name of the target.
 pub fn kind_of<'a>(target: &'a str, node: &NodeId) -> &'a str {
-    let sites = target.strip_prefix(SITES).unwrap_or_default().trim_end_matches(')');
-    let mut sites = sites.split(", ").filter_map(|site| site.split_once(": "));
-    sites.find(|(name, _)| node.within(name).is_some()).map_or(target, |(_, kind)| kind)
+    kind_of_name(target, node.as_str())
 }
 
 /// Whether controllers replace all these nodes of a target.

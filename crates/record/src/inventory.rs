@@ -5,6 +5,7 @@
 
 mod address_book;
 mod region;
+pub(crate) mod sites;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,7 +123,7 @@ impl Inventory {
     /// The kind of a node's site. Empty: the target has no sites.
     #[doc(hidden)]
     pub fn kind_of_site(&self, node: &NodeId) -> &str {
-        crate::abilities::kind_of(&self.sites, node)
+        sites::kind_of_name(&self.sites, node.as_str())
     }
 
     /// Returns a copy with other descriptions of its nodes.

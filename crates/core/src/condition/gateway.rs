@@ -2,15 +2,9 @@
 //!
 //! The caller applies both directions, because NAT hides it from the server.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
-
-use super::Link;
-
-/// The faults of a node's connections to each gateway: those of the packets to it, and those of the packets from it.
-pub type GatewayLinks = BTreeMap<Gateway, [Link; 2]>;
 
 /// A range of addresses of servers, with a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -36,19 +30,4 @@ impl Gateway {
             && other.last <= self.last
             && (self.port.is_none() || self.port == other.port)
     }
-}
-
-pub(super) fn join(mut all: GatewayLinks, others: GatewayLinks) -> GatewayLinks {
-    for (gateway, [to, from]) in others {
-        let own = all.entry(gateway).or_default();
-        *own = [own[0].join(to), own[1].join(from)];
-    }
-    all
-}
-
-pub(super) fn meet(a: &GatewayLinks, b: &GatewayLinks) -> GatewayLinks {
-    let common = a.iter().filter_map(|(gateway, [to, from])| {
-        b.get(gateway).map(|other| (*gateway, [to.meet(other[0]), from.meet(other[1])]))
-    });
-    common.filter(|(_, links)| !links.iter().all(Link::is_healthy)).collect()
 }

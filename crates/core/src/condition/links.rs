@@ -10,9 +10,21 @@ use schemars::JsonSchema;
 use serde::de::{self, Deserializer};
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::gateway::Gateway;
 use super::resources::smaller;
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::{Bandwidth, Ratio, Span};
+
+/// The faults of a node's connections to each gateway: those of the packets to it, and those of the packets from it.
+pub type GatewayLinks = BTreeMap<Gateway, [Link; 2]>;
+
+fn join_gateways(mut all: GatewayLinks, others: GatewayLinks) -> GatewayLinks {
+    for (gateway, [to, from]) in others {
+        let own = all.entry(gateway).or_default();
+        *own = [own[0].join(to), own[1].join(from)];
+    }
+    all
+}
 
 /// The peer of a link.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -87,7 +99,7 @@ pub struct Links {
     pub to_others: Link,
     /// Faults of its connections to gateways. No fault sets them: they replace the links to nodes of other sites.
     #[serde(skip)]
-    pub gateways: super::GatewayLinks,
+    pub gateways: GatewayLinks,
 }
 
 impl Links {
@@ -145,7 +157,7 @@ impl Links {
             confined: self.confined || other.confined,
             from_others: self.from_others.join(other.from_others),
             to_others: self.to_others.join(other.to_others),
-            gateways: super::gateway::join(self.gateways, other.gateways),
+            gateways: join_gateways(self.gateways, other.gateways),
         }
     }
 }

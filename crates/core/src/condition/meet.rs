@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::links::{Link, Links, Peer, Port};
+use super::links::{GatewayLinks, Link, Links, Peer, Port};
 use firedrill_record::inventory::NodeId;
 
 impl Link {
@@ -25,6 +25,13 @@ impl Link {
     }
 }
 
+fn meet_gateways(a: &GatewayLinks, b: &GatewayLinks) -> GatewayLinks {
+    let common = a.iter().filter_map(|(gateway, [to, from])| {
+        b.get(gateway).map(|other| (*gateway, [to.meet(other[0]), from.meet(other[1])]))
+    });
+    common.filter(|(_, links)| !links.iter().all(Link::is_healthy)).collect()
+}
+
 impl Links {
     /// Returns the faults that all these nodes have in common. A node has no link to itself, so faults between these
     /// nodes are not included.
@@ -39,7 +46,7 @@ impl Links {
             confined: a.confined && b.confined,
             from_others: a.from_others.meet(b.from_others),
             to_others: a.to_others.meet(b.to_others),
-            gateways: super::gateway::meet(&a.gateways, &b.gateways),
+            gateways: meet_gateways(&a.gateways, &b.gateways),
         })
         .unwrap_or_default()
     }

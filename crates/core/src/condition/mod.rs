@@ -39,8 +39,8 @@ pub use calls::{CallAction, CallFault, Calls, Dependency, Response, Server, Watc
 pub use clock::ClockSkew;
 pub use dns::{Dns, InvalidPattern, NamePattern, Resolution};
 pub use drive::{Drive, Stall};
-pub use gateway::{Gateway, GatewayLinks};
-pub use links::{Delivery, Link, Links, Peer, Port};
+pub use gateway::Gateway;
+pub use links::{Delivery, GatewayLinks, Link, Links, Peer, Port};
 pub use machine::{Closed, Controller, Machine, Power, Taint, TaintEffect};
 pub use replaced::Replaced;
 pub use replaced::Revision;

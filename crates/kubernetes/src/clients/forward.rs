@@ -219,8 +219,9 @@ impl Forwarder {
         tunnel.upstream.write_all(&buffered).await.ok()?;
         // The connection may belong to an earlier pod, because another client requested it.
         let Tunnel { uid, upstream, refusal, .. } = &mut tunnel;
+        let copy = self.unless_held(copy_bidirectional(stream, upstream));
         tokio::select! {
-            copied = self.unless_held(copy_bidirectional(stream, upstream)) => copied.ok().map(drop),
+            copied = copy => copied.ok().map(drop),
             // `None` means that the port was closed normally.
             Some(_) = refusal => None,
             _ = pod.wait_for(|current| current.uid != *uid) => None,

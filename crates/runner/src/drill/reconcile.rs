@@ -503,14 +503,13 @@ impl Reconciler {
             sleep(PROOF_INTERVAL).await;
             proof = self.prove_target(node).await;
         }
-        let Proof { mut measured, unproven: mut why, lapses } = proof;
+        let Proof { mut measured, unproven: mut why, mut lapses } = proof;
         measured.extend(ended_early);
         for custom in healed {
             let line = command::quote(&custom.prove);
             match self.await_proof(&custom, false, until).await {
-                Ok(()) => {
-                    why = why.or(Some(format!("`{line}` reports that the fault is still active")))
-                }
+                // A lapse, because a repeated measurement does not run the command again.
+                Ok(()) => lapses.push(format!("`{line}` reports that the fault is still active")),
                 Err(_) => measured.insert(0, format!("`{line}` reports that the fault has ended")),
             }
         }

@@ -19,7 +19,8 @@ pub enum SiteError {
     SimilarNames(String, String),
     #[error(
         "the drill's own copy of a Compose project has private networks and ports, which other \
-         sites cannot reach; start it with `docker compose --project-name NAME up`, and set `project`"
+         sites cannot reach; start it with `docker compose --project-name NAME up`, and set \
+         `project`"
     )]
     Compose,
     #[error("all nodes of a site are in its zone; remove `{0}`, or set `zone` of the site")]

@@ -16,6 +16,8 @@ target:
       external: {nodes: {users: "users-db.example:5432"}}
 faults:
   - {at: 10s, for: 2m, inject: {datacenter-partition: {zone: east}}}
+workload: {client: {http: {url: "https://chat.example"}}, model: requests, rate: 20/s}
+checks: [{availability: {at_least: 99%}}]
 "#;
 
 const EXTERNAL: &str = r#"name: drill
@@ -64,11 +66,6 @@ fn each_mistake_in_an_external_system_gets_one_error() {
             ("chat-db.example:5432", "chat-db.example", "expected one host with its port"),
             ("{db: \"chat-db.example:5432\"}", "{}", "the client `postgres` needs a server"),
             ("    nodes:", "    zones: {pg: dc1}\n    nodes:", "unknown node `pg`"),
-            (
-                "{run: [./start-failover]",
-                "{in: db, run: [./start-failover]",
-                "no access to the external node db",
-            ),
         ],
     );
 }

@@ -353,7 +353,8 @@ impl Rules<'_> {
             Target::Local(local) => local.ports.iter().map(String::as_str).collect(),
             Target::Docker(docker) => docker.ports.keys().map(String::as_str).collect(),
             Target::External(_) => vec!["client"],
-            Target::Kubernetes(_) | Target::Sites(_) => vec![], // the runner compares these with the nodes
+            // The runner compares these with the nodes.
+            Target::Kubernetes(_) | Target::Sites(_) => vec![],
         };
         let port = client.node_access().and_then(|to| to.port);
         if let Some(port) = port.filter(|port| !known.is_empty() && !known.contains(port)) {

@@ -200,7 +200,10 @@ impl Between {
         }
         let Some((site, _)) = self.layout.find(node) else { return [].into() };
         if self.layout.sites[site].is_external && condition.links.confined {
-            self.note(format!("{node} is external: it was cut off from its callers in other zones, and kept running"));
+            self.note(format!(
+                "{node} is external: it was cut off from its callers in other zones, and kept \
+                 running"
+            ));
         }
         let state = &mut *self.state.lock();
         state.healed.entry(node.clone()).or_default().extend(before.keys());
@@ -330,8 +333,8 @@ impl Between {
         }
     }
 
-    /// Adds a lapse to a node if an address leads to one of the nodes that are `cut` off. Names an address that leads to
-    /// no node.
+    /// Adds a lapse to a node if an address leads to one of the nodes that are `cut` off. Names an address that leads
+    /// to no node.
     async fn trace(
         &self,
         node: NodeId,
@@ -368,21 +371,24 @@ impl Between {
                 if is_of_clients && state.cut_from_clients.contains(server) =>
             {
                 format!(
-                    "the clients reached {server} at {to} during the cut, because they arrive from an address of its own \
-                 machine; let them come through a load balancer or an ingress"
+                    "the clients reached {server} at {to} during the cut, because they arrive \
+                     from an address of its own machine; let them come through a load balancer or \
+                     an ingress"
                 )
             }
             Some(Listener { node: server, site: other, .. })
                 if !is_of_clients && cut.contains(server) =>
             {
                 format!(
-                    "it reached {server} at {to} during the cut; add that address to the `gateways` of site {}",
+                    "it reached {server} at {to} during the cut; add that address to the \
+                     `gateways` of site {}",
                     self.layout.sites[*other].name
                 )
             }
             None if !is_of_clients => {
                 let text = format!(
-                    "site {} used {to} during a cut; if that leads to another site, add it to the `gateways` there",
+                    "site {} used {to} during a cut; if that leads to another site, add it to the \
+                     `gateways` there",
                     self.layout.sites[site].name
                 );
                 state.notes.insert(text.clone()).then(|| self.report(SiteEvent::Note(text)));

@@ -236,6 +236,8 @@ target:
     east: {docker: {project: a}, gateways: ['192.0.2.1']}
     users: {external: {nodes: {db: 'db.example:5432', cache: 'cache.example:6379'}}}
     west: {docker: {project: b}, gateways: ['192.0.2.2']}
+workload: {client: store, model: set, rate: 1/s}
+checks: [lost-writes]
 faults: [{at: 1s, for: 1s, inject: {kill: {nodes: one}}}]";
         let scenario = Scenario::parse("drill.yaml", text, &[]).unwrap();
         let nodes =

@@ -198,8 +198,8 @@ impl Sites {
         let left = tokio::select! {
             left = stopped => left,
             why = silence => vec![format!(
-                "{why}, so the drill's agents and its lock may remain there; when it answers again, \
-                 run `firedrill heal {}`",
+                "{why}, so the drill's agents and its lock may remain there; when it answers \
+                 again, run `firedrill heal {}`",
                 self.paths.run
             )],
         };

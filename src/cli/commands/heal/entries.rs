@@ -142,7 +142,8 @@ impl Entries {
             for option in result.sites.iter().filter(is_unread) {
                 let option = printable(option);
                 terminal::data(&format!(
-                    "{name}: it also ran in another site; to heal that one: firedrill heal{option}\n"
+                    "{name}: it also ran in another site; to heal that one: firedrill \
+                     heal{option}\n"
                 ))?;
             }
             for what in &result.left {

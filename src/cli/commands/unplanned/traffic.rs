@@ -92,7 +92,8 @@ pub fn measure(
 fn agent_conditions(prepared: &Prepared) -> Result<BTreeMap<NodeId, Condition>, UsageError> {
     let lacks_image =
         |target: &Target| matches!(target, Target::Kubernetes(pods) if pods.agent_image.is_none());
-    (!prepared.scenario.target.platforms().iter().any(lacks_image)).then_some(()).ok_or(UsageError::Expected(
+    let has_images = !prepared.scenario.target.platforms().iter().any(lacks_image);
+    has_images.then_some(()).ok_or(UsageError::Expected(
         "--agent-image, or `agent_image` in the scenario, because only an agent can measure the \
          traffic of a pod; `firedrill image` builds the image",
     ))?;

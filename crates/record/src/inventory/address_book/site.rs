@@ -29,8 +29,8 @@ pub(super) struct Edit<'a> {
 }
 
 impl AddressBook {
-    /// Returns an empty book whose nodes also appear in this one, by their qualified names. Its backends do not, because
-    /// no load balancer of one site leads to the others.
+    /// Returns an empty book whose nodes also appear in this one, by their qualified names. Its backends do not,
+    /// because no load balancer of one site leads to the others.
     #[must_use]
     pub fn of_site(&self, site: &str) -> AddressBook {
         let book = AddressBook::default();
