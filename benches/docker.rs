@@ -197,7 +197,7 @@ fn sites(folder: &Path) -> Outcome<()> {
         ("two sites", json!({"sites": {"east": site(east)?, "west": site(west)?}})),
     ];
     let fault = |n| json!({"at": format!("{n}s"), "for": "100ms", "inject": {"datacenter-partition": {"zone": "east"}}});
-    let probe = json!({"name": "idle", "exec": {"run": ["true"]}});
+    let probe = json!({"name": "idle", "command": {"run": ["true"]}});
     for (name, target) in targets {
         let faults = Vec::from_iter((1..=ROUNDS / 2).map(fault));
         let scenario = json!({"name": "bench", "target": target, "faults": faults, "recover": "1s", "probes": [probe]});

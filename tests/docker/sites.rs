@@ -50,8 +50,10 @@ fn cut_between_sites_holds_for_an_outside_observer_and_locks_both() {
     assert!(!nodes.can_connect("n1", &n2, 7001) && !nodes.can_connect("n3", &n1, 7001));
     assert!(nodes.can_connect("n3", &n2, 7001) && nodes.can_connect("n1", &n2, 7000));
     let other = Home::new();
-    other.write("s.yaml", &format!("name: other\ntarget: {{{}}}\nfaults: [{{at: 1s, for: 1s, inject: {{kill: {{nodes: n3}}}}}}]", nodes.target()));
-    other.run("run s.yaml").expect(3, &["sites-"]);
+    nodes.scenario("  - {at: 1s, for: 1s, inject: {kill: {nodes: n3}}}\n");
+    other.write("s.yaml", &nodes.home.read("s.yaml"));
+    other.run("run s.yaml").expect(3, &["another drill holds"]);
+    write_scenario(&nodes, &["n2", "n3"], PARTITION);
     drill.interrupt();
     assert_eq!(nodes.snapshots(["n1", "n2", "n3"]), before);
     nodes.home.run("run s.yaml").expect(0, &[]);

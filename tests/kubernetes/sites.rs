@@ -157,7 +157,7 @@ impl Sites {
     }
 
     fn pass_with_the_runbook(&self) {
-        let drill = self.home.start_command(self.command("run s.yaml --yes --json j.json", &[]));
+        let drill = self.home.start_command(self.command("run s.yaml --yes --json j.json", &["recover=3s"]));
         let (mut drill, mut last, mut longest) = (drill, Instant::now(), Duration::ZERO);
         drill.wait_for("load begins");
         let mut is_first = true;
@@ -181,6 +181,7 @@ impl Sites {
             &format!("faults.0.inject={PARTITION}"),
             "faults.0.failover.0={wait: 1s}",
             "faults.0.for=8s",
+            "recover=3s",
             "checks=[{lost-writes: {wait: 1s}}]",
         ];
         self.home

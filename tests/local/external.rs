@@ -17,9 +17,9 @@ fn client_follows_the_name_of_a_database_and_verifies_it() {
         command.envs(firedrill.get_envs().filter_map(|(name, value)| Some((name, value?))));
         home.run_command(command)
     };
-    run("--set recover=3s").expect(0, &["`scenarios/external/provider fail-over` succeeded"]);
+    run("--set recover=3s").expect(0, &["`provider` succeeded"]);
     assert!(figure(&home, "lost-writes", "judged_writes") > 0.0);
-    run("--set target.external.nodes.db=127.0.88.1:25432 --set steady_state.timeout=3s")
+    run("--set target.external.nodes.db=127.0.88.1:25432 --set steady_state.wait=3s")
         .expect(3, &["certificate"]);
 }
 
@@ -35,7 +35,7 @@ faults: [{at: 5s, for: 1s, inject: {kill: {nodes: db}}}]
 checks: [lost-writes]",
     );
     home.run("plan s.yaml").expect(2, &["s.yaml:4", "`switchover`"]);
-    let step = "switchover: {steps: [{in: db, run: [promote]}]}";
+    let step = "switchover: {steps: [{in: db, run: [promote], until: [is-primary]}]}";
     home.write(
         "s.yaml",
         &home.read("s.yaml").replace("for: 1s, ", "").replace("kill: {nodes: db}", step),
