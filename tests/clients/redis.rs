@@ -154,6 +154,8 @@ async fn client_leaves_a_demoted_primary() {
     let mut client = driver.client(1).unwrap();
     ok(&mut client, Call::Write { key: 0, value: 1 }).await;
     assert_eq!(client.node(&Call::Read { key: 0 }), Some("r1".into()));
+    let mut idle = driver.client(2).unwrap();
+    ok(&mut idle, Call::Write { key: 1, value: 1 }).await;
 
     member_statuses(&driver, "r1 full, r2 full").await;
     group.send("r2", "REPLICAOF NO ONE").unwrap();
@@ -165,6 +167,7 @@ async fn client_leaves_a_demoted_primary() {
         matches!(&refused, Outcome::Fail(reason) if reason.contains("READONLY")),
         "{refused:?}"
     );
+    ok(&mut idle, Call::Write { key: 1, value: 2 }).await;
     ok(&mut client, Call::Write { key: 0, value: 3 }).await;
     assert_eq!(client.node(&Call::Read { key: 0 }), Some("r2".into()));
     assert_eq!(driver.leader().await, Some("r2".into()));

@@ -72,6 +72,12 @@ fn forgotten_gateway_prevents_a_pass_and_is_named() {
         address(&nodes, "n3")
     );
     nodes.home.run("run s.yaml").expect(3, &[&forgotten]);
+    write_scenario(
+        &nodes,
+        &["n2"],
+        "latency: {between: [{zone: east}, {zone: west}], latency: 400ms}",
+    );
+    nodes.home.run("run s.yaml").expect(3, &["without the delay or loss; add that address"]);
     let part = format!("partition: {{isolate: west-{}_n2_1}}", nodes.project.as_ref().unwrap());
     write_scenario(&nodes, &["n2"], &part);
     nodes.home.run("plan s.yaml").expect(2, &["share its gateways"]);

@@ -157,7 +157,9 @@ impl Sites {
     }
 
     fn pass_with_the_runbook(&self) {
-        let drill = self.home.start_command(self.command("run s.yaml --yes --json j.json", &["recover=3s"]));
+        let drill = self
+            .home
+            .start_command(self.command("run s.yaml --yes --json j.json", &["recover=3s"]));
         let (mut drill, mut last, mut longest) = (drill, Instant::now(), Duration::ZERO);
         drill.wait_for("load begins");
         let mut is_first = true;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use super::LATE_WRITES;
 use crate::drill::entries;
@@ -10,9 +9,6 @@ use firedrill_core::model::Model;
 use firedrill_judge::{Scope, Spec};
 use firedrill_record::inventory::{EntryPoint, Inventory, Region};
 use firedrill_scenario::{ClientSpec, Scenario, split_url};
-
-/// How long entries may differ after the last heal, unless `lost-writes` waits for them.
-const CATCH_UP: Duration = Duration::from_secs(30);
 
 pub(super) fn regions(scenario: &Scenario, inventory: &Inventory) -> Vec<Region> {
     let entry = |name: &str| match EntryPoint::is_url(name) {
@@ -38,7 +34,7 @@ pub(super) fn entries(scenario: &Scenario) -> Option<entries::Options> {
     let is_each_server = is_http
         && checks().any(|check| check.spec == Spec::Convergence && check.scope == Scope::All);
     let has_others = is_each_server || scenario.has_check("data-loss");
-    let wait = wait.or(has_others.then_some(CATCH_UP)).filter(|_| can_read)?;
+    let wait = wait.or(has_others.then_some(LATE_WRITES)).filter(|_| can_read)?;
     Some(entries::Options { wait, is_each_server, is_only_for_losses: !has_others })
 }
 

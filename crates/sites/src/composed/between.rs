@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
+use tokio::sync::RwLock;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -26,7 +27,7 @@ use firedrill_target::{Proof, SiteEvent, SiteObserver};
 
 /// How long to wait for a node that is being changed, outside of its own change.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// The most addresses that are traced during one cut.
+/// The most addresses that are traced during one cut, and during all delays and losses.
 const TRACES_MAX: usize = 20;
 /// Lookups go to the resolver of the node's own site.
 const DNS_PORT: u16 = 53;
@@ -42,7 +43,9 @@ pub(super) struct Between {
     urls: Vec<String>,
     state: Mutex<State>,
     /// Each running trace holds it for reading.
-    traces: Arc<tokio::sync::RwLock<()>>,
+    traces: Arc<RwLock<()>>,
+    /// Keeps the traces apart.
+    turns: RwLock<()>,
 }
 
 #[derive(Default)]
@@ -54,32 +57,39 @@ struct State {
     healed: BTreeMap<NodeId, BTreeSet<usize>>,
     cut_from_clients: BTreeSet<NodeId>,
     servers: Servers,
-    /// The addresses that were traced during the current cuts, each with the site of its caller or of its server.
-    traced: BTreeSet<(usize, String)>,
+    /// The traces of the current cuts, and those of all other faults.
+    traced: BTreeSet<Trace>,
     lapses: BTreeMap<NodeId, Vec<String>>,
     notes: BTreeSet<String>,
+}
+
+/// The question whether an address leads past a fault.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Trace {
+    kind: Kind,
+    /// The site of its caller, or for the clients that of their server.
+    site: usize,
+    to: String,
+    /// The nodes behind the fault.
+    behind: BTreeSet<NodeId>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Cut,
+    CutOfClients,
+    /// A delay, a loss, or the distance between zones.
+    Other,
 }
 
 fn is_cut(links: &[Link; 2]) -> bool {
     links.iter().all(|link| link.delivery != Delivery::Pass)
 }
 
-impl State {
-    /// The destinations from which a node is cut off.
-    fn cuts(&self, node: &NodeId) -> impl Iterator<Item = usize> {
-        self.requested
-            .get(node)
-            .into_iter()
-            .flatten()
-            .filter(|(_, links)| is_cut(links))
-            .map(|(to, _)| *to)
-    }
-}
-
 impl Between {
     pub fn new(layout: Arc<Layout>, sites: Vec<RunningSite>, urls: Vec<String>) -> Between {
-        let (book, observer, end, state, traces) = Default::default();
-        Between { layout, sites, book, observer, end, urls, state, traces }
+        let (book, observer, end, state, traces, turns) = Default::default();
+        Between { layout, sites, book, observer, end, urls, state, traces, turns }
     }
 
     pub fn report(&self, event: SiteEvent) {
@@ -215,7 +225,7 @@ impl Between {
         if state.cut_from_clients.is_empty()
             && !state.requested.values().flat_map(RemoteLinks::values).any(is_cut)
         {
-            state.traced.clear();
+            state.traced.retain(|trace| trace.kind == Kind::Other);
         }
         let mut all = GatewayLinks::new();
         for (to, links) in remote {
@@ -266,13 +276,13 @@ impl Between {
         if is_cut_from_clients && self.sites[site].is_forwarded {
             measurements.push(confirmed(format!("clients -> {node}: firedrill forwards nothing")));
         }
-        if !is_cut_from_clients && self.state.lock().cuts(node).next().is_none() {
+        if !is_cut_from_clients && !due.values().flatten().any(Link::has_faults) {
             drop(self.traces.write().await);
         }
         Proof::of(measurements, self.state.lock().lapses.remove(node).unwrap_or_default())
     }
 
-    /// The traffic of all sites since the previous call. Starts to trace what has passed a cut.
+    /// The traffic of all sites since the previous call. Starts to trace what has passed a fault.
     pub async fn traffic(self: &Arc<Self>) -> Reading {
         let read = async |site: &RunningSite| {
             site.unless_gone(site.target.network()?.traffic()).await.ok()?
@@ -303,46 +313,40 @@ impl Between {
         let calls = used
             .filter_map(|(route, _)| traffic::outside_call(route))
             .filter(|(_, to)| to.port() != DNS_PORT);
-        let calls = calls.filter(|(node, _)| state.cuts(node).next().is_some());
-        let calls = calls.map(|(node, to)| (node.clone(), to.to_string(), false));
-        let of_clients = state
-            .cut_from_clients
-            .iter()
-            .flat_map(|node| self.urls.iter().map(|to| (node.clone(), to.clone(), true)));
-        for (node, to, is_of_clients) in Vec::from_iter(calls.chain(of_clients)) {
+        let mut all = vec![];
+        for (node, to) in calls {
+            let faults = state.requested.get(node).into_iter().flatten();
+            for (kind, faults) in [Kind::Cut, Kind::Other].map(|kind| (kind, faults.clone())) {
+                let own = faults.filter(|(_, links)| is_cut(links) == (kind == Kind::Cut));
+                let behind = own.flat_map(|(at, _)| self.layout.destinations[*at].nodes.clone());
+                all.push((node.clone(), kind, to.to_string(), BTreeSet::from_iter(behind)));
+            }
+        }
+        for node in &state.cut_from_clients {
+            let one = |to: &String| {
+                (node.clone(), Kind::CutOfClients, to.clone(), state.cut_from_clients.clone())
+            };
+            all.extend(self.urls.iter().map(one));
+        }
+        for (node, kind, to, behind) in all.into_iter().filter(|(.., behind)| !behind.is_empty()) {
             let site = self.layout.find(&node).map_or(0, |(site, _)| site);
-            if state.traced.len() < TRACES_MAX && state.traced.insert((site, to.clone())) {
-                let (this, turn) = (self.clone(), self.traces.clone().read_owned());
-                let cut = self.cut_off(&state, &node, is_of_clients);
+            let (trace, known) = (Trace { kind, site, to, behind }, &mut state.traced);
+            if known.iter().filter(|other| other.kind == kind).count() < TRACES_MAX
+                && known.insert(trace.clone())
+            {
+                let (this, running) = (self.clone(), self.traces.clone().read_owned());
                 runtime::spawn(self.end.clone().run_until_cancelled_owned(async move {
-                    let _turn = turn.await;
-                    this.trace(node, site, to, is_of_clients, cut).await;
+                    let _running = running.await;
+                    this.trace(node, trace).await;
                 }));
             }
         }
         whole
     }
 
-    /// The nodes that a node, or the clients, must not reach.
-    fn cut_off(&self, state: &State, node: &NodeId, is_of_clients: bool) -> BTreeSet<NodeId> {
-        match is_of_clients {
-            true => state.cut_from_clients.clone(),
-            false => {
-                state.cuts(node).flat_map(|to| self.layout.destinations[to].nodes.clone()).collect()
-            }
-        }
-    }
-
-    /// Adds a lapse to a node if an address leads to one of the nodes that are `cut` off. Names an address that leads
-    /// to no node.
-    async fn trace(
-        &self,
-        node: NodeId,
-        site: usize,
-        to: String,
-        is_of_clients: bool,
-        cut: BTreeSet<NodeId>,
-    ) -> Option<()> {
+    /// Adds a lapse to a node if an address leads past its fault. During a cut, names an address that leads to no node.
+    async fn trace(&self, node: NodeId, Trace { kind, site, to, behind }: Trace) -> Option<()> {
+        let is_of_clients = kind == Kind::CutOfClients;
         let agent = async |node: &NodeId| timeout(AGENT_TIMEOUT, self.agent(node)).await.ok()?;
         let caller =
             if is_of_clients { Caller::Clients } else { Caller::Node(agent(&node).await?) };
@@ -363,7 +367,7 @@ impl Between {
             })
         });
         let listeners = Vec::from_iter(join_all(listeners).await.into_iter().flatten());
-        let found = trace(&caller, address, &listeners).await;
+        let found = trace(&caller, address, &listeners, &self.turns).await;
         let state = &mut self.state.lock();
         let lapse = match found {
             // After the heal, the clients reach the node anyway.
@@ -377,15 +381,15 @@ impl Between {
                 )
             }
             Some(Listener { node: server, site: other, .. })
-                if !is_of_clients && cut.contains(server) =>
+                if !is_of_clients && behind.contains(server) =>
             {
                 format!(
-                    "it reached {server} at {to} during the cut; add that address to the \
-                     `gateways` of site {}",
+                    "it reached {server} at {to} {}; add that address to the `gateways` of site {}",
+                    if kind == Kind::Cut { "during the cut" } else { "without the delay or loss" },
                     self.layout.sites[*other].name
                 )
             }
-            None if !is_of_clients => {
+            None if kind == Kind::Cut => {
                 let text = format!(
                     "site {} used {to} during a cut; if that leads to another site, add it to the \
                      `gateways` there",

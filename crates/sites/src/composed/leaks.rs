@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::net::TcpStream;
+use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use firedrill_agent::control::Agent;
@@ -50,14 +51,20 @@ impl Caller {
 }
 
 /// Returns a listener to which an address leads. Other callers may come and go in the same way, so it must happen
-/// twice, and not without the caller.
+/// twice, and not without the caller. All traces of a drill share `turns`, because their connections look alike.
 pub(super) async fn trace<'a>(
     caller: &Caller,
     to: SocketAddr,
     listeners: &'a [Listener],
+    turns: &RwLock<()>,
 ) -> Option<&'a Listener> {
+    // Most addresses lead to no node, and they can find that out at the same time.
+    let together = turns.read().await;
     let mut found = observe(Some((caller, to)), listeners).await;
-    for caller in [None, Some((caller, to))] {
+    drop(together);
+    found.first_key_value()?;
+    let _alone = turns.write().await;
+    for caller in [Some((caller, to)), None, Some((caller, to))] {
         found.first_key_value()?;
         let next = observe(caller, listeners).await;
         found.retain(|source, _| next.contains_key(source) == caller.is_some());

@@ -21,6 +21,8 @@
 pub mod access;
 pub mod addresses;
 mod catch_up;
+#[cfg(any(feature = "mysql", feature = "postgres", feature = "redis"))]
+mod demotions;
 #[cfg(feature = "etcd")]
 pub mod etcd;
 pub mod exec;

@@ -31,7 +31,7 @@ pub enum RedisClientError {
     RoleUnavailable { node: NodeId, error: Box<Error> },
     #[error(
         "{} are separate primaries; give the port `client` only to the servers of one database: \
-         `ports: {{client: {{NODE: 6379}}}}`",
+         `ports: {{client: {{NODE: 6379}}}}`, or give each database its own group",
         .0.join(" and ")
     )]
     SeparatePrimaries(Vec<String>),

@@ -140,7 +140,9 @@ fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
     };
     let has_none = |node: &NodeId| {
         let share = Share::of(node, &run.traffic, curve.as_ref(), [first, ended]);
+        // The share includes the calls of other nodes, which may still be waiting to repeat them.
         share.is_some_and(|share| share.is_absent_since(healed))
+            && !answered(run, node, ended - RECENT..ended)
     };
     let servers =
         busy_at_times(run, steady(run)).into_iter().filter_map(|route| route.server.node());

@@ -4,7 +4,7 @@
 
 use super::protocol::code;
 use crate::client::failure::Failure;
-use crate::error::{Error, MysqlError};
+use crate::error::{Error, MysqlError, SqlError};
 
 /// Whether a statement that commits has no effect after this error. The sources are "InnoDB Error Handling" and the
 /// variable `read_only` in MySQL's manual.
@@ -24,11 +24,17 @@ pub(super) fn is_rolled_back(error: &Error, is_galera: bool) -> bool {
         // Access denied, or no such database or table: the server refuses the statement before it changes a row.
         Some(1044 | 1049 | 1142 | 1146) => true,
         // The server or the transaction is read-only: the server checks that before a change, and before a commit.
-        Some(1290 | 1792 | 1836) => true,
+        _ if is_read_only(error) => true,
         // Table full, lock wait timeout: InnoDB rolls back the statement, and the client never commits the rest.
         Some(1114 | 1205) => true,
         _ => is_conflict(error),
     }
+}
+
+/// Whether the server accepts no writes.
+pub(super) fn is_read_only(error: &Error) -> bool {
+    matches!(code(error), Some(1290 | 1792 | 1836))
+        || matches!(error, Error::Sql(SqlError::ReadOnly))
 }
 
 /// Whether InnoDB rolled back a transaction that can be repeated: after a deadlock (1213), or after a row has changed

@@ -210,7 +210,7 @@ impl Replicas for Mysql {
                 Ok(Report::new(&self.book, node, Ok(status)).is_direct().then_some(session))
             };
             Some(match timeout_at(deadline, open).await.unwrap_or(Err(Error::Timeout)) {
-                Ok(session) => self.objects.execute_call(session?, call, deadline).await.0,
+                Ok(session) => self.objects.execute_call(session?, call, deadline, || ()).await.0,
                 Err(error) => Outcome::Fail(error.at_server(node).into()),
             })
         })
@@ -246,7 +246,9 @@ impl Client for Connection {
                 Ok(session) => session,
                 Err(error) => return Outcome::Fail(error.into()), // nothing was sent
             };
-            let (outcome, session) = self.objects.execute_call(session, call, deadline).await;
+            let on_read_only = self.slot.on_read_only();
+            let (outcome, session) =
+                self.objects.execute_call(session, call, deadline, on_read_only).await;
             self.slot.finish(outcome, session)
         })
     }

@@ -6,7 +6,7 @@
 
 use tokio::time::{Instant, timeout_at};
 
-use super::errors::{is_conflict, is_rolled_back, setup_failure};
+use super::errors::{is_conflict, is_read_only, is_rolled_back, setup_failure};
 use super::protocol::{Answer, Session, code, parse, quote};
 use super::status::is_on;
 use crate::Model;
@@ -135,6 +135,7 @@ impl Objects {
         mut session: Session,
         call: &Call,
         deadline: Instant,
+        on_read_only: impl Fn(),
     ) -> (Outcome, Option<Session>) {
         loop {
             let mut attempt = Attempt { objects: self, session: &mut session, may_commit: false };
@@ -144,6 +145,7 @@ impl Objects {
                 Ok(reply) => return (Outcome::Ok(reply), Some(session)),
                 Err(error) => error,
             };
+            is_read_only(&error).then(&on_read_only);
             if may_commit && !is_rolled_back(&error, session.is_galera) {
                 return (Outcome::Unknown(error.into()), None);
             }

@@ -190,7 +190,7 @@ async fn outcome(call: &Call, last: &'static str, error: Option<u16>, is_galera:
     let mut session = Session::new(Box::new(client));
     session.is_galera = is_galera;
     let deadline = Instant::now() + Duration::from_secs(1);
-    Objects::new("db", "run").execute_call(session, call, deadline).await.0
+    Objects::new("db", "run").execute_call(session, call, deadline, || ()).await.0
 }
 
 #[tokio::test(start_paused = true)]

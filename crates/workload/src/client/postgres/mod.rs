@@ -234,7 +234,10 @@ impl Connection {
         };
         let (outcome, session) =
             match timeout_at(deadline, self.objects.execute_call(&session, call, deadline)).await {
-                Ok(result) => (result.outcome, result.is_session_usable.then_some(session)),
+                Ok(result) => {
+                    result.is_read_only.then(self.slot.on_read_only());
+                    (result.outcome, result.is_session_usable.then_some(session))
+                }
                 Err(_) if call.is_read() => (Outcome::Fail("time-out".into()), None),
                 Err(_) => (Outcome::Unknown("time-out".into()), None),
             };

@@ -76,11 +76,13 @@ pub(super) struct Objects {
 pub(super) struct CallResult {
     pub(super) outcome: Outcome,
     pub(super) is_session_usable: bool,
+    /// The server accepts no writes.
+    pub(super) is_read_only: bool,
 }
 
 impl CallResult {
     fn ok(reply: Reply) -> CallResult {
-        CallResult { outcome: Outcome::Ok(reply), is_session_usable: true }
+        CallResult { outcome: Outcome::Ok(reply), is_session_usable: true, is_read_only: false }
     }
     fn from_error(call: &Call, failure: StatementError) -> CallResult {
         let reason = failure.error.into();
@@ -88,7 +90,8 @@ impl CallResult {
             true => Outcome::Fail(reason),
             false => Outcome::Unknown(reason),
         };
-        CallResult { outcome, is_session_usable: failure.is_session_usable }
+        let is_read_only = failure.is_definite && !failure.is_session_usable;
+        CallResult { outcome, is_session_usable: failure.is_session_usable, is_read_only }
     }
 }
 
@@ -170,7 +173,11 @@ impl Objects {
             Ok(Some(reply)) => CallResult::ok(reply),
             Ok(None) => {
                 let reason = format!("client `postgres` does not support {call:?}").into();
-                CallResult { outcome: Outcome::Fail(reason), is_session_usable: true }
+                CallResult {
+                    outcome: Outcome::Fail(reason),
+                    is_session_usable: true,
+                    is_read_only: false,
+                }
             }
             Err(failure) => CallResult::from_error(call, failure),
         }
@@ -240,12 +247,16 @@ impl Objects {
                 Ok(TransactionEnd::Committed(reply)) => return CallResult::ok(reply),
                 Ok(TransactionEnd::Refused(refusal)) => {
                     let outcome = Outcome::Fail(refusal.into());
-                    return CallResult { outcome, is_session_usable: true };
+                    return CallResult { outcome, is_session_usable: true, is_read_only: false };
                 }
                 Err(failure) if failure.is_conflict && Instant::now() < deadline => conflicts += 1,
                 Err(failure) if failure.is_conflict => {
                     let reason = format!("lost {} races: {}", conflicts + 1, failure.error).into();
-                    return CallResult { outcome: Outcome::Fail(reason), is_session_usable: true };
+                    return CallResult {
+                        outcome: Outcome::Fail(reason),
+                        is_session_usable: true,
+                        is_read_only: false,
+                    };
                 }
                 Err(failure) => return CallResult::from_error(call, failure),
             }

@@ -155,7 +155,7 @@ impl Links {
                     Outcome::Unknown(reason)
                 };
             };
-            let CallResult { outcome, is_link_usable, redirection } = response;
+            let CallResult { outcome, is_link_usable, redirection, .. } = response;
             let from = link.address.clone();
             if is_link_usable || redirection.is_some() {
                 self.0.insert(from.clone(), link);

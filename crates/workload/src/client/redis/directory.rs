@@ -62,6 +62,7 @@ pub(super) struct Directory {
     /// `None`: connections are not encrypted.
     pub(super) encryption: Option<Encryption>,
     pub(super) cluster: Cluster,
+    pub(super) demotions: crate::client::demotions::Demotions,
 }
 
 impl Directory {

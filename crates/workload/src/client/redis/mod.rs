@@ -128,7 +128,8 @@ impl Redis {
         let tls = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         let encryption = tls.transpose().map_err(client_error)?;
         let (book, cluster) = (book.clone(), Cluster::default());
-        let directory = Directory { nodes, book, options, encryption, cluster };
+        let directory =
+            Directory { nodes, book, options, encryption, cluster, demotions: Default::default() };
         Ok(Redis {
             directory: Arc::new(directory),
             objects: Objects::new(run),
@@ -145,6 +146,7 @@ impl Redis {
             turn: process as usize,
             last_primary: None,
             link: None,
+            demotions: 0,
             links: Links::default(),
         }
     }
@@ -342,6 +344,8 @@ struct Connection {
     last_primary: Option<NodeId>,
     /// A connection to the primary without a pending answer.
     link: Option<Link>,
+    /// The demotions before the last call.
+    demotions: u64,
     /// The connections to the primaries of a cluster.
     links: Links,
 }
@@ -351,6 +355,8 @@ impl Connection {
         if self.directory.cluster.is_known() {
             return self.links.execute(&self.directory, &self.objects, call, deadline).await;
         }
+        let before = std::mem::replace(&mut self.demotions, self.directory.demotions.count());
+        self.link.take_if(|_| before != self.demotions);
         // A command that is written to a closed connection would have an unknown outcome, although no server received
         // it.
         let mut link = match self.link.take().filter(Link::is_open) {
@@ -370,6 +376,9 @@ impl Connection {
         self.last_primary.clone_from(&link.node);
         match timeout_at(deadline, self.objects.execute(&mut link, call)).await {
             Ok(result) => {
+                if result.is_read_only {
+                    self.directory.demotions.report(self.demotions);
+                }
                 if result.is_link_usable {
                     self.link = Some(link);
                 } else {

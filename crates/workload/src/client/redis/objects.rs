@@ -56,6 +56,8 @@ pub(super) struct Objects {
 pub(super) struct CallResult {
     pub(super) outcome: Outcome,
     pub(super) is_link_usable: bool,
+    /// The server has become a replica.
+    pub(super) is_read_only: bool,
     /// The server did not execute the call, because another node of the cluster has the key.
     pub(super) redirection: Option<Redirection>,
 }
@@ -129,14 +131,20 @@ impl Objects {
         let Some(command) = self.command(call) else {
             let reason = format!("client `redis` does not support {call:?}").into();
             let outcome = Outcome::Fail(reason);
-            return CallResult { outcome, is_link_usable: true, redirection: None };
+            return CallResult {
+                outcome,
+                is_link_usable: true,
+                is_read_only: false,
+                redirection: None,
+            };
         };
         let response = link.send(&command).await;
         let redirection = response.as_ref().err().and_then(Redirection::from_error);
+        let is_read_only = response.as_ref().is_err_and(|error| error.code() == Some("READONLY"));
         let (message, is_definite) = match response.map(|value| reply(call, value)) {
             Ok(Ok(reply)) => {
                 let outcome = Outcome::Ok(reply);
-                return CallResult { outcome, is_link_usable: true, redirection };
+                return CallResult { outcome, is_link_usable: true, is_read_only, redirection };
             }
             Ok(Err(invalid)) => (invalid.to_string(), false),
             Err(error) => (error_message(&error), is_refusal(&error)),
@@ -147,7 +155,7 @@ impl Objects {
             false => Outcome::Unknown(reason),
         };
         // Drop the connection after a refusal too, because the server may not be the primary any more.
-        CallResult { outcome, is_link_usable: false, redirection }
+        CallResult { outcome, is_link_usable: false, is_read_only, redirection }
     }
 
     fn command(&self, call: &Call) -> Option<Cmd> {

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use super::demotions::Demotions;
 use super::failure::{Cause, Failure};
 use super::hedging::first_success;
 use super::ssl_mode::SslMode;
@@ -73,6 +74,7 @@ pub(super) struct Server<C> {
     /// Has the server's address, at the node's endpoint `client`.
     pub(super) book: AddressBook,
     logins: Logins,
+    demotions: Demotions,
 }
 
 impl<C: Connector> Server<C> {
@@ -122,7 +124,13 @@ impl<C: Connector> Servers<C> {
                 return Err(SqlError::InvalidEndpoint { node, address }.into());
             }
             let (connector, book) = (Arc::clone(&connector), book.clone());
-            all.push(Arc::new(Server { node, connector, book, logins: Logins::new() }));
+            all.push(Arc::new(Server {
+                node,
+                connector,
+                book,
+                logins: Logins::new(),
+                demotions: Demotions::default(),
+            }));
         }
         if all.is_empty() {
             return Err(Error::NoNodes);
@@ -222,6 +230,8 @@ pub(super) struct SessionSlot<C: Connector> {
     current: usize,
     /// A session that accepts writes and has no pending answer.
     session: Option<C::Session>,
+    /// The demotions of its server when it was opened.
+    demotions: u64,
     /// The search for a server, until a session is open. It continues when an operation stops waiting for it. If each
     /// operation started new logins, a busy server might never complete one.
     search: Option<JoinHandle<SearchResult<C::Session>>>,
@@ -237,7 +247,15 @@ impl<C: Connector> SessionSlot<C> {
     ) -> SessionSlot<C> {
         let (servers, current) = (Arc::clone(servers), servers.wrap_index(process as usize));
         let slow = Arc::default();
-        SessionSlot { servers, attempt_timeout, current, session: None, search: None, slow }
+        SessionSlot {
+            servers,
+            attempt_timeout,
+            current,
+            session: None,
+            demotions: 0,
+            search: None,
+            slow,
+        }
     }
 
     /// The node of the session, or the one to try first.
@@ -246,13 +264,14 @@ impl<C: Connector> SessionSlot<C> {
         &preferred.unwrap_or(&self.servers.all[self.current]).node
     }
 
-    /// Takes the session, or finds a new one if it broke while it was idle. After an error, no call has been sent.
+    /// Takes the session, or finds a new one if it has become useless. After an error, no call has been sent.
     pub(super) async fn take(
         &mut self,
         deadline: Instant,
         is_closed: fn(&mut C::Session) -> bool,
     ) -> Result<C::Session, Error> {
         if let Some(mut session) = self.session.take()
+            && self.demotions == self.servers.all[self.current].demotions.count()
             && !is_closed(&mut session)
         {
             return Ok(session);
@@ -279,8 +298,14 @@ impl<C: Connector> SessionSlot<C> {
             Ok((current, session)) => (current, Ok(session)),
             Err((current, error)) => (current, Err(error)),
         };
-        self.current = current;
+        (self.current, self.demotions) = (current, self.servers.all[current].demotions.count());
         found
+    }
+
+    /// Returns a function that makes all processes leave the server of this call.
+    pub(super) fn on_read_only(&self) -> impl Fn() + use<C> {
+        let (server, count) = (Arc::clone(&self.servers.all[self.current]), self.demotions);
+        move || server.demotions.report(count)
     }
 
     /// Ends a call, and adds the server's name to its outcome. `session` is `None` if it cannot be used again.

@@ -75,3 +75,25 @@ async fn logins_do_not_pile_up_at_a_slow_standby() {
     let earliest = standby + Duration::from_millis(4_950);
     assert!((earliest..earliest + TIMEOUT / 2).contains(&time), "{time:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn all_processes_leave_a_server_that_one_has_found_read_only() {
+    let endpoints = [("client".into(), "127.0.0.1:1".into())].into();
+    let inventory = Inventory::new(vec![Node { id: "n1".into(), zone: "a".into(), endpoints }]);
+    let (now, per_login) = (Instant::now(), Duration::from_millis(10));
+    let queue = Queue { per_login, free_at: Mutex::new(now), healed_at: now, promoted_at: now };
+    let servers = Arc::new(Servers::new(&(&inventory).into(), queue).unwrap());
+    let [mut first, mut second] =
+        [0, 1].map(|process| SessionSlot::new(&servers, process, TIMEOUT));
+    let logs_in = async |slot: &mut SessionSlot<Queue>| {
+        let before = Instant::now();
+        slot.take(before + TIMEOUT, |()| false).await.unwrap();
+        slot.finish(Outcome::Fail("".into()), Some(()));
+        !before.elapsed().is_zero()
+    };
+    assert!(logs_in(&mut first).await && logs_in(&mut second).await && !logs_in(&mut second).await);
+    first.on_read_only()();
+    assert!(logs_in(&mut second).await);
+    first.on_read_only()(); // its session was already stale
+    assert!(!logs_in(&mut second).await);
+}
