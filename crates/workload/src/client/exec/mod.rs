@@ -179,7 +179,7 @@ impl Exec {
             let (options, settings) = (Arc::clone(&copy.options), self.settings.clone());
             let start = move || options.start_child(&settings, MULTIPLEXED, None);
             let child = start().map_err(client_error)?;
-            _ = copy.multiplexer.set(Arc::new(Multiplexer::new(child, &self.options, start)));
+            _ = copy.multiplexer.set(Arc::new(Multiplexer::new(child, &copy.options, start)));
         }
         Ok(Arc::new(copy))
     }
