@@ -10,7 +10,7 @@
 //! | `composed::planning` | inspects all sites, and gives each its share of the plan |
 //! | `composed::target`, `abilities` | pass each call to the site of its node |
 //! | `composed::between` | the faults and the traffic between the sites of a running drill |
-//! | `composed::leaks` | finds out where traffic goes that passes a cut |
+//! | `composed::leaks` | finds out where traffic goes that passes a fault |
 //! | `composed::traffic` | joins the traffic of the sites |
 //! | `composed::paths` | resolves the gateways, and proves the faults between sites |
 //! | `composed::site` | one running site, which may stop answering |
