@@ -1,4 +1,4 @@
-//! A target that consists of several sites, each of which may stop answering.
+//! A target that consists of several sites. Each may stop answering.
 
 use firedrill_record::inventory::NodeId;
 

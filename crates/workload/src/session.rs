@@ -150,7 +150,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Becomes a user of the next of so many regions.
+    /// Becomes a user of the next region. `regions` is their number.
     pub(super) fn move_to_next_region(&mut self, regions: u32) {
         let next = (self.process + 1) % regions;
         while self.process % regions != next {

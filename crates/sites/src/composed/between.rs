@@ -282,7 +282,7 @@ impl Between {
         Proof::of(measurements, self.state.lock().lapses.remove(node).unwrap_or_default())
     }
 
-    /// The traffic of all sites since the previous call. Starts to trace what has passed a fault.
+    /// The traffic of all sites since the previous call. Starts to trace calls that bypass a fault.
     pub async fn traffic(self: &Arc<Self>) -> Reading {
         let read = async |site: &RunningSite| {
             site.unless_gone(site.target.network()?.traffic()).await.ok()?

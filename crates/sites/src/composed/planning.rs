@@ -193,7 +193,7 @@ impl SitesPlatform {
             .and_then(|load| scenario.members.get(load.group.as_deref()?))
         {
             Some(members) => members.iter().any(|node| own.nodes.contains(node)),
-            // Without any port, each site says what is missing.
+            // Without any port, each site reports the missing port.
             None if own.is_external => self.layout.sites.iter().all(|other| other.is_external),
             None => has_ports(&all[site]) || !all.iter().any(has_ports),
         }

@@ -22,7 +22,7 @@ use firedrill_target::{
     Target, TargetError, Versions, node_log,
 };
 
-/// How long a site that is back may take to report what has happened to its nodes meanwhile.
+/// How long a site that is back may take to report the events of its nodes.
 const LATE_NOTICES: Duration = Duration::from_secs(3);
 
 /// How long a node's site may take while only a command is in effect there. The command may have switched the site off,
@@ -242,7 +242,7 @@ async fn watch(
                 site.target.apply(&name, condition).await.ok()?;
             }
             if !latest().links.has_faults() {
-                // Its agent has ended with the site, which is no lapse.
+                // Its agent has ended with the site, so this is not a lapse.
                 site.target.prove(&name).await;
             }
             site.target.failure(&name).await.is_none().then(|| node.clone())

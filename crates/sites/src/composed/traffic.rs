@@ -24,7 +24,7 @@ pub(super) fn add(whole: &mut Reading, site: &str, own: Reading) {
         .extend(own.failed_queries.iter().map(|(node, count)| (node.qualified(site), *count)));
 }
 
-/// The caller of a route and the address that it calls, if that is no node of its site.
+/// The caller of a route and the address that it calls, if that is not a node of its site.
 pub(super) fn outside_call(route: &Route) -> Option<(&NodeId, SocketAddr)> {
     let Party::Outside(host) = &route.server else { return None };
     Some((route.caller.node()?, SocketAddr::new(host.parse().ok()?, route.port)))
