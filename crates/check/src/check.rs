@@ -78,8 +78,8 @@ pub use firedrill_consistency::{
     Total, Verdict, explanation, isolation, messages, objects, sessions, streaming,
 };
 pub use firedrill_judge::{
-    RunCheck, Scope, ScopedCheck, Spec, Timeouts, actions, delivery, judge_all, key_figures,
-    protection, regression, scaling, spec, statistics,
+    RunCheck, Scope, ScopedCheck, Spec, Timeouts, actions, delivery, invariant, judge_all,
+    key_figures, protection, regression, scaling, spec, statistics,
 };
 
 use crate::catalogue::{Entry, entries};

@@ -85,6 +85,8 @@ codes! {
         Duplicate "duplicate",
         /// A read saw an element later than the limit after its removal.
         ErasedDataFound "erased-data-found",
+        /// The command of an `invariant` failed after the load.
+        InvariantViolated "invariant-violated",
         /// A queue was found empty although it held an element.
         FoundEmpty "found-empty",
         /// An operation read a value before its write began.
@@ -235,7 +237,7 @@ codes! {
         AlertUnknown "alert-unknown",
         /// A member was not caught up before the first fault either.
         AlreadyDegraded "already-degraded",
-        /// The program of an `exec` check gave no valid answer.
+        /// The program of an `exec` check gave no valid answer, or that of an `invariant` could not run.
         CheckProgramFailed "check-program-failed",
         /// The check was not run, because its program is not allowed.
         CheckRefused "check-refused",

@@ -17,6 +17,7 @@ use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::disks::DiskObservation;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
+use firedrill_record::history::invariant::InvariantResult;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
 use firedrill_record::history::runbook::RunbookFact;
@@ -211,6 +212,8 @@ pub enum EventKind {
     ServiceImitated(String),
     /// The loss of a zone leaves something running there.
     Spared(Spared),
+    /// The command of an invariant has its result.
+    Invariant(InvariantResult),
     /// The longest stall of the runner that the user accepts in a pass.
     ToleratedStall(Duration),
     /// The size of a group.

@@ -48,7 +48,7 @@ pub mod spec;
 mod times;
 pub mod traffic;
 
-pub use data::protection;
+pub use data::{invariant, protection};
 pub use drill::actions;
 pub use faults::calls;
 pub use faults::disks::DISKS_CASE_SUFFIX;

@@ -8,6 +8,18 @@ use firedrill_scenario::{Diagnostic, Scenario, TargetKind};
 /// An error of a target.
 #[derive(Debug, thiserror::Error)]
 pub enum TargetError {
+    /// A command in the container of a node has exited with another code than 0.
+    #[error("node {node}: {why}")]
+    Exited {
+        /// The node.
+        node: NodeId,
+        /// The whole message.
+        why: String,
+        /// The exit code.
+        code: i64,
+        /// The end of the command's output.
+        output: String,
+    },
     /// A node could not be started or did not become ready.
     #[error("node {node}: {why}")]
     Node {

@@ -173,6 +173,8 @@ pub(crate) enum Abort {
     FailoverOverdue(u32),
     #[error("cannot write the history: {0}")]
     RecordIncomplete(String),
+    #[error("the invariant {name} does not succeed {when} the load, without any fault: {why}")]
+    Invariant { name: String, when: &'static str, why: String },
     #[error("initialize: {0}")]
     Initialize(GroupError),
     #[error("group {group}: {error}")]

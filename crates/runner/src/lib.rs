@@ -33,6 +33,7 @@
 //! In the released binary and in `make drill`, a panic ends the process, and 1 and 2 apply as for any other death. In
 //! other builds, a client that panics is an unknown outcome.
 
+pub mod api_description;
 pub mod assemble;
 pub mod baseline;
 pub mod config;

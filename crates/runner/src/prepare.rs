@@ -160,17 +160,20 @@ pub fn check_unread_rules(file: &Path, config: Option<&Path>) -> Result<(), Inva
 /// Describes what the drill does to the nodes in addition to its faults and its workload.
 fn other_changes(scenario: &Scenario) -> Vec<String> {
     let initialize = scenario.initialize.iter().map(|command| ("initialize", command.clone()));
+    let invariants = scenario.invariants.iter().map(|one| ("an invariant", one.command.clone()));
     let backup = scenario.backup.iter().map(|backup| ("backup", backup.command()));
     let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.restore_steps());
     let restores = steps.map(|step| ("a restore", step.command()));
     let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.migration_steps());
     let migrations = steps.map(|step| ("a migration", step.command()));
     let commands =
-        initialize.chain(backup).chain(restores).chain(migrations).map(|(name, command)| {
-            let place =
-                command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
-            format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
-        });
+        initialize.chain(invariants).chain(backup).chain(restores).chain(migrations).map(
+            |(name, command)| {
+                let place =
+                    command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
+                format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
+            },
+        );
     let cleanups = scenario.all_faults().filter_map(|(_, fault)| {
         let firedrill_scenario::fault::Spec::RestoreCopy(copy) = &fault.value else { return None };
         Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))
@@ -323,7 +326,7 @@ fn find_certificates(scenario: &mut Scenario, file: &Path) {
     probes.flat_map(|probe| probe.value.paths()).for_each(find);
 }
 
-/// Does the same for the programs of backups, restores and runbooks.
+/// Does the same for the programs of backups, restores, runbooks and invariants.
 fn find_programs(scenario: &mut Scenario, file: &Path) {
     for command in scenario.local_recovery_commands() {
         let mut argv = command.to_vec();

@@ -22,7 +22,7 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         At { value: LeaderQuery::Command(argv), place } => Some((*place, argv)),
         _ => None,
     });
-    let initialize = scenario.initialize.iter().filter(|command| command.nodes.is_none());
+    let initialize = scenario.initialize_and_invariants().filter(|command| command.nodes.is_none());
     let hooks = scenario.setup.iter().chain(&scenario.teardown).map(|hook| &hook.run);
     let hooks =
         hooks.chain(initialize.map(|command| &command.run)).map(|run| (run.place, &run.value));

@@ -53,6 +53,7 @@ pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
 pub use sections::initialize::{Initialize, NodeReference, ReferencedNode};
+pub use sections::invariant::Invariant;
 pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
 pub use sections::links::ZoneLink;
 pub use sections::notify::{ConfluenceSpec, JiraSpec, NotifySpec};
@@ -68,8 +69,8 @@ pub use sections::traces::Traces;
 pub use source::diagnostic::{ConfigFile, Diagnostic, Sources};
 pub use source::redact::ClearTextSecret;
 pub use source::rewrite::{Rewrite, flow_yaml};
-pub use starter::draft;
 pub use starter::{ClientStarter, Language, Starter, System, starter, template};
+pub use starter::{api, draft};
 pub use system::dependency::{Dependencies, Dependency};
 pub use system::node_commands::NodeCommands;
 pub use system::targets::{
@@ -192,6 +193,10 @@ pub struct Scenario {
     /// Where each check has its `group` or `of`.
     #[serde(skip)]
     pub scope_places: Vec<fault::Place>,
+    /// The commands of the checks `invariant`.
+    #[serde(skip)]
+    #[schemars(skip)]
+    pub invariants: Vec<Invariant>,
     /// What the drill may leave untested with `run --strict`: codes of the report's `not_tested`.
     #[serde(default)]
     pub accept: Vec<NotTestedCode>,
@@ -331,11 +336,13 @@ impl Scenario {
         let mut invalid = vec![];
         let options = sections::check::take_options(&mut root, &mut invalid);
         input_errors.extend(invalid.into_iter().map(|(at, why)| sources.diagnose(at, &why, None)));
+        let invariants = sections::invariant::command_nodes(&root);
         let decoded: Result<Scenario, Vec<Diagnostic>> = source::recover::decode(root, &sources);
         match decoded {
             Ok(mut scenario) if input_errors.is_empty() => {
                 (scenario.sources, scenario.calendar) = (sources, calendar.unwrap_or_default());
                 scenario.set_check_options(options);
+                scenario.set_invariants(invariants)?;
                 scenario.workload.iter_mut().for_each(Workload::apply_conversations);
                 documents::config::rebase(&mut scenario);
                 scenario.inherit_group_settings();

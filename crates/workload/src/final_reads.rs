@@ -8,6 +8,7 @@
 
 mod acknowledged;
 mod entries;
+mod lookups;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -127,7 +128,17 @@ pub async fn run_expecting(
     let started_at = clock.now();
     let flaw = driver.prepare_final_reads().await.err().map(|error| error.to_string());
     let deadline = deadline + clock.now().since(started_at);
+    let is_by_id = driver.reads_by_id();
+    let (jobs, results) = match is_by_id {
+        true => calls
+            .into_iter()
+            .enumerate()
+            .map(|(at, call)| (Job::Repeat(at, call.clone()), (call, None)))
+            .unzip(),
+        false => (calls.into_iter().map(Job::Final).collect(), vec![]),
+    };
     let reader = Arc::new(Reader {
+        lookup_interval: is_by_id.then(|| Mutex::new(interval)),
         sessions: Arc::new(Sessions::new(driver, timeout, process)),
         sink,
         reason: Reason::current(),
@@ -137,8 +148,8 @@ pub async fn run_expecting(
         paced_until: clock.now() + PACED_TIME,
         next_start: Mutex::default(),
         regions: entries.as_ref().map_or(0, |all| all.regions),
-        jobs: Mutex::new(calls.into_iter().map(Job::Final).collect()),
-        results: Mutex::default(),
+        jobs: Mutex::new(jobs),
+        results: Mutex::new(results),
         summary: Mutex::new(Summary { flaw, ..Summary::default() }),
     });
     // Read the replicas only after the final reads, because a final read may still cause changes.
@@ -151,6 +162,11 @@ pub async fn run_expecting(
         reader.read_entries(entries).await;
     }
     let results = std::mem::take(&mut *reader.results.lock());
+    reader.update_summary(|summary| {
+        let unanswered = results.iter().filter(|(_, outcome)| outcome.is_none());
+        summary.unanswered = unanswered.map(|(call, _)| call.clone()).collect();
+        summary.answered = (results.len() - summary.unanswered.len()) as u64;
+    });
     let catch_up_deadline = reader.deadline().min(clock.now() + CATCH_UP_TIMEOUT);
     // Reading from a queue changes it, so the replicas of queues are not read.
     let replicas = results.into_iter().filter(|(call, _)| call.is_read()).flat_map(|expected| {
@@ -185,6 +201,8 @@ struct Reader {
     clock: Clock,
     deadline: Mutex<Time>,
     interval: Duration,
+    /// The current time between two reads, if they are [`lookups`].
+    lookup_interval: Option<Mutex<Duration>>,
     paced_until: Time,
     next_start: Mutex<Time>,
     /// See [`AtEntries::regions`].
@@ -212,11 +230,13 @@ impl Reader {
     /// Waits for the turn of a read. Returns whether there is time left.
     async fn wait_for_turn(&self, follows_failure: bool) -> bool {
         let now = self.clock.now();
+        let adapted = self.lookup_interval.as_ref().map(|time| *time.lock());
+        let follows_failure = follows_failure || adapted.is_some();
         if follows_failure || now < self.paced_until {
             let start = {
                 let mut next = self.next_start.lock();
                 let start = now.max(*next);
-                *next = start + self.interval;
+                *next = start + adapted.unwrap_or(self.interval);
                 start
             };
             let limit = if follows_failure { self.deadline() } else { self.paced_until };
@@ -235,6 +255,9 @@ impl Reader {
                 while let Some(job) = reader.next_job() {
                     match job {
                         Job::Final(call) => reader.read(&mut session, call).await,
+                        Job::Repeat(position, call) if reader.lookup_interval.is_some() => {
+                            reader.look_up(&mut session, position, call).await
+                        }
                         Job::Repeat(position, call) => {
                             reader.repeat(&mut session, position, &call).await
                         }
@@ -303,9 +326,15 @@ impl Reader {
             let deadline = self.deadline().max(late.until + BACKLOG_TIMEOUT);
             *self.deadline.lock() = deadline;
             self.clock.sleep_until(late.until.min(self.clock.now() + LATE_PAUSE)).await;
-            let answered = results.iter().enumerate().filter(|(_, (_, outcome))| outcome.is_some());
+            let has_changed = judged.is_some_and(|before| before != results);
+            let repeated = match self.lookup_interval {
+                Some(_) => {
+                    lookups::missing(&results, has_changed || self.clock.now() >= late.until)
+                }
+                None => (0..results.len()).filter(|at| results[*at].1.is_some()).collect(),
+            };
             *self.jobs.lock() =
-                answered.map(|(position, (call, _))| Job::Repeat(position, call.clone())).collect();
+                repeated.into_iter().map(|at| Job::Repeat(at, results[at].0.clone())).collect();
             Arc::clone(self).run_jobs(Session::open).await;
             judged = Some(results);
         }
@@ -345,15 +374,13 @@ impl Reader {
                     let is_queue = matches!(call, Call::Dequeue { .. });
                     let outcome =
                         if is_queue { Outcome::Ok(Reply::Values(taken)) } else { outcome };
-                    self.record_result(call, Some(outcome));
-                    return self.update_summary(|s| s.answered += 1);
+                    return self.record_result(call, Some(outcome));
                 }
                 _ if self.summary.lock().flaw.is_some() => break,
                 _ => tokio::time::sleep(PAUSE).await,
             }
         }
-        self.record_result(call.clone(), None);
-        self.update_summary(|s| s.unanswered.push(call));
+        self.record_result(call, None);
     }
 
     fn record_result(&self, call: Call, outcome: Option<Outcome>) {

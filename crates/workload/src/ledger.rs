@@ -153,6 +153,8 @@ pub struct Reader {
     clock: Clock,
     /// The nodes whose replicas it may read.
     nodes: Vec<NodeId>,
+    /// The pause of each client between two reads of [`Reader::read_all`].
+    pause: Duration,
 }
 
 impl std::fmt::Debug for Reader {
@@ -169,7 +171,18 @@ impl Reader {
         timeout: Duration,
         clock: Clock,
     ) -> Reader {
-        Reader { sessions: Arc::new(Sessions::new(driver, timeout, FIRST_PROCESS)), clock, nodes }
+        Reader {
+            sessions: Arc::new(Sessions::new(driver, timeout, FIRST_PROCESS)),
+            clock,
+            nodes,
+            pause: Duration::ZERO,
+        }
+    }
+
+    /// Makes [`Reader::read_all`] start at most one read in this time.
+    #[must_use]
+    pub fn with_interval(self, interval: Duration) -> Reader {
+        Reader { pause: interval * CONCURRENCY as u32, ..self }
     }
 
     async fn invoke(&self, session: &mut Session, call: &Call) -> Outcome {
@@ -239,6 +252,9 @@ impl Reader {
                     call,
                     reply,
                 });
+                if !self.pause.is_zero() {
+                    sleep(self.pause).await;
+                }
             }
             Ok(())
         };

@@ -477,6 +477,12 @@ pub struct NewArgs {
     /// daemonset or service; may be repeated
     #[arg(long, value_name = "SOURCE", conflicts_with = "target")]
     pub from: Vec<PathBuf>,
+    /// Take the requests from this OpenAPI 3 or Swagger 2 description, in JSON or YAML, and check for lost writes
+    #[arg(long, value_name = "FILE_OR_URL", conflicts_with_all = ["target", "client"])]
+    pub api: Option<String>,
+    /// Write to this path of the description, such as /orders [default: the one that needs the fewest changes]
+    #[arg(long, value_name = "PATH", requires = "api")]
+    pub resource: Option<String>,
     /// Write a client program in this language too, with its package and a chat server to try it on
     #[arg(long, value_enum, value_name = "LANGUAGE", conflicts_with_all = ["target", "from"])]
     pub client: Option<Language>,

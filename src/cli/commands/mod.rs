@@ -19,6 +19,7 @@ pub mod list;
 #[cfg(feature = "kubernetes")]
 pub mod manifests;
 pub mod new;
+pub mod new_api;
 pub mod new_from;
 pub mod notify;
 pub mod plan;

@@ -13,6 +13,7 @@ use firedrill_scenario::draft::{Component, Draft, Origin};
 use firedrill_target::restore_kubernetes::Kind;
 
 pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
+    let api = super::new_api::workload(args)?;
     let objects: Vec<_> = args.from.iter().filter_map(|source| object(source)).collect();
     let (origin, components) = match (objects.len(), &args.namespace) {
         (0, None) => from_compose(&args.from, &args.file)?,
@@ -29,7 +30,7 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
         }
     };
     let stem = args.file.file_stem().unwrap_or_default().to_string_lossy();
-    let draft = Draft::new(&stem, &origin, &components).map_err(CliError::invalid)?;
+    let draft = Draft::new(&stem, &origin, &components, api.as_ref()).map_err(CliError::invalid)?;
     let passwords =
         draft.password_files.iter().map(|(name, text)| (args.file.with_file_name(name), text));
     let passwords: Vec<_> = passwords.collect();
@@ -47,6 +48,7 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
     for variable in &draft.variables {
         terminal::say(&format!("set {variable} to the database's password"));
     }
+    api.iter().flat_map(|api| &api.advice).for_each(|line| terminal::say(line));
     let path = quote_path(&args.file);
     terminal::say(&format!(
         "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \

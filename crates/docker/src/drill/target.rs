@@ -509,9 +509,19 @@ impl Containers for Docker {
             let (api, container) = (&target.context.api, member.container());
             let options =
                 bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
-            crate::nodes::execute::execute(api, &container, options, limit)
-                .await
-                .map_err(|e| member.error(e))
+            crate::nodes::execute::execute(api, &container, options, limit).await.map_err(|error| {
+                match &error {
+                    crate::error::NodeError::CommandFailed { code: Some(code), output, .. } => {
+                        TargetError::Exited {
+                            node: node.clone(),
+                            why: error.to_string(),
+                            code: *code,
+                            output: output.clone(),
+                        }
+                    }
+                    _ => member.error(error),
+                }
+            })
         };
         execution.boxed()
     }

@@ -6,6 +6,8 @@ pub(crate) mod api_reads;
 pub(crate) mod entries;
 pub(crate) mod evidence;
 pub(crate) mod exec;
+pub mod invariant;
+pub(crate) mod lookups;
 #[cfg(test)]
 pub(crate) mod mutation_tests;
 pub mod protection;

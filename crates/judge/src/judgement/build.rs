@@ -8,6 +8,7 @@ use crate::claims::requirement::{Average, Drill, Part, RequiredReads, Requiremen
 use crate::data::entries;
 use crate::data::evidence;
 use crate::data::exec;
+use crate::data::lookups;
 use crate::data::protection::restores;
 use crate::drill::node_deaths;
 use crate::faults::deploys;
@@ -127,6 +128,14 @@ impl Requirement for ScopedCheck {
                 restores::add_times(run, &spec, measured)
             }
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
+            spec @ (Spec::LostWrites(_) | Spec::Set) if run.reads_by_id() => {
+                let measure =
+                    |one: &Record| lookups::explain(one, spec.measure(one, Names::none(), budget));
+                match spec {
+                    Spec::Set => measure(record),
+                    _ => entries::measure_losses(run, record, measure),
+                }
+            }
             spec @ Spec::LostWrites(_) => {
                 entries::measure_losses(run, record, |one| spec.measure(one, Names::none(), budget))
             }

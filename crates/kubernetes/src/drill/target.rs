@@ -411,9 +411,19 @@ impl Containers for Kubernetes {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let pod = member.current.borrow().clone();
-            execute(&target.context.cluster_of(member).pods(), &pod, argv, limit)
-                .await
-                .map_err(|e| member.failed(e))
+            execute(&target.context.cluster_of(member).pods(), &pod, argv, limit).await.map_err(
+                |error| match &error {
+                    crate::error::NodeError::CommandFailed { code: Some(code), output, .. } => {
+                        TargetError::Exited {
+                            node: node.clone(),
+                            why: error.to_string(),
+                            code: *code,
+                            output: output.clone(),
+                        }
+                    }
+                    _ => member.failed(error),
+                },
+            )
         };
         execution.boxed()
     }

@@ -81,7 +81,7 @@ pub(crate) enum NodeError {
     TerminationTimeout { pod: String, timeout: Duration },
 
     #[error("`{command}` failed: {cause}{}{output}", if .output.is_empty() { "" } else { ": " })]
-    CommandFailed { command: String, cause: String, output: String },
+    CommandFailed { command: String, cause: String, code: Option<i64>, output: String },
 
     #[error("the target names no `agent_image`")]
     NoAgentImage,

@@ -36,12 +36,16 @@ pub(crate) async fn execute(
     };
     let result = timeout(limit, run).await.unwrap_or(Err(ExecError::Timeout(limit)));
     let output = Output::of([&output[0].lock(), &output[1].lock()]);
+    let causes =
+        result.iter().filter_map(|status| status.details.as_ref()?.causes.as_ref()).flatten();
+    let exit = causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).last();
+    let code = exit.and_then(|cause| cause.message.as_ref()?.parse().ok());
     let cause = match result {
         Ok(status) if status.status.as_deref() == Some("Success") => return Ok(output),
         Ok(status) => status.message.unwrap_or_default(),
         Err(error) => error.to_string(),
     };
-    Err(NodeError::CommandFailed { command: quote(argv), cause, output: output.text() })
+    Err(NodeError::CommandFailed { command: quote(argv), cause, code, output: output.text() })
 }
 
 /// Reads a stream, and keeps only the end of the output.

@@ -16,6 +16,7 @@ mod events;
 pub mod file;
 pub mod foreign;
 pub mod geography;
+pub mod invariant;
 mod membership;
 mod message;
 mod operation;

@@ -21,6 +21,7 @@ use super::deploys::DeployStep;
 use super::disks::{DiskFact, DiskObservation};
 use super::file::{self, Filter, HistoryError};
 use super::geography::{Geography, GeographyFact};
+use super::invariant::InvariantResult;
 use super::protection::{AccessCall, Observation};
 use super::runbook::{RunbookFact, Runbooks};
 use super::scaling::SizeSample;
@@ -51,7 +52,8 @@ pub struct Run {
     pub notes: Vec<String>,
     /// The groups of nodes.
     pub groups: Vec<GroupRecord>,
-    /// The names of the requests of the model `requests`, in the order of their [kinds](Call::kind).
+    /// The names of the requests of the model `requests` and of a set that is [read by id](Run::reads_by_id), in the
+    /// order of their [kinds](Call::kind).
     pub requests: Vec<String>,
     /// The observations of the subscribers, for the model `messages`.
     pub subscriptions: Option<Subscriptions>,
@@ -83,6 +85,8 @@ pub struct Run {
     pub runbooks: Runbooks,
     /// The regions, the entries and the links.
     pub geography: Geography,
+    /// The results of the checks `invariant` after the load.
+    pub invariants: Vec<InvariantResult>,
 }
 
 /// What a fault changed on one node.
@@ -200,6 +204,8 @@ pub enum Stage {
     Migration,
     /// A command of a runbook runs, during the load. Only steps have this stage.
     Runbook,
+    /// The commands of the checks `invariant` run, after the final reads.
+    Invariants,
 }
 
 /// A command of the scenario.
@@ -290,6 +296,8 @@ pub enum Entry {
     Runbook(RunbookFact),
     /// A fact about regions, entries or links.
     Geography(GeographyFact),
+    /// The result of an invariant.
+    Invariant(InvariantResult),
 }
 
 impl From<Record> for Run {
@@ -316,6 +324,7 @@ impl From<Record> for Run {
             tolerated_stall: Duration::ZERO,
             runbooks: Runbooks::default(),
             geography: Geography::default(),
+            invariants: vec![],
         }
     }
 }
@@ -376,6 +385,7 @@ impl Run {
             }
             Entry::Runbook(fact) => self.runbooks.add(fact),
             Entry::Geography(fact) => self.geography.add(fact),
+            Entry::Invariant(result) => self.invariants.push(result),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {
@@ -406,9 +416,15 @@ impl Run {
         self.groups.iter_mut().find(|group| group.name == name)
     }
 
+    /// Whether each write of a set was read by its id. It then is the only element of a set whose key is that element.
+    /// A read with another element has found another value under the id.
+    pub fn reads_by_id(&self) -> bool {
+        self.record.header.workload.model == "set" && !self.requests.is_empty()
+    }
+
     /// The name of a call, as in the history, or for the model `requests`, the name of its request.
     pub fn operation_name(&self, call: &Call) -> Cow<'_, str> {
-        if self.record.header.workload.model == "requests" {
+        if self.record.header.workload.model == "requests" || self.reads_by_id() {
             let index = call.kind() as usize;
             let unnamed = || format!("request {}", index + 1).into();
             return self.requests.get(index).map_or_else(unnamed, Cow::from);

@@ -12,15 +12,29 @@ use firedrill_scenario::fault::At;
 use firedrill_scenario::{self as scenario, AnswerSelector, HttpClient, HttpRequest, StatusCodes};
 use firedrill_workload::Error;
 use firedrill_workload::client::http::{
-    Api, Capture, NextPage, Operation, Operations, Options, Purpose, Request, Routing, Selector,
-    Step, TIMEOUTS, Template,
+    Api, Capture, Group, NextPage, Operation, Operations, Options, Purpose, Request, Route,
+    Routing, Selector, Step, TIMEOUTS, Template,
 };
+use std::sync::Arc;
 use templates::{Templates, text};
+
+/// The groups that requests name.
+pub(super) fn groups(scenario: &scenario::Scenario) -> Vec<Arc<Group>> {
+    let client = scenario.client().and_then(|client| client.http());
+    let requests = client.into_iter().flat_map(HttpClient::all_requests);
+    let group = |name: &At<String>| Group {
+        name: name.value.clone(),
+        nodes: scenario.members.get(&name.value).cloned().unwrap_or_default(),
+        port: scenario.group_port(name),
+    };
+    requests.filter_map(|(_, request)| request.group.as_ref().map(group)).map(Arc::new).collect()
+}
 
 /// The options of the client. Fails if a secret was not resolved.
 pub(super) fn options(
     client: &HttpClient,
     workload: &scenario::Workload,
+    groups: &[Arc<Group>],
 ) -> Result<(Options, Api), ClientError> {
     let prefix = client.node_access().map_or("", |to| to.prefix).trim_end_matches('/');
     let mut variables: Vec<&str> = client.captures().map(|(name, _)| name).collect();
@@ -30,7 +44,7 @@ pub(super) fn options(
     variables.extend(["name", "password"].iter().filter(|_| workload.model == Model::Access));
     variables
         .extend(["cursor", "cursor+1", "subscriber"].iter().filter(|_| client.publish.is_some()));
-    let converter = Converter { client, prefix, templates: Templates { variables } };
+    let converter = Converter { client, prefix, groups, templates: Templates { variables } };
     let both = converter.options(workload).and_then(|o| Ok((o, converter.api(workload)?)));
     both.map_err(|error| ClientError { client: workload.client.name(), error })
 }
@@ -39,6 +53,7 @@ struct Converter<'a> {
     client: &'a HttpClient,
     /// The beginning of all paths.
     prefix: &'a str,
+    groups: &'a [Arc<Group>],
     templates: Templates<'a>,
 }
 
@@ -80,8 +95,9 @@ impl Converter<'_> {
         // Unlike the steps of `prepare`, those of the login follow redirects.
         let step = |one: &At<HttpRequest>| Ok(Step { request: convert(one)?, ..self.step(one)? });
         let login = client.login.steps.iter().map(step).collect::<Result<_, Error>>()?;
-        let has_tls =
-            workload.entry_urls().any(|url| url.starts_with("https:") || url.starts_with("wss:"));
+        let own = client.all_requests().filter_map(|(_, request)| request.url.as_ref()?.reveal());
+        let mut urls = workload.entry_urls().map(|url| url.as_str()).chain(own);
+        let has_tls = urls.any(|url| url.starts_with("https:") || url.starts_with("wss:"));
         let tls = tls(client).or_else(|| has_tls.then(Default::default));
         Ok(Options { routing, requests, login, timeout: workload.timeout.0, tls })
     }
@@ -141,13 +157,16 @@ impl Converter<'_> {
             let found = names.get(index).and_then(|name| client.operations.get_key_value(*name));
             found.map(|(name, request)| self.operation(name, request)).transpose()
         };
-        let (Some(write), Some(read)) = (convert(0)?, convert(1)?) else { return Ok(None) };
+        let (Some(write), Some(read)) = (convert(0)?, convert(1)?.or(convert(3)?)) else {
+            return Ok(None);
+        };
         let captures = client.operations.get(names[0]).map(|write| self.step(write)).transpose()?;
         let captures = captures.map(|step| step.captures).unwrap_or_default();
         Ok(Some(Operations {
             model,
             write,
             read,
+            is_by_id: client.reads_by_id(),
             cas: convert(2)?.filter(|_| model == Model::Register),
             undo: convert(2)?.filter(|_| model != Model::Register),
             captures: captures
@@ -165,6 +184,7 @@ impl Converter<'_> {
             "read" | "total" | "elements" | "read-log" | "history" => {
                 (Purpose::Read, &source.not_found, &[204, 404])
             }
+            "lookup" => (Purpose::Read, &source.not_found, &[204, 404, 410]),
             "dequeue" => (Purpose::Write, &source.not_found, &[204, 404]),
             // It follows no redirect, which would lead to a login page.
             "use" => (Purpose::Write, &source.denied, &[302, 303, 307, 401, 403]),
@@ -193,7 +213,8 @@ impl Converter<'_> {
         let results = [&source.value, &source.values, &source.offset, &source.swapped];
         let result = results.into_iter().flatten().next().map(selector).transpose()?;
         let next = source.next.as_ref().map(next_page).transpose()?;
-        Ok(Operation { name: name.into(), request, result, next })
+        let captured_url = source.captured_url().map(String::from);
+        Ok(Operation { name: name.into(), request, result, next, captured_url })
     }
 
     fn request(&self, request: &HttpRequest) -> Result<Request, Error> {
@@ -216,12 +237,20 @@ impl Converter<'_> {
         let returns_secret =
             place.as_ref().is_some_and(|at| at.starts_with("login") || at == "operations.grant")
                 || request.capture.iter().any(|(name, source)| self.is_credential(name, source));
+        let group = self.groups.iter().find(|group| request.group.as_deref() == Some(&group.name));
+        let route = match &request.url {
+            Some(url) => Some(Route::Url(Secret::literal(text(url)?.trim_end_matches('/')))),
+            None => group.cloned().map(Route::Group),
+        };
+        let prefix = if route.is_some() { "" } else { self.prefix };
+        let path = if request.captured_url().is_some() { "/" } else { path };
         Ok(Request {
+            route,
             name: Some(request.name()),
             place: Some(place.unwrap_or_else(|| request.name())),
             returns_secret,
             method: method.parse().map_err(|_| Error::InvalidMethod(method.to_string()))?,
-            path: templates.path(&format!("{}{path}", self.prefix)),
+            path: templates.path(&format!("{prefix}{path}")),
             headers,
             body,
             status: request.status.as_ref().unwrap_or(&self.client.status).0.clone(),

@@ -80,7 +80,7 @@ pub fn scenario_driver(
     let name =
         if is_marked { format!("{run}-{}", drill::protection::mark(run)) } else { run.into() };
     let (model, timeout, run) = (workload.model, workload.timeout.0, run.to_string());
-    let inner = workload_driver(workload, renewal, &name, [has_labels, scenario.traces.is_some()]);
+    let inner = workload_driver(scenario, workload, renewal, &name, has_labels);
     match model {
         Model::Access => {
             Box::new(move |book| Ok(Arc::new(WithAccess::new(inner(book)?, book, &run, timeout))))
@@ -91,16 +91,18 @@ pub fn scenario_driver(
 
 #[cfg_attr(not(feature = "http"), expect(unused_variables))]
 fn workload_driver(
+    scenario: &Scenario,
     workload: scenario::Workload,
     renewal: Option<std::num::NonZeroU64>,
     run: &str,
-    [has_labels, has_traces]: [bool; 2],
+    has_labels: bool,
 ) -> MakeDriver {
     let (model, keys, timeout) = (workload.model, workload.keys.value, workload.timeout.0);
     #[cfg(feature = "http")]
     if let Some(client) = workload.http().cloned() {
+        let (groups, has_traces) = (http::groups(scenario), scenario.traces.is_some());
         return Box::new(move |book| {
-            let (options, mut api) = http::options(&client, &workload)?;
+            let (options, mut api) = http::options(&client, &workload, &groups)?;
             (api.has_labels, api.has_traces) = (has_labels, has_traces);
             Ok(Arc::new(Http::with_api(book, options, api)?.with_renewal(renewal)))
         });
@@ -304,6 +306,7 @@ pub(crate) fn options_with(
         hooks: drill::hooks::Options {
             setup: scenario.setup.iter().map(hook).collect(),
             initialize: scenario.initialize.clone(),
+            invariants: scenario.invariants.clone(),
             teardown: scenario.teardown.iter().map(hook).collect(),
         },
         groups: drill::groups::Options {
@@ -398,7 +401,8 @@ fn mix(workload: &scenario::Workload) -> Mix {
     let mut mix = Mix::for_model(workload.model);
     if let Some(client) = workload.http() {
         let (takes_amount, takes_offset) = (client.sends_amount(), client.reads_from_offset());
-        mix.application = Some(Application { takes_amount, takes_offset });
+        mix.application =
+            Some(Application { takes_amount, takes_offset, reads_by_id: client.reads_by_id() });
         if !client.operations.contains_key("cas") {
             mix.cas = firedrill_record::quantity::Ratio::new(0.0);
         }

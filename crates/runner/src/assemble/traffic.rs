@@ -24,8 +24,10 @@ pub(super) fn options(prepared: &Prepared) -> Options {
     let common =
         http.filter(|http| http.node_access().is_none()).and_then(|http| http.url.as_ref());
     let entries = prepared.scenario.workload.iter().flat_map(|load| load.entry_urls());
+    let of_load = http.iter().flat_map(|http| http.operations.values().chain(&http.requests));
+    let others = of_load.filter_map(|request| request.url.as_ref()).chain(common);
     let urls = BTreeSet::from_iter(
-        entries.map(|url| url.as_str()).chain(common.and_then(|url| url.reveal())),
+        entries.map(|url| url.as_str()).chain(others.filter_map(|url| url.reveal())),
     );
     // A command may act on any system.
     let is_of_node =
@@ -87,6 +89,10 @@ fn url(http: &HttpClient, base: &str) -> Option<Url> {
         (false, false) => ":80",
     };
     let requests = http.operations.values().chain(&http.requests);
+    let requests = requests.filter(|request| {
+        request.captured_url().is_none()
+            && request.url.as_ref().is_none_or(|url| url.reveal() == Some(base))
+    });
     let read = requests.map(|request| request.target()).find(|(method, _)| *method == "GET");
     let path = read.map(|(_, path)| path).or(http.path.as_ref().map(|path| path.as_str()));
     let path = format!("{}{}", prefix.trim_end_matches('/'), path.unwrap_or_default());

@@ -24,6 +24,8 @@ pub struct Options {
     pub setup: Vec<Hook>,
     /// They run after the nodes have started.
     pub initialize: Vec<Initialize>,
+    /// They run before the load, and after the final reads.
+    pub invariants: Vec<firedrill_scenario::Invariant>,
     /// They run after the nodes are shut down, even if the setup failed or never ran.
     pub teardown: Vec<Hook>,
 }

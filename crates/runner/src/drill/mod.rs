@@ -37,6 +37,7 @@ pub mod groups;
 pub mod guard;
 mod health;
 pub mod hooks;
+mod invariants;
 pub mod live_checker;
 pub mod load;
 mod members;

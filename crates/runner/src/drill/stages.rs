@@ -3,7 +3,7 @@
 //! ```text
 //! run_stages      setup                                                                restore, teardown
 //! with_nodes         start the nodes                                            search the stopped nodes
-//! with_clients          prepare the clients                       final reads, remove their data
+//! with_clients          prepare the clients                       final reads, invariants, cleanup
 //! run_load                 steady state, faults (see `schedule`)
 //! ```
 //!
@@ -31,6 +31,7 @@ use super::final_reads::FinalReads;
 use super::groups::{Group, Systems, markers};
 use super::health::Health;
 use super::hooks::Hooks;
+use super::invariants;
 use super::live_checker::{self, Alarm};
 use super::load::Load;
 use super::members::LatestPoll;
@@ -176,6 +177,8 @@ impl Drill {
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let (context, systems) = (&self.context, clients.systems);
+        let invariants = &self.options.hooks.invariants;
+        invariants::require(&clients.commands, invariants).await?;
         let rosters = systems.with_clients().map(|s| s.roster.watch(s.driver.clone()));
         let rosters = join_all(rosters).await;
         let _leaders = Vec::from_iter(systems.all().filter_map(|s| s.watch_leader(context)));
@@ -196,6 +199,7 @@ impl Drill {
         let summary = loaded?;
         caught_up?;
         self.read_data(clients, summary, healed).await?;
+        invariants::record(&clients.commands, invariants, self.is_tryout).await?;
         self.set_links(&clients.reconciler, &[]).await?;
         let degraded = members.iter().find_map(|poll| poll.objection(None));
         degraded.map_or_else(|| self.health().check(), |why| Err(Abort::StillDegraded(why)))

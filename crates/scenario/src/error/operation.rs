@@ -32,6 +32,12 @@ pub enum OperationError {
     MissingResult { field: &'static str, operation: String },
     #[error("`{operation}` does not send `{{{placeholder}}}`")]
     MissingPlaceholder { placeholder: &'static str, operation: String },
+    #[error("`{0}` does not send the id of a write")]
+    LookupWithoutId(String),
+    #[error("a set is read either with `elements` or with `lookup`")]
+    ListAndLookup,
+    #[error("the `url` of a request cannot have `{{address}}`")]
+    NodesInUrl,
     #[error("unknown placeholder `{{{name}}}`")]
     UnknownPlaceholder { name: String, known: Vec<String> },
     #[error("`{{{0}}}` has no value in this request")]
@@ -72,6 +78,16 @@ impl OperationError {
         let help = match self {
             Self::UnknownPlaceholder { name, known } => return name_hint(name, known),
             Self::UnknownOperation { names, .. } => &format!("it has {}", names.join(", ")),
+            Self::MissingOperation { name: "elements", .. } => {
+                "map `elements` to a request that lists the values, or `lookup` to one that reads \
+                 a value by its id (docs/http.md)"
+            }
+            Self::LookupWithoutId(_) => {
+                "give `insert` a `capture` such as `{order: $.id}` and use `{order}`, or use the \
+                 `{value}` or `{uuid}` that `insert` sends"
+            }
+            Self::ListAndLookup => "remove one of them; only a list shows duplicates",
+            Self::NodesInUrl => "name the nodes with `group`",
             Self::MissingOperation { names, .. } => {
                 let names = names.get(..2)?.join("` and `");
                 &format!("map `{names}` to requests (docs/http.md), or use `model: requests`")

@@ -32,6 +32,16 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     named.extend(scenario.blast_radius.groups.iter().map(|(name, n)| (name.clone(), n.place)));
     let workload = scenario.workload.iter().flat_map(|load| load.group.iter().chain(&load.reaches));
     named.extend(workload.map(|name| (name.value.clone(), name.place)));
+    let requests = scenario
+        .client()
+        .and_then(|client| client.http())
+        .into_iter()
+        .flat_map(|http| http.all_requests());
+    named.extend(
+        requests
+            .filter_map(|(_, request)| request.group.clone())
+            .map(|name| (name.value, name.place)),
+    );
     let served = scenario.dependencies.values().filter_map(|dependency| dependency.group.as_ref());
     named.extend(served.map(|name| (name.value.clone(), name.place)));
     for (_, scope) in scenario.scopes() {
@@ -57,7 +67,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         _ => None,
     });
     let circular: Vec<_> = queries.flat_map(|(argv, place)| leaders_in(argv, place)).collect();
-    let commands = [scenario.initialize.clone(), scenario.recovery_commands()].concat();
+    let commands = scenario.all_commands();
     let mut leaders: Vec<_> =
         commands.iter().flat_map(|c| leaders_in(&c.run, c.run.place)).collect();
     errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));

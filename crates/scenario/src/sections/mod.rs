@@ -8,6 +8,7 @@ pub(crate) mod check;
 pub(crate) mod explore;
 pub(crate) mod group;
 pub(crate) mod initialize;
+pub(crate) mod invariant;
 pub(crate) mod letter_case;
 pub(crate) mod limits;
 pub(crate) mod links;

@@ -119,7 +119,12 @@ impl Scenario {
         backup.chain(steps.map(RestoreStep::command)).chain(runbooks).collect()
     }
 
-    /// Those of them that run on this machine, to change them.
+    /// The same, and those of `initialize` and of the invariants.
+    pub fn all_commands(&self) -> Vec<Initialize> {
+        self.initialize_and_invariants().cloned().chain(self.recovery_commands()).collect()
+    }
+
+    /// The recovery commands and those of invariants that run on this machine, to change them.
     pub fn local_recovery_commands(&mut self) -> Vec<&mut At<Argv>> {
         let is_local = !self.target.abilities().has_containers;
         let planned = self.faults.iter_mut().map(|At { value: step, .. }| {
@@ -130,6 +135,12 @@ impl Scenario {
         });
         let backup = self.backup.iter_mut().filter(|backup| is_local || backup.nodes.is_none());
         let mut all = Vec::from_iter(backup.map(|backup| &mut backup.value.run));
+        let invariants = self.invariants.iter_mut().map(|invariant| &mut invariant.command);
+        all.extend(
+            invariants
+                .filter(|command| is_local || command.nodes.is_none())
+                .map(|command| &mut command.run),
+        );
         for (faults, lists) in planned.chain(on_demand) {
             all.extend(faults.iter_mut().flat_map(|fault| fault.value.restore_commands(is_local)));
             all.extend(lists.into_iter().flat_map(|steps| steps.local_commands(is_local)));
@@ -173,7 +184,7 @@ impl Scenario {
 
     /// Whether the drill needs a backup folder.
     pub fn has_backups(&self) -> bool {
-        let commands = [self.initialize.clone(), self.recovery_commands()].concat();
+        let commands = self.all_commands();
         let mut used = commands.iter().flat_map(|command| placeholders_in(&command.run));
         self.backup.is_some()
             || self.all_faults().any(|(_, fault)| fault.is_restore())
@@ -183,7 +194,7 @@ impl Scenario {
 
     /// Whether a command that runs in nodes names `{backups}`.
     pub fn has_backups_in_nodes(&self) -> bool {
-        let commands = [self.initialize.clone(), self.recovery_commands()].concat();
+        let commands = self.all_commands();
         let inside = commands.iter().filter(|command| command.nodes.is_some());
         inside.flat_map(|command| placeholders_in(&command.run)).any(|v| v == Variable::Backups)
     }
@@ -198,6 +209,7 @@ impl Scenario {
             faults: vec![],
             on_demand: vec![],
             checks: vec![],
+            invariants: vec![],
             probes: vec![],
             initialize: vec![],
             backup: None,

@@ -212,7 +212,8 @@ fn collect_http<'a>(client: &'a mut HttpClient, path: &str, found: &mut NamedSec
 }
 
 fn collect_request<'a>(request: &'a mut At<HttpRequest>, path: &str, found: &mut NamedSecrets<'a>) {
-    let HttpRequest { headers, json, form, body, frame, .. } = &mut request.value;
+    let HttpRequest { url, headers, json, form, body, frame, .. } = &mut request.value;
+    found.extend(url.iter_mut().map(|secret| (format!("{path}.url"), secret)));
     collect_fields(headers, &format!("{path}.headers"), found);
     if let Some(json) = json {
         json.value.secrets(format!("{path}.json"), found);

@@ -2,6 +2,7 @@
 //!
 //! May use `values`, `system` and `fault`.
 
+pub mod api;
 pub mod draft;
 
 use crate::TargetKind;
@@ -31,6 +32,33 @@ impl Starter {
     pub fn scenario(&self, system: &str) -> String {
         self.scenario.replace(SYSTEM, system)
     }
+}
+
+/// Writes a text as a YAML scalar that also works inside braces and brackets.
+fn quote(text: &str) -> String {
+    let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic())
+        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
+        && !["null", "true", "false"].contains(&text.to_lowercase().as_str());
+    if is_plain {
+        text.into()
+    } else {
+        // JSON leaves these characters as they are, and YAML does not allow them.
+        let escape = |c: char| {
+            if c.is_control() || "\u{2028}\u{2029}\u{feff}".contains(c) {
+                format!("\\u{:04x}", u32::from(c))
+            } else {
+                c.into()
+            }
+        };
+        serde_json::Value::from(text).to_string().chars().map(escape).collect()
+    }
+}
+
+/// The name of a scenario whose file has this name, without its extension.
+fn name_of(stem: &str) -> String {
+    let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
+    let name: String = stem.chars().filter(is_allowed).take(100).collect();
+    if name.is_empty() { "first-drill".into() } else { quote(&name) }
 }
 
 /// Returns the starter for a target.

@@ -38,13 +38,14 @@ impl Rules<'_> {
             .backup
             .iter()
             .for_each(|backup| self.placeholders(&backup.command(), Some(own), false));
-        let in_nodes = scenario.initialize.iter().filter(|command| command.nodes.is_some());
+        let in_nodes =
+            scenario.initialize_and_invariants().filter(|command| command.nodes.is_some());
         for command in in_nodes.filter(|c| placeholders_in(&c.run).contains(&Variable::Backups)) {
             if !own.is_created() {
                 self.refuse_protection(command.run.place, Invalid::Placeholder("backups".into()));
             }
         }
-        for command in scenario.initialize.iter().filter(|command| command.uses_data()) {
+        for command in scenario.initialize_and_invariants().filter(|command| command.uses_data()) {
             self.placeholders(command, Some(own), false);
         }
         for (entry, fault) in scenario.all_faults() {

@@ -238,8 +238,17 @@ impl Workload {
         self.workers.unwrap_or(enough.clamp(1.0, 10_000.0) as u32)
     }
 
-    /// The names of the requests of the model `requests`, in order. Empty for other models.
+    /// See [`HttpClient::reads_by_id`].
+    pub fn reads_by_id(&self) -> bool {
+        self.http().is_some_and(HttpClient::reads_by_id)
+    }
+
+    /// The names of the requests of the model `requests`, or of a set that is read by id, in the order of their kinds.
+    /// Otherwise empty.
     pub fn request_names(&self) -> Vec<String> {
+        if self.reads_by_id() {
+            return vec!["lookup".into(), "insert".into()];
+        }
         let ClientSpec::Http(client) = &self.client.value else { return vec![] };
         client.requests.iter().map(|request| request.name()).collect()
     }
@@ -250,6 +259,7 @@ impl Workload {
             Model::Bank => &["transfer", "balances"],
             Model::ListAppend => &["txn"],
             Model::Messages => &["publish"],
+            Model::Set if self.reads_by_id() => &["insert", "lookup"],
             Model::Set => &["insert", "elements"],
             Model::Requests => return self.request_names(),
             model => crate::workload::http::operation_names(model),

@@ -124,6 +124,9 @@ impl RunningSite {
             TargetError::Node { node, why } => {
                 TargetError::Node { node: node.qualified(&self.name), why }
             }
+            TargetError::Exited { node, why, code, output } => {
+                TargetError::Exited { node: node.qualified(&self.name), why, code, output }
+            }
             gone @ TargetError::SiteGone(_) => gone,
             other => {
                 firedrill_target::Refused::because(format!("site {}: {other}", self.name)).into()

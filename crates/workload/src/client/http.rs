@@ -28,6 +28,7 @@ mod frames;
 mod history;
 mod landing;
 mod lines;
+mod lookup;
 mod messages;
 mod next_page;
 mod operations;
@@ -40,6 +41,7 @@ mod readiness;
 mod redirect;
 mod request;
 mod resolver;
+mod route;
 mod session;
 mod state;
 mod template;
@@ -89,7 +91,7 @@ pub use next_page::NextPage;
 pub use operations::{Operation, Operations};
 pub use options::{Api, Options};
 pub use prepare::Step;
-pub use request::{Purpose, Request, TIMEOUTS};
+pub use request::{Group, Purpose, Request, Route, TIMEOUTS};
 pub use template::{Encode, Template};
 
 const NAME: &str = "http";
@@ -139,6 +141,7 @@ struct Service {
     resolver: resolver::Resolver,
     routing: Routing,
     requests: Requests,
+    groups: route::GroupHealth,
     /// How far the requests of the load have got.
     reach: Mutex<Reach>,
     landings: landing::Landings,
@@ -179,7 +182,7 @@ impl Http {
 
     /// Like [`Http::new`], for an application's API.
     pub fn with_api(book: &AddressBook, options: Options, api: Api) -> Result<Http, ClientError> {
-        Http::with_texts(book, options, api, Texts::random())
+        Http::with_texts(book, options, api, Texts::random(), Default::default())
     }
 
     fn with_texts(
@@ -187,6 +190,7 @@ impl Http {
         options: Options,
         api: Api,
         texts: Texts,
+        written: operations::Writes,
     ) -> Result<Http, ClientError> {
         let settings = (options.clone(), api.clone());
         let Options { routing, requests, login, timeout, tls } = options;
@@ -229,7 +233,8 @@ impl Http {
         let first = first.or(operations.as_ref().map(|all| &all.read.request));
         let first = first.or(messaging.as_ref().map(Messaging::probe));
         let first = first.ok_or_else(|| client_error(HttpError::NoRequests))?;
-        let is_strict = requests.len() == 1 && first.is_safe() && login.is_empty();
+        let is_strict =
+            requests.len() == 1 && first.is_safe() && first.route.is_none() && login.is_empty();
         let probe = match is_strict {
             true => first.clone(),
             false => Request {
@@ -260,12 +265,13 @@ impl Http {
             requests: Requests::new(requests),
             resolver: resolver::Resolver::new(dns_cache),
             reach: Mutex::default(),
+            groups: Default::default(),
             landings: Default::default(),
             has_had_fault: false.into(),
             repeated: 0.into(),
             leaks: Mutex::default(),
             data: operations.map(|operations| {
-                Data::new(operations, values::Values::new(texts.run(), has_labels))
+                Data::new(operations, values::Values::new(texts.run(), has_labels), keys, written)
             }),
             messaging: messaging.map(Arc::new),
             texts,
@@ -342,6 +348,19 @@ impl Service {
         if self.messaging.as_ref().is_some_and(|m| m.frames.is_some()) { "websocket" } else { NAME }
     }
 
+    fn reads_by_id(&self) -> bool {
+        self.data.as_ref().is_some_and(|data| data.operations.is_by_id)
+    }
+
+    /// The requests of the load.
+    fn load_requests(&self) -> impl Iterator<Item = &Request> {
+        let operations =
+            self.data.iter().flat_map(|data| [&data.operations.write, &data.operations.read]);
+        (self.requests.all().iter())
+            .chain(operations.map(|operation| &operation.request))
+            .chain(self.messaging.iter().map(|messaging| messaging.probe()))
+    }
+
     fn tests_credentials(&self) -> bool {
         self.data.as_ref().is_some_and(|data| data.operations.model == crate::Model::Access)
     }
@@ -353,14 +372,15 @@ impl Service {
         Placeholders { id, attempt: id, key, user, arguments: &[], variables, session: None }
     }
 
-    /// The placeholders of a request or a frame with these arguments. If writes are sent again, all attempts of a
-    /// `value` have one ID, also in other processes.
+    /// The placeholders of a request or a frame with these arguments. If writes are sent again or looked up, all
+    /// requests with a `value` have one ID, also in other processes.
     fn placeholders_with<'a>(
         &'a self,
         key: u32,
         arguments: &'a [(&'a str, serde_json::Value)],
     ) -> Placeholders<'a> {
-        let value = arguments.iter().find(|(name, _)| self.resends && *name == "value");
+        let is_derived = self.resends || self.reads_by_id();
+        let value = arguments.iter().find(|(name, _)| is_derived && *name == "value");
         let text = value.and_then(|(_, value)| value.as_str()).filter(|text| !text.is_empty());
         // 53 bits, the limit of JSON numbers in JavaScript.
         let hash = |text| {
@@ -400,12 +420,18 @@ impl Service {
         placeholders: Placeholders,
     ) -> Result<String, Error> {
         let path = request.path.fill(placeholders);
-        match &self.routing {
-            Routing::Url(url) => {
+        match (&request.route, &self.routing) {
+            (Some(Route::Group(group)), routing) => {
+                let is_https = matches!(routing, Routing::Nodes { is_https: true, .. });
+                let address =
+                    server.ok_or_else(|| HttpError::NoMemberAddress(group.name.clone()))?;
+                Ok(format!("{}://{address}{path}", if is_https { "https" } else { "http" }))
+            }
+            (Some(Route::Url(url)), _) | (None, Routing::Url(url)) => {
                 let url = url.reveal().ok_or(HttpError::UnknownUrl)?;
                 Ok(Template::from(url).fill(placeholders) + &path)
             }
-            Routing::Nodes { is_https, .. } => {
+            (None, Routing::Nodes { is_https, .. }) => {
                 let address = server.ok_or_else(|| match self.book.backends() {
                     Some(_) => HttpError::NoReadyEndpoint.into(),
                     None => Error::UnknownAddress,
@@ -425,11 +451,7 @@ impl Service {
 
     /// Whether a redirect to this path is a normal answer to a request.
     fn may_land(&self, request: &Request, path: &str) -> bool {
-        let operations =
-            self.data.iter().flat_map(|data| [&data.operations.write, &data.operations.read]);
-        let mut of_load = (self.requests.all().iter())
-            .chain(operations.map(|operation| &operation.request))
-            .chain(self.messaging.iter().map(|messaging| messaging.probe()));
+        let mut of_load = self.load_requests();
         let is_copy_of_first = self.is_strict && std::ptr::eq(request, &self.probe);
         let Some(number) = of_load.position(|one| is_copy_of_first || std::ptr::eq(one, request))
         else {
@@ -495,6 +517,10 @@ impl Driver for Http {
 
     fn has_idle_timeouts(&self) -> bool {
         true
+    }
+
+    fn reads_by_id(&self) -> bool {
+        self.service.reads_by_id()
     }
 
     fn note_fault(&self) {

@@ -170,6 +170,11 @@ pub trait Driver: Send + Sync {
     fn has_idle_timeouts(&self) -> bool {
         false
     }
+    /// Whether each element is a set of its own, whose key is the element, so that each read looks up one write.
+    fn reads_by_id(&self) -> bool {
+        false
+    }
+
     /// Learns that a fault begins. Later answers no longer show how the healthy system behaves.
     fn note_fault(&self) {}
     /// Remarks on the load, for the report.

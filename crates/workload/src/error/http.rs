@@ -19,6 +19,8 @@ pub enum HttpError {
     UnknownUrl,
     #[error("invalid URL: {0}")]
     InvalidUrl(String),
+    #[error("no member of {0} has an address; does the group have a `port`?")]
+    NoMemberAddress(String),
     #[error("no ready endpoint")]
     NoReadyEndpoint,
     #[error("status {0}")]
@@ -115,6 +117,16 @@ pub enum AnswerError {
 /// Requests that succeed, but do not do what their operations must.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum MappingError {
+    #[error(
+        "wrong mapping: `lookup` returns a value that was never written; read a field that the \
+         service has stored, and not one that repeats the request"
+    )]
+    FindsUnwritten,
+    #[error(
+        "wrong mapping: after a second write, `lookup` no longer returns the first; each `insert` \
+         must create an object with its own id"
+    )]
+    SharedId,
     #[error("wrong mapping: `{selector}` does not select the written value, which is at `{path}`")]
     WrongPath { selector: String, path: String },
     #[error(

@@ -108,6 +108,7 @@ impl Reader {
                     call,
                 ));
                 self.sink.returned(id, now, self.clock.now(), outcome.clone());
+                self.adapt_pace(&outcome);
                 if outcome.is_ok() {
                     return Some(outcome);
                 }

@@ -16,6 +16,7 @@ mod bank;
 mod counter;
 mod list_append;
 mod log;
+mod lookups;
 mod messages;
 mod queue;
 mod register;
@@ -54,6 +55,9 @@ pub struct Application {
     pub takes_amount: bool,
     /// Whether a read of a log has an offset. Otherwise it returns the whole log.
     pub takes_offset: bool,
+    /// Whether a read of a set returns one write by its id.
+    #[serde(default)]
+    pub reads_by_id: bool,
 }
 
 impl Mix {
@@ -160,6 +164,9 @@ impl Generator {
     ) -> Generator {
         let keys = keys.max(model.min_keys());
         let calls: Box<dyn ModelGenerator> = match model {
+            Model::Set if mix.application.is_some_and(|api| api.reads_by_id) => {
+                Box::new(lookups::Lookups::default())
+            }
             Model::Set if mix.application.is_some() => Box::new(GrowingLists::new(keys, false)),
             Model::Log if mix.application.is_some_and(|api| !api.takes_offset) => {
                 Box::new(GrowingLists::new(keys, true))

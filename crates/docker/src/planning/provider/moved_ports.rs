@@ -23,8 +23,10 @@ fn at(place: Place, subject: &str) -> impl Fn(AddressError) -> Located {
 pub(super) fn has_addresses(prepared: &Prepared) -> bool {
     let scenario = &prepared.scenario;
     let client = scenario.client().and_then(|client| client.http());
-    client.is_some_and(|http| http.node_access().is_none())
-        || runs_programs(prepared)
+    client.is_some_and(|http| {
+        http.node_access().is_none()
+            || http.all_requests().any(|(_, request)| request.url.is_some())
+    }) || runs_programs(prepared)
         || !scenario.probes.is_empty()
         || scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)))
 }
@@ -37,7 +39,7 @@ fn runs_programs(prepared: &Prepared) -> bool {
             .groups
             .values()
             .any(|g| matches!(g.leader.as_deref(), Some(LeaderQuery::Command(_))))
-        || scenario.initialize.iter().any(|command| command.nodes.is_none())
+        || scenario.initialize_and_invariants().any(|command| command.nodes.is_none())
         || scenario.probes.iter().any(|probe| probe.command.is_some())
         || scenario.record_checks().any(|check| matches!(check.value, Spec::Exec(_)))
         || prepared.plan.faults.iter().any(|fault| fault.fault == "command")
@@ -104,7 +106,10 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
             None => *located.secret = Secret::literal(new),
         }
     }
-    for command in scenario.initialize.iter_mut().filter(|command| command.nodes.is_none()) {
+    let invariants = scenario.invariants.iter_mut().map(|invariant| &mut invariant.command);
+    for command in
+        scenario.initialize.iter_mut().chain(invariants).filter(|command| command.nodes.is_none())
+    {
         let run = &mut command.run;
         rewrite_command(&mut run.value, changes).map_err(at(run.place, "this command"))?;
     }

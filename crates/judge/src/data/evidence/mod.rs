@@ -70,7 +70,12 @@ fn missing(required: RequiredReads, record: &Record) -> Option<Measurement> {
     }
     if required != RequiredReads::EachObject {
         let finals = || client_operations(record).filter(|o| o.stage == Stage::Final);
-        let was_answered = |call: &Call| finals().any(|o| o.outcome.is_ok() && o.call == *call);
+        let mut answered = BTreeMap::<_, Vec<&Call>>::new();
+        finals()
+            .filter(|o| o.outcome.is_ok())
+            .for_each(|o| answered.entry(object(&o.call)).or_default().push(&o.call));
+        let was_answered =
+            |call: &Call| answered.get(&object(call)).is_some_and(|all| all.contains(&call));
         let is_blind = finals().any(|o| !o.outcome.is_ok() && !was_answered(&o.call));
         return is_blind.then(|| Measurement::new(Code::NotReadAtEnd, text::NO_FINAL_READ));
     }

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::claims::requirement::Requirement;
+use crate::data::invariant::InvariantCheck;
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
 use crate::faults::calls::CallsCheck;
@@ -77,6 +78,8 @@ checks! {
     Scaling(ScalingCheck),
     /// Callers of a dependency limit their retries, wait as told, and neither lose nor repeat a call.
     Calls(CallsCheck),
+    /// Your own command succeeds before the load, and again after the load and all heals.
+    Invariant(InvariantCheck),
 }
 
 impl RunCheck {

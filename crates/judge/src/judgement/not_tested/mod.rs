@@ -75,6 +75,8 @@ pub enum NotTestedCode {
     AvoidedNode,
     /// A name changed its address, and the clients followed sooner than real users would.
     DnsCache,
+    /// Writes were read by id, so duplicates and objects without an acknowledged write stayed unseen.
+    NoList,
 }
 
 impl NotTestedCode {
@@ -101,6 +103,7 @@ impl NotTestedCode {
             NotTestedCode::UnreadEntry => "unread-entry",
             NotTestedCode::AvoidedNode => "avoided-node",
             NotTestedCode::DnsCache => "dns-cache",
+            NotTestedCode::NoList => "no-list",
         }
     }
 }
@@ -140,6 +143,13 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::DnsCache, text::moved_names(&run.geography.moved_names)),
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
+        (
+            NotTestedCode::NoList,
+            passed
+                .iter()
+                .any(|(check, _)| run.reads_by_id() && needs_durability(check))
+                .then(|| text::NO_LIST.into()),
+        ),
         (
             NotTestedCode::CachedReads,
             passed

@@ -13,6 +13,7 @@ use firedrill_record::inventory::NodeId;
 pub const BACKUP_SCHEDULE: &str = "the schedule of backups: the drill made a single backup, so the \
                                    data loss holds only for the age of that backup";
 
+pub const NO_LIST: &str = "duplicates: only a list shows them, and the writes were read by id";
 pub const NO_OFFLINE_SUBSCRIBERS: &str = "the drill had no such subscribers";
 pub const OFFLINE_SUBSCRIBERS_REFUSED: &str = "the further subscribers received nothing; let the \
                                                system accept their numbers in `{subscriber}`";

@@ -98,9 +98,23 @@ impl<'a> Reads<'a> {
         let prepared = self.prepared.filter(|prepared| prepared.scenario.has_check("data-loss"));
         let Some(ledger) = prepared.and(self.ledger.as_ref()) else { return };
         let (reader, record) = (self.reader(), |read| self.record(read));
+        if !self.system.driver.reads_by_id() {
+            loop {
+                self.healed.notified().await;
+                let _ = reader.read_all(ledger.reads(), Source::System, READ_LIMIT, &record).await;
+            }
+        }
+        // A lookup for each write would overload the service. So they keep to the rate of the load, and the newest come
+        // first, until the next heal.
+        let reader =
+            reader.with_interval(Duration::from_secs(1).div_f64(self.workload.rate.per_second()));
+        self.healed.notified().await;
         loop {
-            self.healed.notified().await;
-            let _ = reader.read_all(ledger.reads(), Source::System, READ_LIMIT, &record).await;
+            let newest_first = ledger.reads().into_iter().rev().collect();
+            tokio::select! {
+            () = self.healed.notified() => {}
+            _ = reader.read_all(newest_first, Source::System, READ_LIMIT, &record) => self.healed.notified().await,
+            }
         }
     }
 }

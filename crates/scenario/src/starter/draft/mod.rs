@@ -12,6 +12,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
+use super::api::ApiWorkload;
+use super::{name_of, quote};
 use database::Password;
 use recognize::{DraftGroup, Importance};
 
@@ -94,6 +96,9 @@ pub enum NoEntryPoint {
         .0.join(", ")
     )]
     OtherProtocols(Vec<String>),
+    /// Only databases have ports.
+    #[error("found no HTTP port for --api; declare it with `ports`, `expose` or `containerPort`")]
+    NoApi,
 }
 
 impl NoEntryPoint {
@@ -112,14 +117,6 @@ impl NoEntryPoint {
 /// How many groups get a fault. Each takes 25 s.
 const FAULTS_MAX: usize = 6;
 
-/// Writes a text as a YAML scalar that also works inside braces and brackets.
-fn quote(text: &str) -> String {
-    let is_plain = text.starts_with(|c: char| c.is_ascii_alphabetic())
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
-        && !["null", "true", "false"].contains(&text.to_lowercase().as_str());
-    if is_plain { text.into() } else { serde_json::Value::from(text).to_string() }
-}
-
 fn list<'a>(texts: impl IntoIterator<Item = &'a String>) -> String {
     format!("[{}]", Vec::from_iter(texts.into_iter().map(|text| quote(text))).join(", "))
 }
@@ -137,7 +134,7 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
     http:
       # Replace it with a request that uses the whole system. Its status must be 2xx.
       requests: [{get: PATH}]
-  # To ask whether acknowledged writes are lost, use these lines and the check `lost-writes`:
+  # To ask whether acknowledged writes are lost, use `new --api`, or these lines and `lost-writes`:
   # model: set
   # client:
   #   http:
@@ -147,11 +144,12 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
 "#;
 
 impl Draft {
-    /// Writes the scenario. `stem` is the name of its file, without the extension.
+    /// Writes the scenario. `stem` is the name of its file, without the extension. `api` replaces the first request.
     pub fn new(
         stem: &str,
         origin: &Origin,
         components: &[Component],
+        api: Option<&ApiWorkload>,
     ) -> Result<Draft, NoEntryPoint> {
         let is_compose = matches!(origin, Origin::Compose(_));
         let components = &evidence::with_ports(components);
@@ -162,9 +160,10 @@ impl Draft {
         let http = recognize::entry_point(&groups);
         let databases = || groups.iter().filter(|group| group.database.is_some());
         let entry = http.map(|(group, _)| group).or(databases().next()).ok_or_else(names)?;
-        let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
-        let name: String = stem.chars().filter(is_allowed).take(100).collect();
-        let name = if name.is_empty() { "first-drill".into() } else { quote(&name) };
+        if api.is_some() && http.is_none() {
+            return Err(NoEntryPoint::NoApi);
+        }
+        let name = name_of(stem);
         let mut draft =
             Draft { text: format!("{HEAD}name: {name}\n\ntarget:\n"), ..Draft::default() };
         match origin {
@@ -189,15 +188,19 @@ impl Draft {
                     .unwrap_or_default();
                 let path =
                     http.and_then(|(group, port)| group.components.first()?.health_path(port));
-                draft.text +=
-                    &HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers));
+                draft.text += &match api {
+                    Some(api) => api.text(&[], host),
+                    None => {
+                        HTTP_WORKLOAD.replace("PATH", &(path.map_or("/".into(), quote) + &headers))
+                    }
+                };
             }
             Some((_, (_, client))) => {
                 let group = quote(&entry.name);
                 draft.text += &format!("  group: {group}\n  model: set\n  client: {client}\n");
             }
         }
-        draft.faults_and_checks(&groups, entry, http.is_none());
+        draft.faults_and_checks(&groups, entry, http.is_none() || api.is_some());
         Ok(draft)
     }
 

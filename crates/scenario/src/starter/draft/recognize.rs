@@ -223,7 +223,8 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
         let is_web_server = one.is("nginx httpd caddy") && !has_word(&one.name, "lb proxy gateway");
         let is_balancer = is_proxy && !is_web_server;
         let has_address = groups.iter().any(|g| group.is_related(g, Component::has_address_of));
-        let looks_static = one.is(STATIC_SITES) && !calls_database && !is_balancer
+        let forwards = is_balancer || is_proxy && has_address;
+        let looks_static = one.is(STATIC_SITES) && !calls_database && !forwards
             || is_web_server && has_known_calls && !calls_any;
         let rank = EntryRank {
             is_for_users: !one.is_for_operators(),
@@ -231,7 +232,7 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
             is_dynamic: !one.serves_files().unwrap_or(looks_static),
             is_published: one.is_published,
             reaches_database: !group.databases(groups).is_empty() || is_balancer && !calls_any,
-            is_on_path: calls_database || is_balancer || is_proxy && has_address,
+            is_on_path: calls_database || forwards,
             is_proxy,
             has_usual_port: HTTP_PORTS.contains(&port),
         };

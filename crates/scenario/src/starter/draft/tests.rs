@@ -9,7 +9,8 @@ fn service(name: &str, image: &str, ports: &[u16]) -> Component {
 }
 
 fn draft(components: &[Component]) -> Draft {
-    let draft = Draft::new("my drill", &Origin::Compose(vec!["a: b.yaml".into()]), components);
+    let draft =
+        Draft::new("my drill", &Origin::Compose(vec!["a: b.yaml".into()]), components, None);
     let draft = draft.unwrap();
     if let Err(errors) = Scenario::parse("s.yaml", &draft.text, &[]) {
         panic!("{}\n{}", errors[0].render(), draft.text);
@@ -86,7 +87,8 @@ fn separate_databases_with_one_image_are_no_cluster() {
 
 #[test]
 fn system_without_a_port_is_refused() {
-    let error = Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[])]);
+    let error =
+        Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[], None)]);
     assert!(error.unwrap_err().to_string().contains("known database in worker"));
 }
 
@@ -125,7 +127,7 @@ fn declared_port_is_used_or_named() {
         [service("a", "grafana/grafana", &[3000]), service("b", "prom/prometheus", &[9090])];
     assert!(draft(&monitoring).text.contains("ports: {client: {a: 3000}}"));
     let error =
-        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092])]);
+        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092], None)]);
     assert!(error.unwrap_err().to_string().contains("which client fits log:9092"));
 }
 

@@ -65,8 +65,9 @@ pub struct HttpClient {
     /// The requests to send, instead of a GET of `path` or `url`. Their paths are appended to `url`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<At<HttpRequest>>,
-    /// The request for each call of a data model (docs/http.md). set: `insert`, `elements`. register: `write`, `read`,
-    /// optionally `cas`. counter: `add`, `total`. log: `append`, `read-log`. queue: `enqueue`, `dequeue`.
+    /// The request for each call of a data model (docs/http.md). set: `insert`, and `elements` or `lookup`. register:
+    /// `write`, `read`, optionally `cas`. counter: `add`, `total`. log: `append`, `read-log`. queue: `enqueue`,
+    /// `dequeue`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub operations: BTreeMap<String, At<HttpRequest>>,
     /// For the model `messages`: the request that publishes `{value}`.
@@ -151,6 +152,12 @@ pub struct HttpRequest {
     /// The path of a DELETE request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete: Option<At<String>>,
+    /// The URL of the service that gets this request, instead of the client's. The path is appended to it.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "bounds::url")]
+    pub url: Option<At<Secret>>,
+    /// The group whose members get this request, at the group's port. Default: that of the workload.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<At<String>>,
     /// How often to send this request in relation to the others. 1 to 1000000. Default: 1.
     #[serde(
         default,
@@ -177,13 +184,13 @@ pub struct HttpRequest {
     /// A text that the answer must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<At<String>>,
-    /// In `prepare` and `login`: values of the answer, by the names of their placeholders in later requests.
+    /// In `prepare`, `login`, `insert` and `grant`: values of the answer, by the names of their placeholders in later requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capture: BTreeMap<String, At<Selector>>,
     /// In `prepare` and `cleanup`: send the request for each `key`, each `user`, or `[key, user]`. Default: once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_each: Option<ForEach>,
-    /// In `read`, `total` and `dequeue`: where the answer has the value.
+    /// In `read`, `lookup`, `total` and `dequeue`: where the answer has the value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Selector>,
     /// In `elements`, `read-log` and `history`: where the answer has the values.
@@ -201,7 +208,8 @@ pub struct HttpRequest {
     /// In `subscribe`: the time from the start of one poll to the next. Default: at once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<Span>,
-    /// In reads and `dequeue`: the status codes that mean that there is no value. Default: 204 and 404.
+    /// In reads and `dequeue`: the status codes that mean that there is no value. Default: 204 and 404, and in
+    /// `lookup` also 410.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_found: Option<StatusCodes>,
     /// In `cas`: the status codes that mean that the register has another value. Default: 409 and 412.
@@ -274,8 +282,9 @@ impl HttpClient {
         for login in self.login.steps.iter().filter(|login| login.weight.is_some()) {
             errors.push((login.place, RuleError::LoginWithWeight));
         }
-        for (_, request) in self.all_requests() {
-            request.validate(request.place, &self.headers, &mut errors);
+        for (path, request) in self.all_requests() {
+            let may_be_url = ["operations.lookup", "operations.remove"].contains(&path.as_str());
+            request.validate(request.place, may_be_url, &self.headers, &mut errors);
         }
         for (i, request) in self.requests.iter().enumerate() {
             if let Some(name) = &request.name
@@ -346,8 +355,32 @@ impl HttpRequest {
         self.name.as_ref().map_or_else(default, |name| name.value.clone())
     }
 
-    fn validate(&self, place: Place, common: &BTreeMap<String, At<Secret>>, errors: &mut Errors) {
+    /// The name of the captured URL, if that is all of its path: `get: "{order}"`.
+    pub fn captured_url(&self) -> Option<&str> {
+        self.target().1.strip_prefix('{')?.strip_suffix('}').filter(|name| !name.contains('{'))
+    }
+
+    /// `may_be_url`: whether its path may be a captured URL.
+    fn validate(
+        &self,
+        place: Place,
+        may_be_url: bool,
+        common: &BTreeMap<String, At<Secret>>,
+        errors: &mut Errors,
+    ) {
+        if let Some(url) = &self.url {
+            let parts = literal_text(url).and_then(split_url);
+            let error = match parts.unwrap_or_default() {
+                _ if self.group.is_some() => Some(RuleError::SeveralOf(vec!["url", "group"])),
+                (_, host, _) if host.contains("{address") => {
+                    Some(OperationError::NodesInUrl.into())
+                }
+                (.., path) => path.contains(['?', '#']).then_some(RuleError::QueryWithRequests),
+            };
+            errors.extend(error.map(|error| (url.place, error)));
+        }
         match self.paths().collect::<Vec<_>>()[..] {
+            [_] if may_be_url && self.captured_url().is_some() => {}
             [(_, path)] => errors.extend(path_error(path).map(|error| (path.place, error))),
             [] if self.frame.is_some() => {}
             [] => errors.push((place, RuleError::MissingMethod)),

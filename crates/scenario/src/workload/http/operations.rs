@@ -22,7 +22,7 @@ pub fn operation_names(model: Model) -> &'static [&'static str] {
     match model {
         Model::Register => &["write", "read", "cas"],
         Model::Counter => &["add", "total"],
-        Model::Set => &["insert", "elements", "remove"],
+        Model::Set => &["insert", "elements", "remove", "lookup"],
         Model::Access => &["grant", "use", "revoke"],
         Model::Queue => &["enqueue", "dequeue"],
         Model::Log => &["append", "read-log"],
@@ -66,6 +66,7 @@ impl Role {
             "append" => write(&["offset", "fail", "unknown"], resent, value),
             "cas" => write(&["swapped", "mismatch", "fail", "unknown"], both, both),
             "read" | "total" => read(&["value", "not_found", "fail"], &[]),
+            "lookup" => read(&["value", "not_found", "fail"], value),
             "dequeue" => read(&["value", "not_found", "fail", "unknown"], &[]),
             "elements" => read(&["values", "next", "not_found", "fail"], &[]),
             "read-log" => read(&["values", "next", "not_found", "fail"], &["from", "after"]),
@@ -148,6 +149,8 @@ impl HttpRequest {
             ("frame", self.frame.is_some()),
             ("ack", self.ack.is_some()),
             ("refused", self.refused.is_some()),
+            ("url", self.url.is_some()),
+            ("group", self.group.is_some()),
         ];
         all.into_iter().filter_map(|(name, is_set)| is_set.then_some(name))
     }
@@ -286,7 +289,9 @@ impl HttpClient {
             let role = Role::of(purpose);
             let mut refuse = |error: Invalid| errors.push((request.place, error.into()));
             let is_used = |field: &&str| {
-                role.fields.contains(field) || *field == "refused" && purpose != "subscribe"
+                let is_common = *field == "refused"
+                    || ["url", "group"].contains(field) && request.frame.is_none();
+                role.fields.contains(field) || is_common && purpose != "subscribe"
             };
             for field in request.special_fields().filter(|field| !is_used(field)) {
                 refuse(Invalid::UnusedField { field, purpose: purpose.into() });
@@ -330,16 +335,10 @@ impl HttpClient {
             known.extend(
                 has_key.then_some("key").into_iter().chain(self.has_run().then_some("run")),
             );
-            if matches!(purpose, "remove" | "use" | "revoke") {
+            if matches!(purpose, "remove" | "lookup" | "use" | "revoke") {
                 known.extend(self.write_captures());
-                let mut own = self.write_captures().chain(role.placeholders.iter().copied());
-                if own.all(|name| request.uses(name) == Some(false)) {
-                    let (placeholder, operation) = (role.placeholders[0], purpose.into());
-                    errors.push((
-                        request.place,
-                        Invalid::MissingPlaceholder { placeholder, operation }.into(),
-                    ));
-                }
+                let error = self.missing_reference(purpose, &role, request);
+                errors.extend(error.map(|error| (request.place, error.into())));
             }
             self.validate_placeholders(request, &known, errors);
             let names = request.capture.keys().filter(|_| list == "prepare");
@@ -353,6 +352,34 @@ impl HttpClient {
             let unknown = names.find(|name| !known.contains(name));
             errors.extend(unknown.map(|name| (header.place, self.unknown(name, &known))));
         }
+    }
+
+    /// The error if a request does not say which earlier write it is about.
+    fn missing_reference(
+        &self,
+        purpose: &str,
+        role: &Role,
+        request: &HttpRequest,
+    ) -> Option<Invalid> {
+        let insert = self.operations.get("insert").filter(|_| self.reads_by_id());
+        let is_sent = |name: &&str| insert.is_some_and(|insert| insert.uses(name) != Some(false));
+        let ids = ["id", "uuid"].into_iter().filter(is_sent);
+        let mut own = self.write_captures().chain(role.placeholders.iter().copied()).chain(ids);
+        if request.captured_url().is_some_and(|url| self.write_captures().all(|name| name != url)) {
+            return Some(Invalid::LookupWithoutId(purpose.into()));
+        }
+        own.all(|name| request.uses(name) == Some(false)).then(|| match purpose {
+            "lookup" => Invalid::LookupWithoutId(purpose.into()),
+            _ => Invalid::MissingPlaceholder {
+                placeholder: role.placeholders[0],
+                operation: purpose.into(),
+            },
+        })
+    }
+
+    /// Whether each write is read back by its id, and not in a list.
+    pub fn reads_by_id(&self) -> bool {
+        self.operations.contains_key("lookup")
     }
 
     /// Whether requests can have more placeholders than `{id}` and `{key}`. Otherwise, other names in braces are text.
@@ -435,7 +462,11 @@ impl HttpClient {
         let missing = names
             .iter()
             .take(if model == Model::Access { 3 } else { 2 })
+            .filter(|name| **name != "elements" || !self.reads_by_id())
             .find(|name| !self.operations.contains_key(**name));
+        if let Some(list) = self.operations.get("elements").filter(|_| self.reads_by_id()) {
+            errors.push((list.place, Invalid::ListAndLookup));
+        }
         if let Some(name) = missing.filter(|_| errors.is_empty()) {
             errors.push((place, Invalid::MissingOperation { name, model, names }));
         }
@@ -449,7 +480,7 @@ impl HttpClient {
         let of_keys: Vec<&str> = of_keys.chain(["key"]).collect();
         let common = self.headers.values().chain(&self.url).filter_map(|text| literal_text(text));
         let is_common = common.flat_map(placeholders).any(|name| of_keys.contains(&name));
-        let has_keys = keys > 1 && !is_common && model != Model::Access;
+        let has_keys = keys > 1 && !is_common && model != Model::Access && !self.reads_by_id();
         for (name, request) in
             self.operations.iter().filter(|(name, _)| has_keys && *name != "remove")
         {

@@ -167,7 +167,7 @@ struct NextPageFields {
     token: Option<Selector>,
     /// The parameter of the query in which to send the token.
     query: Option<String>,
-    /// The field of the JSON body in which to send the token.
+    /// The field of the JSON body in which to send the token, such as `variables.after`.
     json: Option<String>,
     /// The parameter that has the number of the page.
     page: Option<String>,

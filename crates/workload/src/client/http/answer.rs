@@ -269,6 +269,22 @@ impl Selector {
         self.text.clone()
     }
 
+    pub(super) fn is_location(&self) -> bool {
+        matches!(&self.source, Source::Header(name) if name.eq_ignore_ascii_case("location"))
+    }
+
+    /// Whether the nearest `hasNextPage` on its path is false, as at the end of a GraphQL connection.
+    pub(super) fn is_on_last_page(&self, answer: &Answer) -> bool {
+        let (Source::Json(_, parents), Some(json)) = (&self.source, answer.json()) else {
+            return false;
+        };
+        let objects = parents.iter().rev().filter_map(|parent| query_json(parent, json).pop());
+        let flag = |object: &Value| {
+            object["hasNextPage"].as_bool().or(object["pageInfo"]["hasNextPage"].as_bool())
+        };
+        objects.chain([json]).find_map(flag) == Some(false)
+    }
+
     pub(super) fn is_link(&self) -> bool {
         matches!(&self.source, Source::Header(name) if name.eq_ignore_ascii_case("link"))
     }

@@ -14,11 +14,12 @@ use super::destination::{Destination, invalid};
 use super::exchange::{Exchange, without_values};
 use super::frames::{Frame, Matcher};
 use super::next_page::Page;
-use super::request::{Purpose, REDIRECTS, Request, TIMEOUTS};
+use super::request::{Purpose, REDIRECTS, Request, Route, TIMEOUTS};
 use super::session::Session;
 use super::template::Placeholders;
 use super::transport::{Outgoing, Response, SendError, Transport};
 use super::{Service, redirect, trace};
+use crate::client::health;
 use crate::error::{AnswerError, Error, HttpError};
 use firedrill_core::exchange as operation;
 use firedrill_record::inventory::EntryPoint;
@@ -34,7 +35,7 @@ pub(super) struct Connection {
     /// The text of the latest URL, and its parsed form.
     latest: Option<(String, Arc<Destination>)>,
     pub(super) session: Arc<Session>,
-    service: Arc<Service>,
+    pub(super) service: Arc<Service>,
     /// Whether the last request was the login, so that the operation itself was not sent.
     pub(super) is_logging_in: bool,
     /// The index of the login's last request.
@@ -66,6 +67,16 @@ impl RequestError {
     pub(super) fn status(&self) -> Option<u16> {
         self.answer.as_ref().map(|answer| answer.status)
     }
+    /// What it shows about its server. `is_strict`: any unexpected status counts as the server's error.
+    pub(super) fn response(&self, is_strict: bool) -> health::Response {
+        match self.status() {
+            Some(..500) if !is_strict => health::Response::Served,
+            Some(429 | 503) => health::Response::Refused,
+            Some(_) => health::Response::Error,
+            None => health::Response::Failed,
+        }
+    }
+
     /// Whether the server has refused, reset or timed out.
     pub(super) fn is_unreachable(&self) -> bool {
         self.answer.is_none() && !matches!(self.error, Error::Http(_))
@@ -169,8 +180,13 @@ impl Connection {
             None => {
                 let mut url = Url::parse(&text).map_err(invalid)?;
                 page.into_iter().for_each(|page| page.apply(&mut url, &mut body));
-                let url = self.use_name(url, server.is_some_and(EntryPoint::is_url));
-                if self.service.is_at_nodes() {
+                let has_own_url = matches!(request.route, Some(Route::Url(_)));
+                let url = if has_own_url {
+                    url
+                } else {
+                    self.use_name(url, server.is_some_and(EntryPoint::is_url))
+                };
+                if self.service.is_at_nodes() && !has_own_url {
                     self.session.add_node(&url);
                 }
                 Arc::new(Destination::new(url)?)
@@ -214,7 +230,7 @@ impl Connection {
         if !was_logged_in {
             self.log_in(server, placeholders).await?;
         }
-        match self.send(server, request, placeholders, page).await {
+        match self.send_routed(server, request, placeholders, page).await {
             Err(failure) if failure.status() == Some(UNAUTHORIZED) => {
                 self.end_session();
                 let may_repeat = !request.may_change() || request.has_failed(UNAUTHORIZED);
@@ -222,7 +238,7 @@ impl Connection {
                     return Err(failure);
                 }
                 self.log_in(server, placeholders).await?;
-                self.send(server, request, placeholders, page).await
+                self.send_routed(server, request, placeholders, page).await
             }
             // The request may have failed for another reason, so only the next one has a new session.
             Err(failure) if failure.may_lack_session() && !self.service.login.is_empty() => {
@@ -244,7 +260,7 @@ impl Connection {
         captures.for_each(|capture| self.session.values.remove(&capture.name));
         for (index, step) in service.login.iter().enumerate() {
             self.login_step = index;
-            let mut answer = self.send(server, &step.request, placeholders, None).await?;
+            let mut answer = self.send_routed(server, &step.request, placeholders, None).await?;
             for capture in &step.captures {
                 match capture.find(&answer) {
                     Ok(value) => self.session.capture(&capture.name, value),

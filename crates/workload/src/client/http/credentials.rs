@@ -6,8 +6,9 @@ use std::sync::atomic::Ordering;
 use serde_json::Value;
 
 use super::User;
+use super::answer::Answer;
 use super::connection::{Connection, RequestError};
-use super::operations::{Data, Operation};
+use super::operations::{Data, Operation, Written};
 use super::session::Session;
 use super::template::text_of;
 use super::values::Item;
@@ -20,9 +21,14 @@ use firedrill_record::history::{Key, Outcome, Reply};
 type Arguments<'a> = Vec<(&'a str, Value)>;
 
 impl Data {
-    fn with_captured<'a>(&'a self, id: i64, mut arguments: Arguments<'a>) -> Arguments<'a> {
+    pub(super) fn with_captured<'a>(
+        &'a self,
+        id: i64,
+        mut arguments: Arguments<'a>,
+    ) -> Arguments<'a> {
         let names = self.operations.captures.iter().map(|capture| capture.name.as_str());
-        arguments.extend(names.zip(self.captured.0.lock().get(&id).cloned().unwrap_or_default()));
+        let written = self.written.0.lock().get(&id).cloned().unwrap_or_default();
+        arguments.extend(names.zip(written.captured));
         arguments
     }
 }
@@ -38,26 +44,59 @@ impl User {
     ) -> Result<(), RequestError> {
         let (write, captures) = (&data.operations.write, data.operations.captures.iter());
         let answer = self.request(data, write, key, arguments).await?;
-        let values: Result<Vec<_>, _> =
-            captures.map(|capture| capture.selector.one(&answer)).collect();
+        let values: Result<Vec<_>, _> = captures
+            .map(|capture| Ok(data.reference(capture, capture.selector.one(&answer)?, &answer)))
+            .collect();
         let values = values.map_err(|error| write.malformed(answer, error))?;
         for (capture, value) in data.operations.captures.iter().zip(&values) {
             if capture.is_secret {
                 remember_token(&text_of(value));
             }
         }
-        data.captured.0.lock().insert(id, values);
+        data.written
+            .0
+            .lock()
+            .insert(id, Written { user: self.connection.session.user, captured: values });
         Ok(())
+    }
+
+    /// Sends a request about the write with this ID. If writes are looked up, the user that made it does so, because
+    /// other users may have no access to it.
+    pub(super) async fn request_about(
+        &mut self,
+        data: &Data,
+        operation: &Operation,
+        key: Key,
+        id: i64,
+        arguments: Arguments<'_>,
+    ) -> Result<Answer, RequestError> {
+        let (arguments, own) =
+            (data.with_captured(id, arguments), Arc::clone(&self.connection.session));
+        let writer = data.written.0.lock().get(&id).map(|written| written.user);
+        let Some(user) = writer.filter(|user| data.operations.is_by_id && *user != own.user) else {
+            return self.request(data, operation, key, &arguments).await;
+        };
+        let regions = self.service.book.regions().len().max(1) as u32;
+        let place = |one: &Session| (one.home, one.is_pinned, one.number % regions);
+        let idle = {
+            let mut all = data.sessions.lock();
+            let found = all.iter().position(|one| one.user == user && place(one) == place(&own));
+            found.map(|at| all.swap_remove(at))
+        };
+        self.connection.session = idle.unwrap_or_else(|| Arc::new(own.for_other_user(user)));
+        let result = self.request(data, operation, key, &arguments).await;
+        data.sessions.lock().push(std::mem::replace(&mut self.connection.session, own));
+        result
     }
 
     /// Sends `remove` or `revoke`. Without its captured values, the request might change something else.
     async fn undo(&mut self, data: &Data, key: Key, id: i64, arguments: Arguments<'_>) -> Outcome {
         let is_known =
-            data.operations.captures.is_empty() || data.captured.0.lock().contains_key(&id);
+            data.operations.captures.is_empty() || data.written.0.lock().contains_key(&id);
         let Some(undo) = data.operations.undo.as_ref().filter(|_| is_known) else {
             return Outcome::Fail(Error::Unsupported.into());
         };
-        let result = self.request(data, undo, key, &data.with_captured(id, arguments)).await;
+        let result = self.request_about(data, undo, key, id, arguments).await;
         result.map_or_else(
             |failure| self.outcome(&undo.request, failure),
             |_| Outcome::Ok(Reply::Done),

@@ -35,6 +35,8 @@ impl Exchange {
         is_next_page: bool,
     ) -> Option<Exchange> {
         let place = request.place.as_ref().filter(|_| transcript::is_on())?;
+        let is_next_page =
+            is_next_page && !place.ends_with(".lookup") && !place.ends_with(".remove");
         let subject = if is_next_page { format!("{place}, next page") } else { place.clone() };
         let body = String::from_utf8_lossy(&sent.body);
         let hide = |text: &str| mask(&session.redact(text));

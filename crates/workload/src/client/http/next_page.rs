@@ -43,6 +43,9 @@ impl NextPage {
         else {
             return Ok(None);
         };
+        if selector.is_on_last_page(answer) {
+            return Ok(None);
+        }
         let mut found = selector.matches(answer)?;
         if selector.is_link() {
             let links = found.iter().filter_map(|header| next_link(header.as_str()?));
@@ -94,7 +97,12 @@ impl Page {
                 let json: Option<Value> =
                     body.as_ref().and_then(|body| serde_json::from_str(body).ok());
                 let add = |first: &str| first.parse().unwrap_or(0_u64).saturating_add(*count);
-                let page = match json.as_ref().and_then(|json| json.get(name)) {
+                let field = json.as_ref().and_then(|json| {
+                    field_path(json, name)
+                        .into_iter()
+                        .try_fold(json, |parent, name| parent.get(name))
+                });
+                let page = match field {
                     Some(first) => Page::Json(name.clone(), add(&text_of(first)).into()),
                     None => {
                         let first = url.query_pairs().find(|(other, _)| other == name);
@@ -105,12 +113,26 @@ impl Page {
             }
             Page::Json(name, token) => {
                 let json = body.as_ref().and_then(|body| serde_json::from_str(body).ok());
-                let mut fields: serde_json::Map<_, _> = json.unwrap_or_default();
-                fields.insert(name.clone(), token.clone());
-                *body = Some(Value::Object(fields).to_string());
+                let mut json = Value::Object(json.unwrap_or_default());
+                let path = field_path(&json, name);
+                *path.into_iter().fold(&mut json, |parent, name| {
+                    if !parent.is_object() {
+                        *parent = Value::Null;
+                    }
+                    &mut parent[name]
+                }) = token.clone();
+                *body = Some(json.to_string());
             }
         }
     }
+}
+
+/// The names that lead to a field. Dots separate them, if the first one is an object of the body or GraphQL's
+/// `variables`. Otherwise they are a part of the name, as in `page.token`.
+fn field_path<'a>(body: &Value, name: &'a str) -> Vec<&'a str> {
+    let parts = Vec::from_iter(name.strip_prefix("$.").unwrap_or(name).split('.'));
+    let is_nested = body[parts[0]].is_object() || parts[0] == "variables" || name.starts_with("$.");
+    if is_nested && body.get(name).is_none() { parts } else { vec![name] }
 }
 
 #[cfg(test)]

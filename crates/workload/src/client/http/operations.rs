@@ -4,8 +4,8 @@
 //! failure. A read succeeds only with all of its pages.
 
 use std::collections::HashMap;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -15,8 +15,9 @@ use tokio::time::Instant;
 use super::User;
 use super::answer::{Answer, Capture, Selector};
 use super::connection::RequestError;
-use super::next_page::NextPage;
+use super::next_page::{NextPage, Page};
 use super::request::Request;
+use super::session::Session;
 use super::values::{Found, Item, Values};
 use crate::Model;
 use crate::error::{AnswerError, Error, HttpError, MappingError};
@@ -40,8 +41,10 @@ pub struct Operations {
     pub model: Model,
     /// `write`, `add`, `insert`, `enqueue`, `append` or `grant`.
     pub write: Operation,
-    /// `read`, `total`, `elements`, `dequeue`, `read-log` or `use`.
+    /// `read`, `total`, `elements`, `lookup`, `dequeue`, `read-log` or `use`.
     pub read: Operation,
+    /// Whether that is `lookup`.
+    pub is_by_id: bool,
     /// The compare-and-set of a register.
     pub cas: Option<Operation>,
     /// `remove` or `revoke`.
@@ -56,6 +59,13 @@ pub struct Operations {
     pub visible_within: Duration,
 }
 
+impl Operations {
+    /// Whether reads return lists.
+    pub(super) fn has_lists(&self) -> bool {
+        matches!(self.model, Model::Set | Model::Log) && !self.is_by_id
+    }
+}
+
 /// The request for one call, and where its answer has the result.
 #[derive(Debug, Clone)]
 pub struct Operation {
@@ -67,6 +77,8 @@ pub struct Operation {
     pub result: Option<Selector>,
     /// How to get the next page.
     pub next: Option<NextPage>,
+    /// The name of the captured URL whose path and query it requests.
+    pub captured_url: Option<String>,
 }
 
 /// The operations, and what all clients know about the data.
@@ -91,8 +103,11 @@ pub(super) struct Data {
     /// Whether a read before the first fault has lacked such a write.
     pub(super) is_always_late: AtomicBool,
     has_warned: AtomicBool,
-    /// The values of [`Operations::captures`], by element or credential.
-    pub(super) captured: Captured,
+    pub(super) written: Writes,
+    /// The number of values of `{key}`.
+    pub(super) keys: u32,
+    /// The idle sessions in which other users look up their writes.
+    pub(super) sessions: Mutex<Vec<Arc<Session>>>,
 }
 
 /// What a read returned.
@@ -126,19 +141,28 @@ pub(super) struct Pages {
     pub(super) answer: Answer,
 }
 
-/// The captured values of each element or credential, in the order of the captures.
-#[derive(Default)]
-pub(super) struct Captured(pub(super) Mutex<HashMap<i64, Vec<Value>>>);
+/// What later requests need to know about a write.
+#[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+pub(super) struct Written {
+    /// The number of the user that has sent it.
+    pub(super) user: u32,
+    /// Its values of [`Operations::captures`], in their order.
+    pub(super) captured: Vec<Value>,
+}
+
+/// The acknowledged writes that later requests refer to, by element or credential. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Writes(pub(super) Arc<Mutex<HashMap<i64, Written>>>);
 
 /// Does not print the values, which may be secrets.
-impl std::fmt::Debug for Captured {
+impl std::fmt::Debug for Writes {
     fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        f.write_str("Captured")
+        f.write_str("Writes")
     }
 }
 
 impl Data {
-    pub(super) fn new(operations: Operations, values: Values) -> Data {
+    pub(super) fn new(operations: Operations, values: Values, keys: u32, written: Writes) -> Data {
         Data {
             operations,
             values,
@@ -151,8 +175,15 @@ impl Data {
             has_warned: false.into(),
             first_writes: Mutex::default(),
             is_always_late: false.into(),
-            captured: Default::default(),
+            written,
+            keys,
+            sessions: Mutex::default(),
         }
+    }
+
+    /// The `{key}` for the key of a call. If writes are looked up, each has a key of its own in the record.
+    pub(super) fn request_key(&self, key: Key) -> Key {
+        if self.operations.is_by_id { key % self.keys.max(1) } else { key }
     }
 
     fn is_measuring(&self) -> bool {
@@ -234,10 +265,13 @@ impl User {
         key: Key,
         arguments: &[(&str, Value)],
     ) -> Result<Answer, RequestError> {
-        let service = std::sync::Arc::clone(&self.service);
+        let service = Arc::clone(&self.service);
         let placeholders = service.placeholders_with(key, arguments);
         let limit = data.request_limit(service.timeout);
-        self.send(&operation.request, placeholders, None, limit).await
+        let url =
+            arguments.iter().find(|(name, _)| operation.captured_url.as_deref() == Some(name));
+        let page = url.and_then(|(_, url)| url.as_str()?.parse().ok()).map(Page::Url);
+        self.send(&operation.request, placeholders, page.as_ref(), limit).await
     }
 
     /// Writes a value, or adds it to a counter. Returns the offset, if the operation has one.
@@ -296,7 +330,7 @@ impl User {
     ) -> Result<Listing, RequestError> {
         let read = &data.operations.read;
         let arguments = [("from", from.into()), ("after", from.saturating_sub(1).into())];
-        let is_list = matches!(data.operations.model, Model::Set | Model::Log);
+        let is_list = data.operations.has_lists();
         let limit = data.request_limit(self.service.timeout);
         let Pages { values, answer } =
             self.read_pages(Query { read, key, arguments: &arguments, is_list, limit }).await?;
@@ -353,14 +387,15 @@ impl User {
         key: Key,
         item: Item,
     ) -> Result<Reply, RequestError> {
+        let (key, is_by_id) = (data.request_key(key), data.operations.is_by_id);
         let value = Value::from(note_value(data.values.text(key, item)));
         let offset = match item {
-            Item::Number(element) if !data.operations.captures.is_empty() => {
+            Item::Number(element) if is_by_id || !data.operations.captures.is_empty() => {
                 self.create(data, key, element, &[("value", value)]).await.map(|()| None)?
             }
             _ => self.write(data, key, value).await?,
         };
-        if matches!(data.operations.model, Model::Set | Model::Log) {
+        if data.operations.has_lists() {
             data.acknowledged.lock().entry(key).or_default().push(item);
             let due = Instant::now() + data.operations.visible_within + GRACE;
             data.first_writes.lock().entry(key).or_insert((item, due));
@@ -374,7 +409,7 @@ impl User {
         let numbers = |found: Vec<Found>| found.into_iter().map(Found::number);
         let (operation, result) = match (call, cas) {
             (&Call::Insert { key, element: negative @ ..0 }, _) => {
-                return self.remove(data, key, -negative).await;
+                return self.remove(data, data.request_key(key), -negative).await;
             }
             (
                 &Call::Write { key, value: number }
@@ -400,6 +435,9 @@ impl User {
             (&Call::Read { key } | &Call::Dequeue { key }, _) => {
                 let found = self.read_load(data, key, 0).await;
                 (read, found.map(|found| Reply::Value(numbers(found).next())))
+            }
+            (&Call::Elements { key }, _) if data.operations.is_by_id => {
+                (read, self.look_up_element(data, key).await)
             }
             (&Call::Elements { key }, _) => {
                 let found = self.read_load(data, key, 0).await;

@@ -7,6 +7,9 @@ use reqwest::Method;
 
 use super::frames::Condition;
 use super::template::{Placeholders, Template};
+use firedrill_core::secret::Secret;
+use firedrill_record::inventory::NodeId;
+use std::sync::Arc;
 
 /// The statuses that send a client to another URL.
 pub(super) const REDIRECTS: [u16; 5] = [301, 302, 303, 307, 308];
@@ -25,6 +28,26 @@ pub enum Purpose {
     Write,
 }
 
+/// The service of one request.
+#[derive(Debug, Clone)]
+pub enum Route {
+    /// The server at this URL.
+    Url(Secret),
+    /// The members of a group, for which firedrill is the load balancer.
+    Group(Arc<Group>),
+}
+
+/// The members of a group.
+#[derive(Debug)]
+pub struct Group {
+    /// Its name.
+    pub name: String,
+    /// Its members.
+    pub nodes: Vec<NodeId>,
+    /// The name of their port.
+    pub port: String,
+}
+
 /// A request, and the answer to expect.
 #[derive(Debug, Clone)]
 pub struct Request {
@@ -34,6 +57,8 @@ pub struct Request {
     pub place: Option<String>,
     /// Whether its answer has credentials.
     pub returns_secret: bool,
+    /// Where it goes. `None`: to the service of the client.
+    pub route: Option<Route>,
     /// The method.
     pub method: Method,
     /// The path, which is appended to the address.
@@ -65,6 +90,7 @@ impl Request {
             name: None,
             place: None,
             returns_secret: false,
+            route: None,
             method: Method::GET,
             path: path.into(),
             headers: vec![],

@@ -53,6 +53,11 @@ impl Session {
         Session { user, ..self }
     }
 
+    /// A new session of another user, at the same place.
+    pub(super) fn for_other_user(&self, user: u32) -> Session {
+        Session { user, number: self.number, is_pinned: self.is_pinned, ..Session::new(self.home) }
+    }
+
     /// Keeps a value from the server. One with the name of a secret is hidden in all output.
     pub(super) fn capture(&self, name: &str, value: serde_json::Value) {
         if is_secret(name) {

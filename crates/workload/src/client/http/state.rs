@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::Http;
+use super::operations::Written;
 use super::reach::Reach;
 use super::values::Item;
 use crate::client::ClientError;
@@ -38,6 +39,8 @@ pub(super) struct State {
 struct Load {
     start_totals: HashMap<Key, i64>,
     acknowledged: HashMap<Key, Vec<Item>>,
+    #[serde(default)]
+    written: HashMap<i64, Written>,
     has_pages: bool,
     has_batches: bool,
 }
@@ -63,6 +66,7 @@ impl Http {
         let load = self.service.data.as_ref().map(|data| Load {
             start_totals: data.start_totals.lock().clone(),
             acknowledged: data.acknowledged.lock().clone(),
+            written: data.written.0.lock().clone(),
             has_pages: data.has_pages.load(Relaxed),
             has_batches: data.flaw.get().is_some(),
         });
@@ -72,7 +76,10 @@ impl Http {
     /// A new driver with the same settings.
     pub(super) fn with_state(&self, book: &AddressBook, state: State) -> Result<Http, ClientError> {
         let (options, api) = self.settings.clone();
-        let driver = Http::with_texts(book, options, api, state.texts)?;
+        // The reader of a copy also looks up the writes that come after its start.
+        let written = self.service.data.as_ref().map(|data| data.written.clone());
+        let driver =
+            Http::with_texts(book, options, api, state.texts, written.unwrap_or_default())?;
         for (name, key, value) in state.variables {
             driver.service.variables.set(&name, key, value);
         }
@@ -98,6 +105,7 @@ impl Http {
         for (key, items) in load.acknowledged {
             data.acknowledged.lock().entry(key).or_default().extend(items);
         }
+        data.written.0.lock().extend(load.written);
         data.has_pages.fetch_or(load.has_pages, Relaxed);
         if load.has_batches {
             data.flaw.get_or_init(|| MappingError::SeveralElements.into());

@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::answer::Answer;
+use super::connection::RequestError;
 use super::operations::{Data, GRACE, Listing, Operation};
 use super::prepare::Attempts;
 use super::values::{Found, Item};
@@ -73,6 +74,46 @@ impl Trial<'_> {
         self.data.operations.visible_within + GRACE
     }
 
+    /// The ID under which the captured values of a trial value are kept. Elements are positive.
+    fn id(&self, item: Item) -> i64 {
+        let Item::Trial(number) = item else { return 0 };
+        -(i64::from(self.key) << 32 | i64::from(number))
+    }
+
+    async fn write(&mut self, item: Item) -> Result<Option<u64>, RequestError> {
+        let (data, text) = (self.data, self.text(item));
+        match data.operations.is_by_id {
+            true => self
+                .user
+                .create(data, self.key, self.id(item), &[("value", text)])
+                .await
+                .map(|()| None),
+            false => self.user.write(data, self.key, text).await,
+        }
+    }
+
+    async fn look_up(&mut self, item: Item) -> Result<Listing, Error> {
+        let (data, key, id) = (self.data, self.key, self.id(item));
+        Ok(persist!(self, &data.operations.read, self.user.look_up(data, key, id, item)))
+    }
+
+    /// A second write must not replace the first, and a lookup must be able to miss a value.
+    async fn test_lookup(&mut self, first: Item) -> Result<(), Error> {
+        self.write_and_read().await?;
+        if let (false, listing) = self.await_item(first, 0).await? {
+            return Err(self.read_error(MappingError::SharedId, listing.answer.as_ref()));
+        }
+        let unwritten = self.new_item();
+        if self.data.operations.captures.is_empty()
+            && let Ok(listing) =
+                self.user.look_up(self.data, self.key, self.id(unwritten), unwritten).await
+            && listing.found.contains(&Found::Own(unwritten))
+        {
+            return Err(self.read_error(MappingError::FindsUnwritten, listing.answer.as_ref()));
+        }
+        Ok(())
+    }
+
     async fn read(&mut self, from: u64) -> Result<Listing, Error> {
         let (data, key) = (self.data, self.key);
         let listing = persist!(self, &data.operations.read, self.user.read(data, key, from));
@@ -90,7 +131,10 @@ impl Trial<'_> {
         let (deadline, mut skipped) = (Instant::now() + self.wait(), 0);
         loop {
             let is_last = Instant::now() >= deadline;
-            let listing = self.read(from).await?;
+            let listing = match self.data.operations.is_by_id {
+                true => self.look_up(item).await?,
+                false => self.read(from).await?,
+            };
             let is_found = listing.found.contains(&Found::Own(item));
             // A queue returns the item only once.
             let text = self.data.values.text(self.key, item);
@@ -124,8 +168,7 @@ impl Trial<'_> {
             let mut item;
             let offset = persist!(self, &data.operations.write, {
                 item = self.new_item();
-                let text = self.text(item);
-                self.user.write(data, key, text)
+                self.write(item)
             });
             let (is_found, listing) = self.await_item(item, 0).await?;
             tries += 1;
@@ -136,7 +179,7 @@ impl Trial<'_> {
                 answer.and_then(|a| read.wrong_path(a, &data.values.text(key, item)))
             {
                 return Err(self.read_error(error, answer));
-            } else if tries == TRIES && earlier.iter().any(|one| listing.found.contains(one)) {
+            } else if tries == TRIES && self.shows_any(&earlier, &listing).await? {
                 return Err(self.read_error(MappingError::AppearsLate(started_at.elapsed()), None));
             } else if tries == TRIES {
                 let error = MappingError::NotReadBack {
@@ -145,11 +188,19 @@ impl Trial<'_> {
                     wait: self.wait(),
                     selector: data.operations.read.result.as_ref().map(|s| s.text()),
                     count: listing.count,
-                    is_list: matches!(data.operations.model, Model::Set | Model::Log),
+                    is_list: data.operations.has_lists(),
                 };
                 return Err(self.read_error(error, listing.answer.as_ref()));
             }
-            earlier.push(Found::Own(item));
+            earlier.push(item);
+        }
+    }
+
+    /// Whether one of these earlier values is visible now.
+    async fn shows_any(&mut self, items: &[Item], latest: &Listing) -> Result<bool, Error> {
+        match items.first().filter(|_| self.data.operations.is_by_id) {
+            Some(&first) => Ok(self.look_up(first).await?.found.contains(&Found::Own(first))),
+            None => Ok(items.iter().any(|item| latest.found.contains(&Found::Own(*item)))),
         }
     }
 
@@ -205,6 +256,7 @@ impl Trial<'_> {
         }
         match (&operations.cas, offset) {
             _ if self.key > 0 => Ok(()),
+            _ if operations.is_by_id => self.test_lookup(item).await,
             (Some(cas), _) => self.test_cas(cas, item).await,
             (_, Some(offset)) if operations.sends_offset => self.test_offset(item, offset).await,
             _ if operations.model == Model::Queue => {
@@ -349,7 +401,7 @@ impl Http {
         let run = |key| async move { self.trial(data, key).run().await };
         others.try_for_each_concurrent(CONCURRENCY, run).await?;
         settle().await;
-        if data.operations.model != Model::Queue {
+        if data.operations.model != Model::Queue && !data.operations.is_by_id {
             first.test_isolation().await?;
         }
         data.is_tested.store(true, Ordering::Relaxed);
@@ -363,8 +415,7 @@ impl Http {
     /// A list that has lost values still grows, and one that is cut does not. A service that has stopped storing looks
     /// like one that returns its oldest values, so in that case the length must also look like a limit.
     pub(super) async fn find_limit(&self, data: &Data) -> Option<Error> {
-        let is_list = matches!(data.operations.model, Model::Set | Model::Log);
-        if !is_list || data.has_pages.load(Ordering::Relaxed) {
+        if !data.operations.has_lists() || data.has_pages.load(Ordering::Relaxed) {
             return None;
         }
         let measure = |key| async move { self.trial(data, key).measure().await };

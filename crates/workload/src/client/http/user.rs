@@ -41,7 +41,13 @@ impl Http {
     /// A user that asks only this node, if it is one of several to which clients are sent.
     pub(super) fn user_at(&self, node: &NodeId) -> Option<User> {
         let Service { book, nodes, .. } = &*self.service;
+        let reads_elsewhere = self
+            .service
+            .data
+            .as_ref()
+            .is_some_and(|data| data.operations.read.request.route.is_some());
         let serves = self.service.is_at_nodes()
+            && !reads_elsewhere
             && (book.is_routed(node) || EntryPoint::is_url(node.as_str()));
         let index =
             nodes.iter().position(|other| other == node).filter(|_| serves && nodes.len() > 1)?;
@@ -54,9 +60,8 @@ impl User {
     pub(super) fn log_in_as(&mut self, user: u32) {
         let current = &self.connection.session;
         if current.user != user {
-            let mut session = Session::new(current.home).of_user(user).with_number(current.number);
-            session.is_pinned = current.is_pinned;
-            self.connection = Connection::new(&self.service, Arc::new(session));
+            self.connection =
+                Connection::new(&self.service, Arc::new(current.for_other_user(user)));
         }
     }
 
@@ -84,6 +89,10 @@ impl User {
         limit: Duration,
     ) -> Result<Answer, RequestError> {
         let (mut server, mut tried) = (self.server(), vec![]);
+        if request.route.is_some() {
+            // The client's own server gets only the login.
+            server = Server { address: server.address, ..Server::default() };
+        }
         let deadline = Instant::now() + limit;
         loop {
             let result = self.send_to(&server, request, placeholders, page, deadline).await;
@@ -125,12 +134,7 @@ impl User {
             async { exchange.await.unwrap_or_else(|_| Err(RequestError::lost(Error::Timeout))) };
         let classify = |result: &Result<Answer, RequestError>| match result {
             Ok(_) => Response::Served,
-            Err(failure) => match failure.status() {
-                Some(..500) if !is_strict => Response::Served,
-                Some(429 | 503) => Response::Refused,
-                Some(_) => Response::Error,
-                None => Response::Failed,
-            },
+            Err(failure) => failure.response(is_strict),
         };
         let result = match server.index {
             Some(index) => self.balancer.health.observe(index, exchange, classify).await,
@@ -230,6 +234,8 @@ impl Client for User {
         limit.saturating_sub(timeout)
     }
     fn node(&self, _: &Call) -> Option<NodeId> {
-        self.server().node
+        self.server()
+            .node
+            .filter(|_| self.service.load_requests().all(|request| request.route.is_none()))
     }
 }

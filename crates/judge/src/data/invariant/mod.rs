@@ -1,0 +1,82 @@
+//! A rule of the team, which its own command tests. The drill runs the command, and this check reads the result.
+
+mod text;
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::claims::claim::Claim;
+use crate::claims::requirement::{Drill, Requirement, Subject};
+use crate::{Code, Measurement};
+use firedrill_record::history::invariant::InvariantOutcome;
+use firedrill_record::quantity::Span;
+
+/// The parameters of `invariant`.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct InvariantCheck {
+    /// Its name in the report. Default: that of the program.
+    pub name: Option<String>,
+    /// The program with its arguments, and with the placeholders of `initialize`. It exits with 0 if the rule holds.
+    pub run: Vec<String>,
+    /// Run it in the container of each of these nodes, such as `db/leader`. Default, and for local nodes: on this
+    /// machine.
+    #[serde(rename = "in")]
+    nodes: Option<serde_json::Value>,
+    /// How long it is repeated until it succeeds. Default: 90s.
+    #[serde(default = "within_default")]
+    pub within: Span,
+    /// The time limit of one attempt. Default: 5m.
+    #[serde(default = "timeout_default")]
+    pub timeout: Span,
+}
+
+/// As long as `lost-writes` waits for a queue.
+fn within_default() -> Span {
+    Span::secs(90)
+}
+
+fn timeout_default() -> Span {
+    Span::secs(300)
+}
+
+impl InvariantCheck {
+    /// Its `name`, or the default. That has no arguments, which may be secret.
+    pub fn label(&self) -> &str {
+        let program = || self.run.first()?.rsplit('/').next();
+        self.name.as_deref().or_else(program).unwrap_or_default()
+    }
+}
+
+impl Requirement for InvariantCheck {
+    fn name(&self) -> &'static str {
+        "invariant"
+    }
+
+    fn case_name(&self) -> String {
+        format!("invariant {}", self.label())
+    }
+
+    fn subject(&self) -> Subject {
+        Subject::Effects
+    }
+
+    fn measure(&self, Drill { run, .. }: Drill) -> Measurement {
+        let Some(result) = run.invariants.iter().find(|result| result.name == self.label()) else {
+            return Measurement::new(Code::NotReadAtEnd, text::NOT_RUN);
+        };
+        let judge = |violations| Claim::violations(violations).judge(Code::InvariantViolated);
+        let measured = match &result.outcome {
+            InvariantOutcome::Violated { code, output } => {
+                Measurement::new(judge(1), text::violated(result, *code))
+                    .with_evidence(text::output(output))
+            }
+            InvariantOutcome::NotRun(why) => {
+                Measurement::new(Code::CheckProgramFailed, text::cannot_run(why))
+            }
+            _ => Measurement::new(judge(0), text::holds(result)),
+        };
+        measured.with_figure("attempts", result.attempts.into())
+    }
+}

@@ -1,0 +1,68 @@
+//! The commands of the checks `invariant`.
+
+use crate::Scenario;
+use crate::sections::initialize::Initialize;
+use crate::source::diagnostic::Diagnostic;
+use crate::source::recover;
+use crate::yaml::tree::{Node, Value};
+use firedrill_judge::RunCheck;
+use firedrill_record::quantity::Span;
+
+/// What a drill needs to test an invariant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Invariant {
+    /// The name of its result.
+    pub name: String,
+    /// One attempt.
+    pub command: Initialize,
+    /// How long attempts are repeated.
+    pub within: Span,
+}
+
+/// The fields `run` and `in` of each invariant in a scenario's tree. The judge knows neither nodes nor positions, so
+/// they are decoded a second time.
+pub(crate) fn command_nodes(root: &Node) -> Vec<Node> {
+    let field = |node: &Node, name: &str| match &node.value {
+        Value::Map(all) => {
+            Some(all.iter().find(|one| one.key.eq_ignore_ascii_case(name))?.value.clone())
+        }
+        _ => None,
+    };
+    let Some(Node { value: Value::List(checks), .. }) = field(root, "checks") else {
+        return vec![];
+    };
+    let mut all = Vec::from_iter(checks.iter().filter_map(|check| field(check, "invariant")));
+    for node in &mut all {
+        if let Value::Map(fields) = &mut node.value {
+            fields.retain(|one| ["run", "in"].contains(&one.key.to_lowercase().as_str()));
+        }
+    }
+    all
+}
+
+impl Scenario {
+    /// Decodes the result of [`command_nodes`].
+    pub(crate) fn set_invariants(&mut self, nodes: Vec<Node>) -> Result<(), Vec<Diagnostic>> {
+        let checks = self.checks.iter().filter_map(|check| match &check.value {
+            RunCheck::Invariant(invariant, _) => Some(invariant),
+            _ => None,
+        });
+        for (check, node) in checks.zip(nodes) {
+            let (name, place) = (check.label().to_string(), node.place);
+            if self.invariants.iter().any(|other| other.name == name) {
+                let (message, help) =
+                    (format!("two invariants have the name `{name}`"), "give each its own `name`");
+                return Err(vec![self.sources.diagnose(place, message, Some(help.into()))]);
+            }
+            let command =
+                Initialize { timeout: check.timeout, ..recover::decode(node, &self.sources)? };
+            self.invariants.push(Invariant { name, command, within: check.within });
+        }
+        Ok(())
+    }
+
+    /// The commands of `initialize` and of the invariants, which have the same placeholders.
+    pub fn initialize_and_invariants(&self) -> impl Iterator<Item = &Initialize> + Clone {
+        self.initialize.iter().chain(self.invariants.iter().map(|invariant| &invariant.command))
+    }
+}

@@ -1,0 +1,155 @@
+//! Turns the security scheme of a request into `headers` and `login`. Secrets come from the environment.
+
+use serde_json::Value;
+
+use super::endpoint::{Endpoint, Endpoints, FORM};
+use super::request::{Request, Sample, comment};
+use super::schema::{entries, has_word, items, json_path};
+use super::values;
+
+/// How the clients identify themselves.
+#[derive(Default)]
+pub(super) struct Login {
+    /// The fields of the client.
+    pub fields: Request,
+    /// What the user has to provide.
+    pub advice: Vec<String>,
+}
+
+/// The kinds of schemes, the easiest for a drill first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Password,
+    Bearer,
+    Header,
+    Basic,
+    Cookie,
+    Other,
+}
+
+fn kind_of(scheme: &Value) -> Kind {
+    let is = |field: &str, text: &str| {
+        scheme[field].as_str().is_some_and(|own| own.eq_ignore_ascii_case(text))
+    };
+    match () {
+        () if token_url(scheme).is_some() => Kind::Password,
+        () if is("scheme", "bearer") || is("type", "oauth2") || is("type", "openIdConnect") => {
+            Kind::Bearer
+        }
+        () if is("in", "header") && is("name", "authorization") => Kind::Bearer,
+        () if is("in", "header") => Kind::Header,
+        () if is("scheme", "basic") || is("type", "basic") => Kind::Basic,
+        () if is("in", "cookie") => Kind::Cookie,
+        () => Kind::Other,
+    }
+}
+
+/// Where OAuth 2 gives a token for a password, if that is at the API itself.
+fn token_url(scheme: &Value) -> Option<&str> {
+    let flow = if scheme["flow"] == "password" { scheme } else { &scheme["flows"]["password"] };
+    flow["tokenUrl"].as_str().filter(|url| {
+        !url.contains("//") && !url.contains(|c: char| c.is_whitespace() || "{#".contains(c))
+    })
+}
+
+/// The schemes that a request needs together. Of several choices, it takes the easiest.
+fn schemes<'a>(endpoint: &Endpoint<'a>) -> Vec<&'a Value> {
+    let (document, root) = (endpoint.document, &endpoint.document.root);
+    let defined = root.get("securityDefinitions").unwrap_or(&root["components"]["securitySchemes"]);
+    let choices = items(endpoint.operation.get("security").unwrap_or(&root["security"]));
+    let choices = choices.map(|choice| {
+        Vec::from_iter(entries(choice).map(|(name, _)| document.resolve(&defined[name])))
+    });
+    choices.min_by_key(|all| all.iter().map(|scheme| kind_of(scheme)).max()).unwrap_or_default()
+}
+
+/// The word before the token in the header `Authorization`.
+fn label(scheme: &Value) -> &'static str {
+    let description = scheme["description"].as_str().unwrap_or_default();
+    let quoted = ["Token", "token", "JWT"]
+        .into_iter()
+        .find(|word| description.contains(&format!("\"{word}\"")));
+    quoted.filter(|_| scheme["type"] == "apiKey").unwrap_or("Bearer")
+}
+
+/// The request that gives a token for a name and a password.
+fn token_request(endpoints: &Endpoints, prefix: &str) -> Option<Request> {
+    let is_login = |one: &&Endpoint| {
+        one.method == "post"
+            && !one.path.contains('{')
+            && has_word(one.path, "login token signin authenticate")
+    };
+    endpoints.all.iter().filter(is_login).find_map(|endpoint| {
+        let (body, answer) = (endpoint.body()?, endpoint.answer().fields(2));
+        let names = ["access_token", "accessToken", "token", "access", "auth_token", "key", "jwt"];
+        let (token, _) = names
+            .iter()
+            .find_map(|name| answer.iter().find(|(path, _)| path.last() == Some(name)))?;
+        let fields = body.schema.properties();
+        let user = ["username", "email", "login", "name"]
+            .into_iter()
+            .find(|name| fields.contains_key(name))?;
+        fields.contains_key("password").then(|| {
+            login_request(
+                prefix.to_string() + endpoint.path,
+                body.media_type == FORM,
+                user,
+                json_path("$", token),
+            )
+        })
+    })
+}
+
+fn login_request(path: String, is_form: bool, user: &str, token: String) -> Request {
+    let (mut request, body) = (Request::default(), if is_form { "form" } else { "json" });
+    request.set("post", Sample::text(path));
+    request.add(body, user, Sample::Env("API_USER".into()));
+    request.add(body, "password", Sample::Env("API_PASSWORD".into()));
+    request.add("capture", "token", Sample::text(token));
+    request
+}
+
+impl Login {
+    /// The login for the first of these requests that needs one.
+    pub fn of(requests: [&Endpoint; 2], endpoints: &Endpoints, prefix: &str) -> Login {
+        let mut login = Login::default();
+        for scheme in
+            requests.into_iter().map(schemes).find(|all| !all.is_empty()).unwrap_or_default()
+        {
+            login.add(scheme, endpoints, prefix);
+        }
+        login
+    }
+
+    fn add(&mut self, scheme: &Value, endpoints: &Endpoints, prefix: &str) {
+        let (kind, name) = (kind_of(scheme), comment(scheme["name"].as_str().unwrap_or_default()));
+        let of_oauth = token_url(scheme).map(|url| {
+            let path = format!("/{}", url.trim_start_matches(['.', '/']));
+            let path = if path.starts_with(prefix) { path } else { prefix.to_string() + &path };
+            let mut request = login_request(path, true, "username", "$.access_token".into());
+            request.add("form", "grant_type", Sample::text("password"));
+            request
+        });
+        if let Some(request) =
+            of_oauth.or_else(|| token_request(endpoints, prefix).filter(|_| kind == Kind::Bearer))
+        {
+            self.fields.set("login", request.into());
+            self.fields.add(
+                "headers",
+                "Authorization",
+                Sample::text(format!("{} {{token}}", label(scheme))),
+            );
+            return self.advice.push("set API_USER and API_PASSWORD to those of a user that exists in the drilled system".into());
+        }
+        let (header, value) = match kind {
+            Kind::Password | Kind::Bearer => ("Authorization", format!("\"{} TOKEN\"", label(scheme))),
+            Kind::Basic => ("Authorization", "\"Basic $(printf %s USER:PASSWORD | base64)\"".into()),
+            Kind::Header => (name.as_str(), "your key".into()),
+            Kind::Cookie => ("Cookie", format!("\"{name}=VALUE\", or log in with `login` (docs/http.md)")),
+            Kind::Other => return self.advice.push(format!("add the login `{name}` yourself; firedrill sends secrets only in headers and bodies")),
+        };
+        let variable = values::variable(header);
+        self.advice.push(format!("set {variable} to {value}"));
+        self.fields.add("headers", header, Sample::Env(variable));
+    }
+}

@@ -1,0 +1,168 @@
+//! Writes the workload for an API from its OpenAPI description, for `firedrill new --api`. Pure: the caller reads the
+//! files.
+//!
+//! `document`, `schema` and `endpoint` read the description. `resource` pairs a write with its read, `builder` and
+//! `values` fill these requests, `login` adds the credentials, and `request` writes the YAML.
+//!
+//! Invariant: a text of the description never becomes a placeholder, a reference to a secret, or a line of its own.
+
+mod builder;
+mod document;
+mod endpoint;
+mod login;
+mod request;
+mod resource;
+mod schema;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use reqwest::Url;
+
+use super::quote;
+use builder::Creators;
+use endpoint::{Endpoints, shape};
+use firedrill_record::shorten;
+use login::Login;
+use request::{Request, Sample, comment};
+use resource::Resource;
+use schema::{entries, items};
+
+pub use document::{ApiError, Document};
+
+/// How many other resources are named.
+const LISTED_MAX: usize = 8;
+
+/// The workload for an API.
+#[derive(Debug, Clone)]
+pub struct ApiWorkload {
+    /// The options of the client.
+    client: Request,
+    /// The comment above them.
+    head: Vec<String>,
+    /// The origin of the description's server.
+    server: Option<Url>,
+    /// What the user should know and do, in sentences.
+    pub advice: Vec<String>,
+}
+
+/// The URL of the description's server. A relative one has the host of the description, if that has one.
+fn server_of(document: &Document) -> Option<Url> {
+    let root = &document.root;
+    let of_server = |server: &serde_json::Value| {
+        let default = |url: String, (name, variable): (&str, &serde_json::Value)| {
+            url.replace(&format!("{{{name}}}"), variable["default"].as_str().unwrap_or_default())
+        };
+        Some(entries(&server["variables"]).fold(server["url"].as_str()?.to_string(), default))
+    };
+    let scheme = if root["schemes"][0] == "https" { "https" } else { "http" };
+    let host = root["host"].as_str().map(|host| format!("{scheme}://{host}")).unwrap_or_default();
+    let of_swagger = host + root["basePath"].as_str().unwrap_or("/");
+    let all = items(&root["servers"]).filter_map(of_server).chain([of_swagger]);
+    let root = document.location.join("/").ok()?;
+    let mut all = Vec::from_iter(all.filter_map(|url| root.join(&url).ok()));
+    let declared = all.len().saturating_sub(1);
+    let position = all[..declared].iter().position(is_loopback).unwrap_or(0);
+    (position < all.len()).then(|| all.swap_remove(position))
+}
+
+fn is_loopback(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost"
+        || host
+            .parse()
+            .is_ok_and(|address: IpAddr| address.is_loopback() || address.is_unspecified())
+}
+
+impl ApiWorkload {
+    /// Chooses the resource with this path, or else the one that most likely works without a change.
+    pub fn new(document: &Document, path: Option<&str>) -> Result<ApiWorkload, ApiError> {
+        let server = server_of(document);
+        let prefix = server.as_ref().map_or("", |url| url.path().trim_end_matches('/'));
+        let endpoints = Endpoints::new(document);
+        let creators = Creators::new(&endpoints);
+        let mut all = Vec::from_iter(
+            endpoints
+                .all
+                .iter()
+                .filter_map(|one| Resource::of(*one, &endpoints, &creators, prefix)),
+        );
+        all.sort_by_key(|resource| (resource.cost, resource.create.path.len()));
+        let list =
+            |all: &[Resource]| shorten::list(all.iter().map(|one| one.create.path), LISTED_MAX);
+        let is_chosen = |one: &Resource| {
+            let paths = [one.create.path, one.read.path].map(shape);
+            path.map(|path| shape(&format!("/{}", path.trim_start_matches('/')))).is_none_or(
+                |path| paths.iter().any(|own| *own == path || prefix.to_string() + own == path),
+            )
+        };
+        let Resource { create, read, prepare, operations, .. } = match all
+            .iter()
+            .position(is_chosen)
+        {
+            Some(position) => all.remove(position),
+            None if all.is_empty() => return Err(ApiError::NoResource),
+            None => {
+                return Err(ApiError::UnknownResource(path.unwrap_or_default().into(), list(&all)));
+            }
+        };
+        let Login { fields: mut client, advice: mut head } =
+            Login::of([&create, &read], &endpoints, prefix);
+        if !prepare.is_empty() {
+            client.set("prepare", Sample::List(prepare.into_iter().map(Sample::from).collect()));
+        }
+        client.set("operations", operations);
+        let whole = Sample::from(client.clone());
+        let unnamed =
+            whole.variables().filter(|name| !head.iter().any(|line| line.contains(*name)));
+        head.extend(Vec::from_iter(
+            BTreeSet::from_iter(unnamed).into_iter().map(|name| format!("set {name}")),
+        ));
+        head.extend(
+            (!all.is_empty()).then(|| format!("--resource chooses another: {}", list(&all))),
+        );
+        let method = create.method.to_uppercase();
+        let mut advice = vec![format!(
+            "the drill writes with {method} {}, and reads with GET {}",
+            create.path, read.path
+        )];
+        advice.extend(head.iter().cloned());
+        advice.extend(whole.guesses().next().map(|_| "look at the lines with `# CHECK`".into()));
+        Ok(ApiWorkload { client, head, server, advice })
+    }
+
+    /// The fields of the section `workload` from `model` on. `first`: the first lines of the client's options.
+    pub(super) fn text(&self, first: &[String], host: Option<&str>) -> String {
+        let mut client = self.client.clone();
+        host.into_iter().for_each(|host| client.add("headers", "Host", Sample::text(host)));
+        let head = self.head.iter().map(|line| format!("# {line}"));
+        let fields = client.0.iter().flat_map(|(name, field)| field.lines(name));
+        let lines =
+            first.iter().cloned().chain(head).chain(fields).map(|line| format!("      {line}\n"));
+        format!("  model: set\n  keys: 1\n  client:\n    http:\n{}", String::from_iter(lines))
+    }
+
+    /// The whole scenario for a system that firedrill does not run. `stem` is the name of its file.
+    pub fn external_scenario(&self, stem: &str) -> String {
+        let server = self.server.as_ref().filter(|url| url.has_host());
+        let origin = server
+            .map(|url| url.origin().ascii_serialization().replace("//0.0.0.0", "//127.0.0.1"));
+        let example =
+            "url: http://localhost:8080   # CHECK: the address of the system to drill".to_string();
+        let first = match origin {
+            Some(origin) if server.is_some_and(is_loopback) => {
+                vec![format!("url: {}", quote(&origin))]
+            }
+            Some(origin) => vec![
+                format!("# The description names {}, which may be production.", comment(&origin)),
+                example,
+            ],
+            None => vec![example],
+        };
+        let template = include_str!("external.yaml").replace("NAME", &super::name_of(stem));
+        template.replace("WORKLOAD\n", &self.text(&first, None))
+    }
+}

@@ -1,0 +1,132 @@
+//! The schemas of bodies and parameters, with their references and combinations resolved.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::document::Document;
+
+/// How many schemas are combined into one. The limit also ends circles.
+const PARTS_MAX: usize = 32;
+/// How many fields of an object are searched for nested ones.
+const NESTED_MAX: usize = 40;
+
+/// A schema: the parts of its `allOf`, and the first choice of its `oneOf` or `anyOf` that is not null.
+#[derive(Debug, Clone)]
+pub(super) struct Schema<'a> {
+    document: &'a Document,
+    parts: Vec<&'a Value>,
+}
+
+/// A field of an object or of an object in it, after the names that lead to it.
+pub(super) type Field<'a> = (Vec<&'a str>, Schema<'a>);
+
+pub(super) fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
+    list.as_array().into_iter().flatten()
+}
+
+pub(super) fn entries(object: &Value) -> impl Iterator<Item = (&str, &Value)> + Clone {
+    object.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value))
+}
+
+impl<'a> Schema<'a> {
+    pub fn new(document: &'a Document, schema: &'a Value) -> Schema<'a> {
+        let (mut parts, mut done) = (vec![schema], 0);
+        while let Some(&part) = parts.get(done).filter(|_| parts.len() < PARTS_MAX) {
+            let target = part["$ref"].as_str().map(|reference| document.at(reference));
+            let choice = items(&part["oneOf"])
+                .chain(items(&part["anyOf"]))
+                .find(|one| one["type"] != "null");
+            parts.extend(target.into_iter().chain(items(&part["allOf"])).chain(choice));
+            done += 1;
+        }
+        Schema { document, parts }
+    }
+
+    /// The value of a keyword, or null.
+    pub fn get(&self, keyword: &str) -> &'a Value {
+        self.parts.iter().find_map(|part| part.get(keyword)).unwrap_or(&Value::Null)
+    }
+
+    pub fn text(&self, keyword: &str) -> &'a str {
+        self.get(keyword).as_str().unwrap_or_default()
+    }
+
+    /// Its type, such as `string`. Empty if it is unknown.
+    pub fn kind(&self) -> &'a str {
+        let kind = self.get("type");
+        let listed =
+            items(kind).chain([kind]).filter_map(Value::as_str).find(|kind| *kind != "null");
+        listed.unwrap_or(if self.get("properties").is_object() { "object" } else { "" })
+    }
+
+    /// The reference by which it has a name.
+    pub fn name(&self) -> Option<&'a str> {
+        self.get("$ref").as_str()
+    }
+
+    pub fn item(&self) -> Schema<'a> {
+        Schema::new(self.document, self.get("items"))
+    }
+
+    pub fn properties(&self) -> BTreeMap<&'a str, Schema<'a>> {
+        let all = self.parts.iter().rev().flat_map(|part| entries(&part["properties"]));
+        all.map(|(name, schema)| (name, Schema::new(self.document, schema))).collect()
+    }
+
+    pub fn required(&self) -> BTreeSet<&'a str> {
+        self.parts
+            .iter()
+            .flat_map(|part| items(&part["required"]))
+            .filter_map(Value::as_str)
+            .collect()
+    }
+
+    /// Its fields, and then those of its objects down to this depth.
+    pub fn fields(&self, depth: usize) -> Vec<Field<'a>> {
+        let mut all = Vec::from_iter(
+            self.properties().into_iter().map(|(name, schema)| (vec![name], schema)),
+        );
+        let objects = all
+            .iter()
+            .filter(|(_, schema)| depth > 1 && schema.kind() == "object")
+            .take(NESTED_MAX);
+        let nested = objects.flat_map(|(path, schema)| {
+            schema
+                .fields(depth - 1)
+                .into_iter()
+                .map(move |(rest, field)| ([&path[..], &rest].concat(), field))
+        });
+        all.extend(Vec::from_iter(nested));
+        all
+    }
+}
+
+/// The JSONPath of a field below `start`, such as `$`.
+pub(super) fn json_path(start: &str, names: &[&str]) -> String {
+    let step = |name: &&str| match name.starts_with(char::is_alphabetic)
+        && name.chars().all(|c| c.is_alphanumeric() || c == '_')
+    {
+        true => format!(".{name}"),
+        false => format!("['{}']", name.replace('\\', "\\\\").replace('\'', "\\'")),
+    };
+    start.to_string() + &String::from_iter(names.iter().map(step))
+}
+
+/// The words of a name in lower case: `projectId` and `project_id` have `project` and `id`.
+pub(super) fn words(name: &str) -> Vec<String> {
+    let mut text = String::new();
+    for c in name.chars() {
+        if c.is_uppercase() && text.ends_with(char::is_lowercase) {
+            text.push(' ');
+        }
+        text.push(c);
+    }
+    let all = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+    all.map(str::to_lowercase).collect()
+}
+
+/// Whether a name has one of these words, which spaces separate.
+pub(super) fn has_word(name: &str, list: &str) -> bool {
+    words(name).iter().any(|word| list.split_whitespace().any(|other| other == word))
+}
