@@ -33,6 +33,10 @@ applications/express/server-restarted:
   drills:
     healthy: {}
     abrupt-stop: {set: [target.local.env.DEFECT=abrupt-stop], fails: [availability-too-low]}
+applications/fastapi/database-killed:
+  drills:
+    healthy: {}
+    no-log: {set: [target.local.env.APPENDONLY=no], fails: [lost-write]}
 applications/flask/answers-lost:
   drills:                   # the lists in Redis
     healthy: {}
@@ -120,6 +124,10 @@ datacenters/failover:
         - "faults.1.inject.switchover.steps.1={wait: 1s}"
         - checks.1.data-loss.at_most=10m
       fails: [lost-in-failback]
+applications/shop/payments-paused:
+  drills:                   # the rows of both services
+    healthy: {}
+    new-key: {set: [target.local.env.DEFECT=new-key], fails: [invariant-violated]}
 
 # The chat API and other small servers.
 

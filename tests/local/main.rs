@@ -1,6 +1,7 @@
 //! Tests drills of local processes, the local target, and the embedded store.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout)]
 
+mod apis;
 mod cancelled;
 mod dependencies;
 mod deploys;

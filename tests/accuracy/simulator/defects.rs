@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring, regions, runbooks,
+    monitoring, regions, runbooks, shops,
 };
 use super::store;
 
@@ -25,6 +25,7 @@ pub enum Defect {
     SlowerRelease,
     Runbooks(runbooks::Defect),
     Regions(regions::Defect),
+    Shops(shops::Defect),
 }
 
 /// Returns the defects that a check exists to find. A new check needs an entry: without one, it does not compile,
@@ -42,8 +43,8 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                     disks::Defect::SkipsLastSync,
                     disks::Defect::SkipsFlush,
                 ];
-                let of_regions = vec![Defect::Regions(regions::Defect::SkipsKey)];
-                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), of_regions]
+                let others = vec![Defect::Regions(regions::Defect::SkipsKey), Defect::Shops(shops::Defect::Forgets), Defect::Shops(shops::Defect::Lags)];
+                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others]
                     .concat()
             }
             spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
@@ -91,6 +92,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
         }
         RunCheck::Scaling(..) => autoscaler::DEFECTS.map(Defect::Autoscaler).into(),
         RunCheck::Calls(..) => dependencies::DEFECTS.map(Defect::Dependencies).into(),
+        RunCheck::Invariant(..) => vec![Defect::Shops(shops::Defect::ChargesTwice)],
         RunCheck::Regression(..) => vec![Defect::SlowerRelease],
         _ => panic!("{check:?} needs a defect"),
     }

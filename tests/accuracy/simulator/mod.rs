@@ -136,3 +136,5 @@ laws!(monitoring: services::monitoring::Setup, seeds 100, rare [1_125]);
 laws!(releases: services::releases::Setup, seeds 60);
 laws!(runbooks: services::runbooks::Setup, seeds 200);
 laws!(regions: services::regions::Setup, seeds 60);
+#[cfg(feature = "http")]
+laws!(shops: services::shops::Setup, seeds 100);

@@ -1,7 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, regions, releases, and runbooks. They share their platform. Most also
-//! share their
-//! faults, which never overlap.
+//! dependencies, deploys, devices, gateways, regions, releases, runbooks, and shops. They share their platform. Most
+//! also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -17,6 +16,7 @@ mod platform;
 pub mod regions;
 pub mod releases;
 pub mod runbooks;
+pub mod shops;
 
 use firedrill::history::run::Run;
 

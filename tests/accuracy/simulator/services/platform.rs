@@ -113,6 +113,15 @@ pub trait Behavior: Send + Sync {
     /// Completes it.
     fn finish_command(&self, _name: &str, _started_at: Millis) {}
 
+    /// The exit code of a command that ends now.
+    fn exit_code(&self, _now: Millis) -> i64 {
+        0
+    }
+
+    fn reads_by_id(&self) -> bool {
+        false
+    }
+
     /// The content of a node's data file.
     fn data_file(&self) -> String {
         "encrypted".into()
@@ -279,7 +288,7 @@ impl Containers for Platform {
 
     fn execute<'a>(
         &'a self,
-        _: &'a NodeId,
+        node: &'a NodeId,
         argv: &'a [String],
         _: Duration,
     ) -> BoxFuture<'a, Result<Output, TargetError>> {
@@ -288,7 +297,11 @@ impl Containers for Platform {
             self.behavior.start_command(&argv[1], started_at);
             sleep(duration(self.behavior.command_time())).await;
             self.behavior.finish_command(&argv[1], started_at);
-            Ok(Output::default())
+            let (node, why, output) = (node.clone(), "it failed".into(), String::new());
+            match self.behavior.exit_code(self.now()) {
+                0 => Ok(Output::default()),
+                code => Err(TargetError::Exited { node, why, code, output }),
+            }
         })
     }
 }
@@ -386,6 +399,10 @@ impl Driver for Platform {
     fn read_at<'a>(&'a self, node: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
         let position = self.inventory.ids().position(|id| id == node);
         Box::pin(async move { Some(self.behavior.answer_at(position?, call, self.now())?.1) })
+    }
+
+    fn reads_by_id(&self) -> bool {
+        self.behavior.reads_by_id()
     }
 
     fn mark(&self) -> Option<String> {

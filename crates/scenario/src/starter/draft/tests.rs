@@ -76,7 +76,7 @@ fn port_and_login_come_from_the_variables() {
         with("mariadb", 3306, &[("MARIADB_RANDOM_ROOT_PASSWORD", "1"), ("MARIADB_USER", "u")]);
     assert!(text.contains("{mysql: {user: u}}"), "{text}");
     let unknown_port = [service("db", "postgres", &[5433])];
-    assert!(Draft::new("s", &Origin::Namespace("n".into()), &unknown_port).is_err());
+    assert!(Draft::new("s", &Origin::Namespace("n".into()), &unknown_port, None).is_err());
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn separate_databases_with_one_image_are_no_cluster() {
 #[test]
 fn system_without_a_port_is_refused() {
     let error =
-        Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[], None)]);
+        Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[])], None);
     assert!(error.unwrap_err().to_string().contains("known database in worker"));
 }
 
@@ -127,7 +127,7 @@ fn declared_port_is_used_or_named() {
         [service("a", "grafana/grafana", &[3000]), service("b", "prom/prometheus", &[9090])];
     assert!(draft(&monitoring).text.contains("ports: {client: {a: 3000}}"));
     let error =
-        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092], None)]);
+        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092])], None);
     assert!(error.unwrap_err().to_string().contains("which client fits log:9092"));
 }
 
@@ -267,4 +267,18 @@ fn service_that_may_end_is_no_node() {
         service("web", "app", &[8000]).after("base").after("prices"),
     ];
     assert_has(&all, &["no fault: [base, app, prices]", "services: [mail, web]"]);
+}
+
+#[test]
+fn published_proxy_with_the_name_of_a_static_site_is_the_entry() {
+    let env = |name: &str, value: &str| [(name.into(), Some(value.into()))].into();
+    let frontend = Component {
+        command: "nginx-entrypoint.sh".into(),
+        is_published: true,
+        env: env("BACKEND", "backend:8000"),
+        ..service("frontend", "frappe/erpnext", &[8080])
+    };
+    let backend = Component { env: env("DB_HOST", "db"), ..service("backend", "frappe/erpnext", &[]) };
+    let text = draft(&[backend, service("db", "mariadb", &[]), frontend]).text;
+    assert!(text.contains("ports: {client: {frontend: 8080}}"), "{text}");
 }
