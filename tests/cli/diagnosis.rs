@@ -27,7 +27,7 @@ fn lost_write_has_its_request_its_log_line_and_its_trace() {
     let home = Home::new();
     home.write("s.yaml", &lossy_api(&home));
     let output = home.run("run s.yaml --junit junit.xml");
-    let text = output.expect(1, &["new in the logs:", "its answer: status 201"]).out.clone();
+    let text = output.expect(1, &["logs api, ", "status 201"]).out.clone();
     super::manual::assert_shown("causes.md", &text);
     let name = home.run_folder().file_name().unwrap().to_str().unwrap().to_string();
     let log = home.read(&format!("reports/{name}/nodes/api.log"));
@@ -56,7 +56,7 @@ fn lost_write_has_its_request_its_log_line_and_its_trace() {
     assert!([text, page, junit].iter().all(|report| !report.contains("hunter2")));
     home.write("quiet.yaml", &(home.read("s.yaml") + "show_logs: false\n"));
     let quiet = home.run(&format!("check reports/{name} --scenario quiet.yaml"));
-    let quiet = quiet.expect(1, &["its answer"]).out;
+    let quiet = quiet.expect(1, &["status 201"]).out;
     assert!(!quiet.contains("buffer full"), "{quiet}");
 }
 

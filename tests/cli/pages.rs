@@ -160,7 +160,7 @@ fn page_has_the_audit_trail_without_secrets() {
         "class=\"bar paused\"",
         "at least 2",
         "<b>a</b><span>&lt;b&gt;tick&lt;&#x2f;b&gt; &lt;redacted&gt;</span>",
-        "the injection of fault 1: pause a (dc1) begins",
+        "the injection of fault 1: pause a begins",
     ] {
         assert!(page.contains(text), "{text}: {page}");
     }

@@ -66,7 +66,7 @@ fn server_may_serve_only_the_newest_connection_of_a_user() {
 #[test]
 fn error_with_status_200_is_a_refusal() {
     let unaware = REQUESTS.replace(", refused: $.code", "");
-    let answer = r#"its answer: status 200 {"code": 1004, "reason": "not sent"}"#;
+    let answer = r#"status 200 {"code": 1004, "reason": "not sent"}"#;
     let rows = [
         ("sequence, drops", REQUESTS, "ok", "delivered to 4 subscribers"),
         ("sequence, says-no", REQUESTS, "aborted-read", "received although refused"),

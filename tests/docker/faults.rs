@@ -21,7 +21,7 @@ fn compose_project_is_started_drilled_and_removed() {
          1s, inject: {stop: {nodes: n1}}}\n",
     );
     let expected =
-        ["kill n1 (dc1)", "is down (exit code 137)", "is frozen", "none of 3 datagrams arrived"];
+        ["kill n1", "is down (exit code 137)", "is frozen", "none of 3 datagrams arrived"];
     nodes.home.run("run s.yaml -v").expect(0, &expected);
     nodes.assert_no_run_containers();
     nodes.home.assert_nothing_left();
@@ -165,7 +165,7 @@ mod long {
             command.env("PATH", &programs);
             command
         };
-        nodes.home.run_command(drill()).expect(0, &["kill n1 (dc1)", "PASS"]);
+        nodes.home.run_command(drill()).expect(0, &["kill n1", "PASS"]);
         nodes.assert_no_run_containers();
         nodes.home.assert_nothing_left();
     }

@@ -192,7 +192,7 @@ mod long {
         project.scenario("ports: {client: 8000}", CUT);
         let noted =
             format!("{} has exited with code 0, so it is not a node", project.name_of("migrate"));
-        project.home.run("plan s.yaml").expect(0, &["a (default), b (default)", &noted]);
+        project.home.run("plan s.yaml").expect(0, &["a, b", &noted]);
         project.home.run("run s.yaml -v").expect(3, &[NEVER_TALKED, "b -> a: none of 3 datagrams"]);
         // Before the project runs, firedrill cannot know which services exit by themselves.
         project.scenario("compose: compose.yaml, ports: {client: 8000}", CUT);

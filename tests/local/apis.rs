@@ -9,7 +9,8 @@ const BY_ID: &str = "operations: {insert: {post: /orders, json: {note: '{value}'
 /// A scenario for two groups that share their orders. `client`: the options of the client.
 fn orders(client: &str, rest: &str) -> Home {
     let (home, program) = (Home::new(), repository().join("tests/fixtures/orders.py"));
-    let group = format!("{{command: [python3, {}, '{{listen.client}}', orders.jsonl]}}", program.display());
+    let group =
+        format!("{{command: [python3, {}, '{{listen.client}}', orders.jsonl]}}", program.display());
     let scenario = format!(
         "name: orders\ntarget: {{local: {{groups: {{api: {group}, search: {group}}}}}}}\n\
          workload: {{group: api, model: set, rate: 20/s, keys: 1, timeout: 10s, client: {{http: {{{client}}}}}}}\n{rest}"
@@ -27,7 +28,10 @@ fn each_kind_of_id_is_read_back_by_its_owner() {
     let by_location = BY_ID.replace("$.id", "{header: Location}");
     let by_uuid = "operations: {insert: {put: '/orders/{uuid}', json: {note: '{value}'}}, lookup: {get: '/orders/{uuid}', value: $.note}}";
     for operations in [&by_location, &by_location.replace("/orders/{order}", "{order}"), by_uuid] {
-        let home = orders(&format!("users: 3, headers: {{User: '{{user}}'}}, {operations}"), "duration: 2s\nchecks: [lost-writes, set]");
+        let home = orders(
+            &format!("users: 3, headers: {{User: '{{user}}'}}, {operations}"),
+            "duration: 2s\nchecks: [lost-writes, set]",
+        );
         run(&home, "").expect(0, &["no-list", "lookup"]);
         assert!(figure(&home, "lost-writes", "acknowledged_writes") > 0.0);
     }
@@ -52,13 +56,19 @@ fn lookup_that_cannot_miss_a_value_is_refused() {
     let operations = "operations: {insert: {put: '/orders/{value}', json: {note: '{value}'}}, lookup: {get: '/orders/{value}', value: $.note}}";
     let home = orders(operations, "duration: 2s\nchecks: [lost-writes]");
     run(&home, "--set target.local.groups.api.env.DEFECT=echoes").expect(3, &["never written"]);
-    let home = orders(&BY_ID.replace("/orders/{order}", "/orders/1"), "duration: 2s\nchecks: [lost-writes]");
+    let home = orders(
+        &BY_ID.replace("/orders/{order}", "/orders/1"),
+        "duration: 2s\nchecks: [lost-writes]",
+    );
     run(&home, "").expect(2, &["does not send the id of a write"]);
 }
 
 #[test]
 fn request_goes_to_its_own_group() {
-    let home = orders(&BY_ID.replace("{get:", "{group: search, get:"), "duration: 2s\nchecks: [lost-writes]");
+    let home = orders(
+        &BY_ID.replace("{get:", "{group: search, get:"),
+        "duration: 2s\nchecks: [lost-writes]",
+    );
     let roles = "--set target.local.groups.api.env.DEFECT=write-only --set target.local.groups.search.env.DEFECT=read-only";
     run(&home, roles).expect(0, &[]);
     run(&home, "--set workload.client.http.operations.lookup.group=serch").expect(2, &["serch"]);
@@ -68,14 +78,17 @@ fn request_goes_to_its_own_group() {
 fn graphql_list_ends_where_it_has_no_next_page() {
     let operations = "operations: {insert: {post: /orders, json: {note: '{value}'}}, elements: {post: /graphql, json: {query: orders, variables: {}}, \
         values: '$.data.orders.nodes[*]', next: {token: $.data.orders.pageInfo.endCursor, json: variables.after}}}";
-    let home = orders(operations, "duration: 2s\nchecks: [lost-writes, {availability: {at_least: 100%}}]");
+    let home =
+        orders(operations, "duration: 2s\nchecks: [lost-writes, {availability: {at_least: 100%}}]");
     run(&home, "").expect(0, &[]);
 }
 
 #[test]
 fn invariant_must_hold_before_the_load_and_decides_after_it() {
     let rule = |script: &str| {
-        let check = format!("invariant: {{name: few orders, run: [sh, -c, 'echo run >>runs; {script}'], within: 1s}}");
+        let check = format!(
+            "invariant: {{name: few orders, run: [sh, -c, 'echo run >>runs; {script}'], within: 1s}}"
+        );
         orders(BY_ID, &format!("duration: 2s\nchecks: [{{{check}}}]"))
     };
     let many = "test $(wc -l <orders.jsonl) -gt 10";

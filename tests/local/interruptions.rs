@@ -34,7 +34,7 @@ fn assert_interrupted_by(signal: Signal, expected: &str) {
     let mut drill = start_until_fault(&home, &long.replace("duration: 3s", "duration: 2m"));
     drill.signal(signal);
     let expected =
-        [expected, "healing all faults, then reporting", "fault 1: healed", "aborted: interrupted"];
+        [expected, "healing all faults, then reporting", "fault 1: healed", "s: interrupted"];
     drill.end().expect(3, &expected).expect(3, &["INCONCLUSIVE  short"]);
     home.assert_nothing_left();
     assert!(!home.path("own-fault").exists());
@@ -148,7 +148,7 @@ fn runner_paused_beyond_its_lease_aborts_with_everything_healed() {
         }
     });
     drill.signal(Signal::CONT);
-    drill.end().expect(3, &["aborted: the watchdog died"]);
+    drill.end().expect(3, &["s: the watchdog died"]);
     home.assert_nothing_left();
     home.run("heal --machine").expect(0, &["nothing to heal"]);
 }

@@ -155,7 +155,7 @@ fn invalid_query_ends_the_drill_before_any_fault() {
     let checks = "  - probe: {name: up, at_least: 1}";
     let Some((_, output)) = drill("sum(up", checks) else { return };
     let output = output.expect(3, &["probe up", "refused the query"]);
-    assert!(!output.out.contains("injected (took"), "{}", output.out);
+    assert!(!output.err.contains("injected in "), "{}", output.err);
 }
 
 mod long {

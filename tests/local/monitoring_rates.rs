@@ -196,7 +196,7 @@ mod long {
         let alert = "  - alert: {name: Errors, labels: {site: berlin}, prometheus: PROMETHEUS, fires: 1m, resolves: 1m, receiver: RECEIVER, delivered: 1m}";
         let output = shop.drill("rm, -f, broken, injected", &format!("{PROBES}{alert}"));
         assert!(shop.last_status() == "200" && shop.home.read("python3.log").contains("500"));
-        output.expect(0, &["PASS  rates", "lag 6.000 s"]);
+        output.expect(0, &["PASS  rates", "lag 6.00 s"]);
     }
 
     #[test]

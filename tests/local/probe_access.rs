@@ -83,6 +83,6 @@ recover: 300ms
         ("secret", "ca: ca.pem, server_name: shop.example", "ertificate"),
     ] {
         let output = drill("127.0.0.1", password, tls, "").expect(3, &["probe one", reason]);
-        assert!(!output.out.contains("injected (took"), "{}", output.out);
+        assert!(!output.err.contains("injected in "), "{}", output.err);
     }
 }

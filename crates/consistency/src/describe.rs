@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::explanation::{self, Explanation, timeline};
 use super::names::{NamedRecord, Names};
 use super::objects::Object;
+use firedrill_record::history::LoadClock;
 use firedrill_record::history::{
     Call, FaultSpan, Operation, Outcome, Record, Reply, Stage, Step, Time,
 };
@@ -64,7 +65,7 @@ fn line(
     names: &Names,
 ) -> String {
     let at =
-        |time: Time| if use_fine_unit { explanation::instant(time.0) } else { time.to_string() };
+        |time: Time| if use_fine_unit { explanation::instant(time.0) } else { format!("{time:#}") };
     let returned = o.returned.map_or("never".into(), at);
     let mut text = format!("{} .. {returned}  process {}", at(o.invoked), o.process);
     match (o.stage, &o.node) {
@@ -177,6 +178,7 @@ fn label(o: &Operation, names: &Names) -> String {
 pub fn millis(ms: f64) -> String {
     match ms {
         ms if ms > 0.0 && ms < 0.1 => explanation::span((ms * 1e6).round() as u64),
+        ms if ms >= 1000.0 && LoadClock::origin().is_some() => format!("{:.2} s", ms / 1e3),
         ms if ms >= 1000.0 => format!("{:.3} s", ms / 1e3),
         ms if ms >= 10.0 => format!("{ms:.0} ms"),
         ms => format!("{ms:.1} ms"),

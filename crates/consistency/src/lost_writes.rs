@@ -75,8 +75,7 @@ impl LostWrites {
             .with_figure("lost_writes_at_most", max_lost as f64)
             .with_figure("acknowledged_writes", loss.acknowledged as f64);
         }
-        let summary =
-            text::summary(record, &loss, max) + &text::waited(record, min_lost as u64 > max);
+        let summary = text::summary(&loss, max) + &text::waited(record, min_lost as u64 > max);
         let model = record.header.workload.model.as_str();
         let unread_fault =
             (model == "register").then(|| registers::first_unread_fault(record)).flatten();

@@ -147,7 +147,8 @@ fn find_violations<'a>(key: Key, set: &mut SetHistory<'a>) -> Vec<Violation<'a>>
     for (i, (read, values)) in set.reads.iter().enumerate() {
         for element in *values {
             if !seen.entry(*element).or_default().insert(i) && duplicated.insert(*element) {
-                let operations = vec![*read];
+                let operations =
+                    set.inserts.get(element).copied().into_iter().chain([*read]).collect();
                 violations.push(Violation {
                     kind: ViolationKind::Duplicated,
                     key,

@@ -214,6 +214,8 @@ pub enum EventKind {
     Spared(Spared),
     /// The command of an invariant has its result.
     Invariant(InvariantResult),
+    /// The final reads wait only briefly for missing writes, because this check has failed.
+    ShortWait(String),
     /// The longest stall of the runner that the user accepts in a pass.
     ToleratedStall(Duration),
     /// The size of a group.

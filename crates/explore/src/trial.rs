@@ -213,7 +213,12 @@ impl Outcome {
         let failure = |case: &CaseReport| Failure {
             check: case.name.clone(),
             code: case.code,
-            summary: case.summary.clone(),
+            summary: case
+                .blame
+                .iter()
+                .flat_map(|blame| blame.sentences())
+                .filter(|_| report.faults.len() > 1)
+                .fold(case.summary.clone(), |all, one| format!("{all}; {one}")),
             line: case.line,
         };
         if report.verdict == Status::Fail {

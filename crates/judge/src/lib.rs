@@ -7,6 +7,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `blame` | when a failure arose, and which faults may have caused it |
 //! | `judgement` | lists the checks, runs them, and sums a drill up |
 //! | `faults` | the cases and checks that belong to one family of faults |
 //! | `scope` | limits a check to a group, or to a kind of operation |
@@ -30,6 +31,7 @@
 //! the package `firedrill` drill a scripted system a hundred times for each way of failing (silent, failing fast,
 //! flapping, slow). They use the real drill in virtual time, which works because a drill takes all its time from tokio.
 
+pub mod blame;
 mod claims;
 mod data;
 pub mod delivery;

@@ -18,6 +18,7 @@ pub fn render(runs: &[RunReport]) -> String {
             let file = escape_property(&run.file);
             let title = escape_property(&format!("{name}: {}", case.name));
             let mut message = vec![case.summary.clone()];
+            message.extend(case.blame.iter().flat_map(|blame| blame.sentences()));
             message.extend(case.evidence.iter().cloned());
             let message = escape_data(&message.join("\n"));
             out += &format!("::{level} file={file}{line},title={title}::{message}\n");

@@ -126,7 +126,7 @@ fn groups(run: &Run) -> Vec<(String, String, Vec<&NodeId>)> {
 }
 
 impl Coverage {
-    /// `failures`: for each failed case, the number of its fault, if it has one.
+    /// `failures`: the numbers of the faults that failed cases blame. `None` blames all.
     /// `location`: what the scenario says about the place of a running system. `dependencies`: their names.
     pub fn of(
         run_verdict: Status,

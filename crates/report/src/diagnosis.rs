@@ -9,13 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::from_record::generalize_reason;
-use crate::layout::{count, millis, seconds};
-use crate::logs::{Excerpt, Logs};
+use crate::layout::{count, millis};
+use crate::logs::{self, Excerpt, Logs, Search};
 use crate::{CaseReport, RunReport, Status};
 use firedrill_consistency::describe;
 use firedrill_consistency::names::Names;
 use firedrill_core::exchange::Exchange;
 use firedrill_judge::Code;
+use firedrill_judge::blame::is_loss;
+use firedrill_record::history::LoadClock;
 use firedrill_record::history::run::{Run, Stage as StepStage};
 use firedrill_record::history::{
     NodeEvent, NodeEventKind, Operation, Outcome, Record, Stage, Time,
@@ -41,12 +43,6 @@ pub struct Diagnosis {
     pub trace_url: Option<String>,
     /// The nodes' logs.
     pub logs: Logs,
-}
-
-/// Whether the operations of a case are writes that went missing at some later time.
-pub(crate) fn is_loss(case: &CaseReport) -> bool {
-    use Code::{DataLossTooHigh, LostMessage, LostWrite, NothingRestored};
-    matches!(case.code, LostWrite | LostMessage | DataLossTooHigh | NothingRestored)
 }
 
 fn load(record: &Record) -> impl Iterator<Item = &Operation> {
@@ -97,7 +93,10 @@ pub(crate) fn violations<'a>(case: &CaseReport, record: &'a Record) -> Vec<&'a O
             let from = fault.and_then(|fault| Some(fault.injected.as_ref()?.issued));
             all = errors(record, from.unwrap_or_default()).into_iter().map(|kind| kind.1).collect();
         }
-        _ if is_loss(case) => all.retain(|o| !o.call.is_read()),
+        _ if is_loss(case.code) => all.retain(|o| !o.call.is_read()),
+        Code::Duplicate if all.iter().any(|o| !o.call.is_read()) => {
+            all.retain(|o| !o.call.is_read())
+        }
         // The evidence starts with the writes that the last operation contradicts.
         _ => all.sort_by_key(|o| (o.stage != Stage::Load, Reverse(o.invoked))),
     }
@@ -121,7 +120,7 @@ pub(crate) fn time_of_day(record: &Record, at: Time) -> Option<String> {
 /// A time of the drill, also in UTC.
 pub(crate) fn instant(record: &Record, at: Time) -> String {
     let utc = time_of_day(record, at).map(|time| format!(" ({time} UTC)"));
-    seconds(at.as_secs_f64()) + &utc.unwrap_or_default()
+    format!("{at:#}{}", utc.unwrap_or_default())
 }
 
 /// The faults that were active during an operation, or else the nearest change of one.
@@ -148,12 +147,12 @@ fn leaders(run: &Run, at: Time) -> String {
 }
 
 impl Diagnosis {
-    /// The values and the IDs of traces to search the logs for.
-    pub fn searched_texts(&self, report: &RunReport, record: &Record) -> Vec<String> {
-        let operations = report.cases.iter().flat_map(|case| violations(case, record));
+    /// What to look for in the logs: the texts of the operations that show the failures, and the times of these.
+    pub fn search(&self, report: &RunReport, run: &Run) -> Search {
+        let operations = report.cases.iter().flat_map(|case| violations(case, &run.record));
         let exchanges = operations.filter_map(|operation| self.exchanges.get(&operation.id));
-        let texts = exchanges.flat_map(|exchange| [&exchange.value, &exchange.trace]);
-        BTreeSet::from_iter(texts.filter(|text| !text.is_empty()).cloned()).into_iter().collect()
+        let blames = report.cases.iter().filter_map(|case| case.blame.as_ref());
+        Search::new(run, exchanges.flat_map(logs::wanted).collect()).focused_on(blames)
     }
 
     pub(crate) fn trace_link(&self, operation: &Operation) -> Option<String> {
@@ -189,11 +188,11 @@ impl Diagnosis {
         all.into_iter().filter(|(_, text)| !text.is_empty()).collect()
     }
 
-    /// The log entries with the value or the trace of an operation, in order.
+    /// The log entries with the value, the trace or an ID of an operation, in order.
     pub(crate) fn mentions(&self, operation: &Operation) -> Vec<&Excerpt> {
-        let texts =
-            self.exchanges.get(&operation.id).into_iter().flat_map(|e| [&e.value, &e.trace]);
-        let mut all = Vec::from_iter(texts.filter_map(|t| self.logs.mentions.get(t)).flatten());
+        let texts = self.exchanges.get(&operation.id).into_iter().flat_map(logs::wanted);
+        let mut all =
+            Vec::from_iter(texts.filter_map(|one| self.logs.mentions.get(&one.text)).flatten());
         all.sort_by_key(|excerpt| (excerpt.at, &excerpt.node));
         all.dedup();
         all
@@ -210,7 +209,8 @@ impl Diagnosis {
         let to = operation.node.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
         let at = instant(record, operation.invoked);
         let name = match () {
-            () if is_loss(case) => "a lost write",
+            () if is_loss(case.code) => "a lost write",
+            () if case.code == Code::Duplicate && !operation.call.is_read() => "a repeated write",
             () if case.code == Code::LatencyTooHigh => "the slowest operation",
             () if operation.outcome.is_ok() => "this operation",
             () => "the first of the most frequent errors",
@@ -223,21 +223,50 @@ impl Diagnosis {
         all.into_iter().flatten().collect()
     }
 
+    /// Its request and its answer alone. An error is worth showing even without a text of the client.
+    fn example(&self, case: &CaseReport, record: &Record) -> Vec<String> {
+        let Some(operation) = violations(case, record).into_iter().next() else { return vec![] };
+        let Exchange { value, request, answer, .. } =
+            self.exchanges.get(&operation.id).cloned().unwrap_or_default();
+        let error = match &operation.outcome {
+            Outcome::Fail(why) | Outcome::Unknown(why) => why.to_string(),
+            Outcome::Ok(_) if case.code == Code::LatencyTooHigh => {
+                format!("took {}", millis(latency(operation).as_secs_f64() * 1e3))
+            }
+            Outcome::Ok(_) => String::new(),
+        };
+        let call = describe::call(&operation.call, &Names::default());
+        let call = Some(call).filter(|_| is_loss(case.code) || !error.is_empty());
+        let sent = [request, value].into_iter().chain(call).find(|text| !text.is_empty());
+        let to = operation.node.as_ref().map(|node| format!("{node}: ")).unwrap_or_default();
+        let got = if answer.is_empty() || operation.outcome.is_ok() && !error.is_empty() {
+            error
+        } else {
+            answer
+        };
+        let all = [sent.map(|text| to + &text), Some(got), self.trace_link(operation)];
+        all.into_iter().flatten().filter(|text| !text.is_empty()).collect()
+    }
+
     /// The most telling lines of the logs, after the errors that successful backups and restores have printed.
     pub(crate) fn log_lines(&self, run: &Run) -> Vec<String> {
         let printed = run.steps.iter().rev().flat_map(|step| {
             let name = if step.stage == StepStage::Backup { "a backup" } else { "a restore" };
-            let alarming = step.output.lines().filter(|line| crate::logs::is_alarming(line));
+            let alarming = step.output.lines().filter(|line| logs::is_alarming(line));
             alarming.take(1).map(move |line| format!("{name} succeeded, but printed: {line}"))
         });
         let mut printed = Vec::from_iter(BTreeSet::from_iter(printed));
         printed.truncate(OUTPUT_LINES_MAX);
-        let logged = self.logs.most_telling().map(|(new, nodes, times)| {
-            let times =
-                if times > 1 { format!("{} times from", count(times)) } else { "at".into() };
-            let (nodes, at) =
-                (shorten::list(nodes, 3), crate::layout::instant(new.first.at.as_secs_f64()));
-            format!("{nodes}, {times} {at}: {}", new.title)
+        let mut logged = Vec::from_iter(self.logs.most_telling().take(LOG_LINES_MAX));
+        logged.sort_by_key(|(new, ..)| (!new.has_value, new.shown().0));
+        let logged = logged.into_iter().map(|(new, nodes, times)| {
+            let times = if times > 1 && !new.has_value {
+                format!(" ({} times)", count(times))
+            } else {
+                String::new()
+            };
+            let (nodes, (at, title)) = (shorten::list(nodes, 3), new.shown());
+            format!("{nodes}, {}{times}: {title}", LoadClock::text(at.as_secs_f64(), 1))
         });
         printed.into_iter().chain(logged).take(LOG_LINES_MAX).collect()
     }
@@ -246,7 +275,11 @@ impl Diagnosis {
 impl RunReport {
     /// Adds the facts of the failed cases, and with `shows_logs` the most telling log lines.
     pub fn add_diagnosis(&mut self, run: &Run, diagnosis: &Diagnosis, shows_logs: bool) {
-        self.cases.iter_mut().for_each(|case| case.facts = diagnosis.facts(case, &run.record));
+        let _clock = self.clock();
+        for case in &mut self.cases {
+            case.facts = diagnosis.facts(case, &run.record);
+            case.example = diagnosis.example(case, &run.record);
+        }
         let is_shown = shows_logs && self.verdict == Status::Fail;
         self.log_lines = if is_shown { diagnosis.log_lines(run) } else { vec![] };
     }
@@ -254,7 +287,7 @@ impl RunReport {
     /// Removes what the system has answered and logged.
     #[must_use]
     pub fn without_diagnosis(mut self) -> RunReport {
-        self.cases.iter_mut().for_each(|case| case.facts.clear());
+        self.cases.iter_mut().for_each(|case| (case.facts, case.example) = (vec![], vec![]));
         RunReport { log_lines: vec![], ..self }
     }
 }

@@ -15,6 +15,11 @@ use super::run::{
     Applied, CaseReport, EventReport, FaultReport, LatencyMs, NodeReport, OperationKind,
     Operations, RunReport, WorkloadReport,
 };
+use crate::{BlameReport, Status};
+use firedrill_judge::blame::Blame;
+use firedrill_judge::not_tested::{self, NotTestedCode};
+use firedrill_judge::{Code, RunCheck};
+use firedrill_record::history::LoadClock;
 
 impl RunReport {
     /// The report of a recorded and checked run. `folder` contains the record.
@@ -61,6 +66,7 @@ impl RunReport {
             notes: vec![],
             operations: workload.and(load_start).map(|load_start| operations(record, load_start)),
             load_began_s: load_start.map(Time::as_secs_f64),
+            has_load_clock: LoadClock::origin().is_some(),
             faults: record
                 .faults
                 .iter()
@@ -95,6 +101,35 @@ impl RunReport {
             Some(EventReport { at_s: step.to?.as_secs_f64(), what })
         }));
         report.events.sort_by(|a, b| a.at_s.total_cmp(&b.at_s));
+        report
+    }
+
+    /// Judges a run, and returns its whole report, with times from the start of the load. `judge` applies `checks`.
+    /// `accepted`: what the run need not test.
+    pub fn judged(
+        run: &Run,
+        checks: &[RunCheck],
+        accepted: &[NotTestedCode],
+        folder: Option<String>,
+        judge: impl FnOnce() -> Judgement,
+    ) -> RunReport {
+        let _clock = LoadClock::set(run.record.load.map(|load| load.began));
+        let judgement = judge();
+        let mut report = RunReport::from_run(run, &judgement, folder)
+            .with_key_figures(run, checks, &judgement)
+            .with_not_tested(not_tested::list(run, checks, &judgement), accepted);
+        let mut checks = checks.iter();
+        for (case, judged) in report.cases.iter_mut().zip(&judgement.cases) {
+            let check = (case.kind == CaseKind::Check).then(|| checks.next()).flatten();
+            if case.status == Status::Fail {
+                let found = Blame::of(run, check.and_then(RunCheck::as_record), &judged.finding);
+                let blame = case.blame.insert(BlameReport::new(run, &found));
+                let is_named = case.fault.is_some_and(|own| blame.faults.contains(&own));
+                if !blame.times_s.is_empty() && (!is_named || case.code == Code::LostWrite) {
+                    case.fault = blame.faults.first().copied();
+                }
+            }
+        }
         report
     }
 
@@ -305,6 +340,8 @@ fn case(case: &Case) -> CaseReport {
         object: case.finding.object.clone(),
         operations: case.finding.operations.clone(),
         fault: case.finding.fault.map(|id| id + 1),
+        blame: None,
+        example: vec![],
         summary: case.finding.summary.clone(),
         evidence: case.finding.evidence.clone(),
         facts: vec![],

@@ -17,6 +17,9 @@ use firedrill_record::history::Record;
 use firedrill_record::history::run::Run;
 use firedrill_record::quantity::{Ratio, Span};
 
+/// What the outage is, unless its note says something else.
+pub(crate) const USUAL_OUTAGE: &str = "from the injection until the service was back";
+
 /// A check with its result.
 type Judged<'a> = (&'a RunCheck, &'a Case);
 
@@ -102,7 +105,7 @@ fn outage(
         false => all.get(Metric::Recovery),
     };
     let mut note = match has_clients {
-        true => "from the injection until the service was back",
+        true => USUAL_OUTAGE,
         false => "until the probes were good again",
     };
     for (case, other) in
@@ -113,7 +116,7 @@ fn outage(
         {
             *figure = other;
             note = match case.kind {
-                CaseKind::Check => "until all subscribers received again",
+                CaseKind::Check => "until the last subscriber received again",
                 _ => "the time of the restore",
             };
         }
@@ -125,6 +128,13 @@ fn outage(
         time.since == Since::Heal && time.figure.value >= OUTAGE_MIN.as_secs_f64() * 1e3
     }) {
         note = "on the way back, after the heal";
+    }
+    // A recovery counts from the end of an injection, but a slow stop can fail requests before that.
+    if let Some((figure, ms)) = figure.as_mut().zip(during_injection(record))
+        && !figure.at_least
+        && ms > figure.value + figure.resolution
+    {
+        (figure.value, note) = (ms, "without a success, from before the end of the injection");
     }
     let format = |ms| Metric::Recovery.format(ms);
     // Probes have no figure from the injection unless a check measures it.
@@ -174,6 +184,22 @@ fn outage(
     let served = served_percent.map(|share| format!("{share}% of the operations succeeded; "));
     let note = served.unwrap_or_default() + &note;
     Headline { label: "Outage".into(), limits: limits.collect(), value, note, served_percent }
+}
+
+/// The longest time without a success that has begun during an injection, and has ended, in milliseconds.
+fn during_injection(record: &Record) -> Option<f64> {
+    let outages = key_figures::outages(record);
+    let injections = record.faults.iter().filter_map(|fault| fault.injected.as_ref());
+    let lengths = injections
+        .filter(|change| change.effective.since(change.issued) > OUTAGE_MIN)
+        .flat_map(|change| {
+            let own = outages.iter().filter(|(from, to)| {
+                (change.issued - OUTAGE_MIN..change.effective - OUTAGE_MIN).contains(from)
+                    && *to > change.issued
+            });
+            own.map(|(from, to)| to.since(change.issued.max(*from)))
+        });
+    lengths.max().filter(|length| *length >= OUTAGE_MIN).map(|length| length.as_secs_f64() * 1e3)
 }
 
 /// The longest outage that the record shows after the first injection, in milliseconds.
@@ -258,6 +284,9 @@ fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> 
             (Some((figure, all)), _) => {
                 let (ok, due) = (count(all.ok), count(all.invoked + all.dropped));
                 (format(figure.value), format!("{ok} of {due} operations succeeded"))
+            }
+            (None, Some(_)) if report.aborted.is_some() => {
+                ("unknown".into(), "the drill ended early".into())
             }
             (None, Some(share)) => {
                 (format(share), "of the checked time, the worst probe was good".into())

@@ -102,6 +102,7 @@ fn test_case(run: &RunReport, case: &CaseReport, classname: &str, name: &str) ->
 
 fn details(run: &RunReport, case: &CaseReport) -> String {
     let mut lines = vec![case.summary.clone()];
+    lines.extend(case.blame.iter().flat_map(|blame| blame.sentences()));
     lines.extend(case.evidence.iter().chain(&case.facts).cloned());
     let logged = run.log_lines.iter().filter(|_| case.status == Status::Fail);
     lines.extend(logged.map(|line| format!("new in the logs: {line}")));

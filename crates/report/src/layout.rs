@@ -105,9 +105,14 @@ pub(super) fn number(x: f64) -> String {
     rounded.trim_end_matches('0').trim_end_matches('.').to_string()
 }
 
-/// A time of the drill, rounded for people: `12.35 s`.
+/// A duration in seconds, rounded for people: `12.35 s`.
+pub(crate) fn length(seconds: f64) -> String {
+    format!("{} s", number((seconds * 100.0).round() / 100.0 + 0.0))
+}
+
+/// A time of the record in the same way, on the clock of texts.
 pub(crate) fn instant(seconds: f64) -> String {
-    format!("{} s", number((seconds * 100.0).round() / 100.0))
+    length(firedrill_record::history::LoadClock::seconds(seconds))
 }
 
 /// Aligns rows in columns, without trailing spaces.

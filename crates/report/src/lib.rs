@@ -9,7 +9,7 @@
 //! | `run`, `status`, `context` | the [`RunReport`] |
 //! | `from_record`, `headlines`, `detection_times`, `not_tested` | how a judged record becomes one |
 //! | [`junit`], [`json`], [`text`], [`html`], [`markdown`], [`annotations`], [`metrics`] | the formats of a report |
-//! | [`explain`], `causes` | what a code means; which case is the cause of the others |
+//! | [`explain`], `causes`, `blame` | what a code means; which case is the cause of the others; which fault is |
 //! | [`diagnosis`], [`logs`] | what the system answered and logged when it failed |
 //! | [`coverage`] | which parts of the system met which kinds of failure |
 //! | [`runs`] | several runs: their history, comparisons, repetitions |
@@ -22,6 +22,8 @@
 pub mod actions;
 pub mod annotations;
 pub mod ask_text;
+mod blame;
+mod cases;
 mod causes;
 pub mod changes;
 mod commands;
@@ -57,6 +59,7 @@ pub mod traffic;
 #[cfg(test)]
 mod fixtures;
 
+pub use blame::BlameReport;
 pub use commands::COMMAND_LINE;
 pub use context::{Headline, Limit, Link, Origin};
 pub use error::ReportError;

@@ -48,8 +48,10 @@ fn details(run: &RunReport, name: &str) -> String {
     for case in problems {
         let point = format!("{}: {}", escape_cell(&case.name), escape_cell(&case.summary));
         out += &format!("\n{} **{}**, {point}\n", mark(case.status), escape_cell(name));
-        if !case.evidence.is_empty() {
-            out += &code_block(&case.evidence.join("\n"));
+        let blame = case.blame.iter().flat_map(|blame| blame.sentences());
+        let lines = Vec::from_iter(blame.chain(case.evidence.iter().cloned()));
+        if !lines.is_empty() {
+            out += &code_block(&lines.join("\n"));
         }
     }
     if !out.is_empty() {

@@ -5,6 +5,19 @@ use firedrill_judge::Code;
 use firedrill_judge::not_tested::{NotTested, NotTestedCode};
 
 impl NotTestedReport {
+    /// A few words and the code, if nearly each drill of its kind has this entry.
+    pub(crate) fn brief(&self) -> Option<String> {
+        let summary = match self.code.as_str() {
+            "unsynced-writes" if self.summary.contains("page cache") => {
+                "a loss of power, which `power-loss` tests"
+            }
+            "no-list" => "duplicates, which only a list shows",
+            "restore-size" => "a restore of more data",
+            _ => return None,
+        };
+        Some(NotTestedReport { summary: summary.into(), ..self.clone() }.describe())
+    }
+
     /// The sentence, followed by the code.
     pub(crate) fn describe(&self) -> String {
         let accepted = if self.accepted { ", accepted" } else { "" };

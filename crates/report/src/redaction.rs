@@ -37,7 +37,15 @@ impl RunReport {
         for case in &mut self.cases {
             clean(&mut case.summary);
             case.object.iter_mut().for_each(clean);
-            case.evidence.iter_mut().chain(&mut case.facts).for_each(clean);
+            case.evidence
+                .iter_mut()
+                .chain(&mut case.facts)
+                .chain(&mut case.example)
+                .for_each(clean);
+            case.blame
+                .iter_mut()
+                .flat_map(|blame| &mut blame.lines)
+                .for_each(|(_, text)| clean(text));
         }
         self
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::blame::BlameReport;
 use super::context::{Headline, Link, Origin};
 use super::coverage::Coverage;
 pub use super::regions::RegionReport;
@@ -15,6 +16,7 @@ use firedrill_consistency::explanation::Explanation;
 use firedrill_judge::key_figures::{KeyFigures, RecoveryTime};
 use firedrill_judge::regions::Side;
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::{LoadClock, Time};
 
 /// One run of one scenario.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -74,6 +76,9 @@ pub struct RunReport {
     /// When the load began, in seconds. The plan's times count from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_began_s: Option<f64>,
+    /// Whether the times in sentences count from the start of the load. Fields that are numbers never do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_load_clock: bool,
     /// The faults, in the order of the plan.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultReport>,
@@ -325,6 +330,12 @@ pub struct CaseReport {
     /// The number of the fault that the result is about, from 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<u32>,
+    /// When a failure arose, and which faults may have caused it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blame: Option<BlameReport>,
+    /// The request of the operation that shows a failure, and its answer. Only in text reports.
+    #[serde(skip)]
+    pub example: Vec<String>,
     /// The result in one line, most important part first.
     pub summary: String,
     /// The evidence, line by line.
@@ -360,6 +371,8 @@ impl CaseReport {
             object: None,
             operations: vec![],
             fault: None,
+            blame: None,
+            example: vec![],
             summary: summary.into(),
             evidence: vec![],
             facts: vec![],
@@ -423,6 +436,7 @@ impl RunReport {
             notes: vec![],
             operations: None,
             load_began_s: None,
+            has_load_clock: false,
             faults: vec![],
             events: vec![],
             cases: vec![case],
@@ -443,6 +457,12 @@ impl RunReport {
             log_lines: vec![],
             coverage: None,
         }
+    }
+
+    /// Lets the texts of this thread have the same clock as its sentences.
+    pub fn clock(&self) -> LoadClock {
+        let began = self.load_began_s.filter(|_| self.has_load_clock);
+        LoadClock::set(began.map(|seconds| Time((seconds * 1e9).round() as u64)))
     }
 
     /// Sets the seed of the run's plan, even if planning failed.

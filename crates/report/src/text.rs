@@ -1,23 +1,26 @@
-//! The result of a run as text: the problems, the figures, the other results, the timeline, the verdict, and the
-//! commands to continue with. The verdict comes last, because readers look at the end of the output first.
-
-use anstyle::Style;
+//! The result of a run as text: the timeline, the figures, the passed cases, the problems, the verdict, and the
+//! commands to continue with. What matters most comes last, because readers look at the end of the output first.
 
 use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
 
+use super::cases::{self, mark};
 use super::causes::first_clause;
 use super::commands::next_steps;
-use super::layout::{self, BAD, BOLD, DIM, GOOD, WARNING, plural, seconds, wrap};
+use super::layout::{self, BAD, BOLD, GOOD, WARNING, plural, seconds, wrap};
 use super::plain::one_line;
 use super::run::{CaseReport, FaultReport, RunReport, Status};
 use super::runs::repetitions;
 use super::sentences::{describe_verdict, describe_workload};
-use super::{explain, operations, plain, suite_names};
+use super::{explain, operations, suite_names};
 use crate::regions::describe_sides;
+use firedrill_record::history::LoadClock;
 use firedrill_record::shell::shell_quote;
 
 pub use super::layout::Colour;
+
+/// The lines into which one failure, the verdict and the commands fit.
+const SCREEN: usize = 25;
 
 /// How much detail to show.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +29,8 @@ pub enum Detail {
     Problems,
     /// The summary of each check, and one line for the passed cases about the drill itself.
     Summary,
+    /// The same without the events, which were just printed.
+    AfterEvents,
     /// Each case, and all measurements.
     Figures,
 }
@@ -73,10 +78,9 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
             [DISKS_CASE_SUFFIX, VERSIONS_CASE_SUFFIX].iter().any(|end| case.name.ends_with(end));
         is_full || case.kind == CaseKind::Check || has_results
     });
-    let render = |cases: Vec<&CaseReport>| -> Vec<String> {
-        cases.into_iter().flat_map(|case| case_lines(run, case, colour)).collect()
-    };
-    let mut problems = render(problems);
+    let end = [verdict(run, name, is_full, colour), next_steps(run)].concat();
+    let room = (!is_full).then(|| SCREEN.saturating_sub(end.len() + 1));
+    let mut problems = cases::render(run, problems, room, colour);
     if following > 0 {
         let text = format!(
             "{} without a result because the drill ended early (-v lists all)",
@@ -84,8 +88,7 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
         );
         problems.push(format!("{}  {text}", colour.paint(WARNING, "??  ")));
     }
-    problems.extend(log_lines(run));
-    let mut passed = render(listed);
+    let mut passed = cases::render(run, listed, None, colour);
     if !counted.is_empty() {
         let text =
             format!("{} about the drill itself (-v lists all)", plural(counted.len(), "case"));
@@ -94,28 +97,19 @@ fn summary(run: &RunReport, name: &str, detail: Detail, colour: Colour) -> Strin
     let mut measured = headlines(run);
     measured.extend(run.operations.iter().flat_map(operations::lines));
     measured.extend(if is_full { figures(run) } else { vec![] });
-    let timeline = timeline_with(run, is_full).lines().map(String::from).collect();
-    let end = [verdict(run, name, colour), next_steps(run)].concat();
-    let parts = [head(run, name, colour), problems, measured, passed, timeline, end];
+    let timeline = timeline_with(run, detail).lines().map(String::from).collect();
+    let parts = [head(run, name, colour), timeline, measured, passed, problems, end];
     let parts = parts.iter().filter(|lines| !lines.is_empty());
     parts.map(|lines| lines.join("\n") + "\n").collect::<Vec<_>>().join("\n")
-}
-
-fn log_lines(run: &RunReport) -> Vec<String> {
-    let lines = run.log_lines.iter().flat_map(|line| layout::evidence("        ", &one_line(line)));
-    run.log_lines
-        .first()
-        .map(|_| "      new in the logs:".into())
-        .into_iter()
-        .chain(lines)
-        .collect()
 }
 
 fn headlines(run: &RunReport) -> Vec<String> {
     let all = run.headlines.iter().map(|figure| {
         // A check may have its own figure for the same thing.
         let differs = figure.limits.iter().any(|limit| limit.text.contains("; measured "));
-        let is_explained = figure.label == "Outage" && differs || figure.served_percent.is_some();
+        let is_usual = figure.note.starts_with(crate::headlines::USUAL_OUTAGE) && !differs;
+        let is_measured = figure.value.contains(|c: char| c.is_ascii_digit());
+        let is_explained = figure.label == "Outage" && is_measured && !is_usual;
         let note = is_explained.then(|| format!(" ({})", first_clause(&figure.note).0));
         format!("{} {}{}", figure.title().to_lowercase(), figure.value, note.unwrap_or_default())
     });
@@ -135,16 +129,15 @@ fn headlines(run: &RunReport) -> Vec<String> {
 
 /// Renders what went wrong in a run, and its result.
 fn problems(run: &RunReport, name: &str, colour: Colour) -> String {
+    let mut end = verdict(run, name, false, colour);
+    if matches!(run.verdict, Status::Fail | Status::Inconclusive) {
+        end.extend(next_steps(run));
+    }
     let is_problem =
         |case: &&CaseReport| matches!(case.status, Status::Fail | Status::Inconclusive);
     let cases = run.cases.iter().filter(is_problem).filter(|c| !run.follows_from_early_end(c));
-    let mut lines: Vec<String> = cases.flat_map(|case| case_lines(run, case, colour)).collect();
-    lines.extend(log_lines(run));
-    lines.extend(verdict(run, name, colour));
-    if matches!(run.verdict, Status::Fail | Status::Inconclusive) {
-        lines.extend(next_steps(run));
-    }
-    lines.join("\n") + "\n"
+    let room = SCREEN.saturating_sub(end.len());
+    [cases::render(run, cases.collect(), Some(room), colour), end].concat().join("\n") + "\n"
 }
 
 fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
@@ -154,7 +147,11 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
         let zones: std::collections::BTreeSet<&str> =
             run.nodes.iter().map(|n| n.zone.as_str()).collect();
         let nodes = plural(run.nodes.len(), "node");
-        facts.push(format!("{nodes} in {}", plural(zones.len(), "zone")));
+        facts.push(if zones.len() > 1 {
+            format!("{nodes} in {} zones", zones.len())
+        } else {
+            nodes
+        });
     }
     facts.extend(run.seed.map(|seed| format!("seed {seed}")));
     let mut lines = vec![colour.paint(BOLD, &one_line(name))];
@@ -168,11 +165,12 @@ fn head(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
 
 /// The faults and other events in chronological order, one per line, without colour.
 pub fn timeline(run: &RunReport) -> String {
-    timeline_with(run, true)
+    timeline_with(run, Detail::Figures)
 }
 
-/// `all_proofs`: also show the measurements of proven changes.
-fn timeline_with(run: &RunReport, all_proofs: bool) -> String {
+fn timeline_with(run: &RunReport, detail: Detail) -> String {
+    let all_proofs = detail == Detail::Figures;
+    let _clock = run.clock();
     let mut rows: Vec<(f64, String, Vec<String>)> = vec![];
     let begins = if run.workload.is_some() { "load begins" } else { "observation begins" };
     rows.extend(run.load_began_s.map(|at| (at, begins.into(), vec![])));
@@ -184,10 +182,15 @@ fn timeline_with(run: &RunReport, all_proofs: bool) -> String {
         let reason = if all_proofs { reason.clone() } else { first_clause(reason).0 };
         rows.push((run.seconds, format!("aborted: {}", one_line(&reason)), vec![]));
     }
+    if detail == Detail::AfterEvents {
+        let omitted = run.faults.iter().filter(|fault| fault.injected.is_none());
+        rows = omitted.flat_map(|fault| fault_rows(fault, false)).collect();
+    }
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut out = String::new();
     for (at, what, details) in rows {
-        let first = format!("{:>10}  ", seconds(at));
+        let at = if run.has_load_clock { LoadClock::text(at, 1) } else { seconds(at) };
+        let first = format!("{at:>10}  ");
         let indent = " ".repeat(first.len() + 2);
         let lines = wrap(&first, &what).into_iter();
         let details = details.iter().flat_map(|line| wrap(&indent, line));
@@ -229,39 +232,6 @@ fn fault_rows(fault: &FaultReport, all_proofs: bool) -> Vec<(f64, String, Vec<St
     rows
 }
 
-pub(super) fn mark(status: Status) -> (&'static str, Style) {
-    match status {
-        Status::Pass => ("ok", GOOD),
-        Status::Fail => ("FAIL", BAD),
-        Status::Inconclusive => ("??", WARNING),
-        Status::Skipped => ("skip", DIM),
-    }
-}
-
-fn case_lines(run: &RunReport, case: &CaseReport, colour: Colour) -> Vec<String> {
-    let (mark, style) = mark(case.status);
-    let name = one_line(&case.name);
-    let line = case.line.map(|l| format!(" (line {l})")).unwrap_or_default();
-    let shows_line = matches!(case.status, Status::Fail | Status::Inconclusive);
-    let text =
-        format!("{name}: {}{}", one_line(&case.summary), if shows_line { &line } else { "" });
-    let mut lines = wrap("      ", &text);
-    // Add the mark after wrapping, so that colour codes do not count towards the width.
-    if let Some(first) = lines.first_mut() {
-        *first = format!("{}  {}", colour.paint(style, &format!("{mark:<4}")), first.trim_start());
-    }
-    if shows_line {
-        let new = case.evidence.iter().filter(|line| **line != case.summary).chain(&case.facts);
-        let evidence = new.flat_map(|line| {
-            let line = plain(line).replace('\t', "  ");
-            line.lines().flat_map(|l| layout::evidence("        ", l)).collect::<Vec<_>>()
-        });
-        lines.extend(evidence);
-    }
-    lines.extend(run.explanation(case).iter().flat_map(|entry| entry.hint("      ")));
-    lines
-}
-
 fn figures(run: &RunReport) -> Vec<String> {
     // The timeline already shows the durations of injections and heals.
     let checks = run.cases.iter().filter(|case| case.kind == CaseKind::Check);
@@ -275,11 +245,12 @@ fn figures(run: &RunReport) -> Vec<String> {
     named.into_iter().map(line).collect()
 }
 
-fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
+fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<String> {
     let mut lines = vec![];
     for entry in &run.not_tested {
-        lines.extend(wrap("not tested  ", &one_line(&entry.describe())));
-        let explanation = explain::find(&entry.code);
+        let brief = entry.brief().filter(|_| !is_full);
+        let explanation = explain::find(&entry.code).filter(|_| brief.is_none());
+        lines.extend(wrap("not tested  ", &one_line(&brief.unwrap_or_else(|| entry.describe()))));
         lines.extend(explanation.iter().flat_map(|entry| entry.hint("            ")));
     }
     if !run.left_behind.is_empty() {
@@ -305,7 +276,7 @@ fn verdict(run: &RunReport, name: &str, colour: Colour) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures;
+    use crate::{fixtures, plain};
 
     #[test]
     fn failed_run_shows_evidence_and_next_commands() {
@@ -317,17 +288,14 @@ mod tests {
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
-        FAIL  recovery: outage 41.2 s, allowed 30 s (line 31)
-                fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
-                no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
-                    leader` 9,120 times
-              = The service comes back, but users wait longer than allowed.
-                more: firedrill explain recovery-too-slow
-        ??    latency: 2 operations after it, 100 needed (line 32)
-              = The drill did not watch for long enough to decide.
-                more: firedrill explain too-short
-        skip  fault 3 clock-skew: the local target cannot change a node's clock; docker
-              can
+           2.000 s  load begins
+          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+                      n1: connect refused after 0.2 ms
+                      n2: connect refused after 0.2 ms
+          10.900 s  n3 leads
+          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+                      n1: answers after 310 ms
+                      n2: answers after 310 ms
 
         operations  4 due, 2 ok, 1 failed, 0 unknown, 1 dropped; 50% successful
         latency     p50 4 ms, p99 5 ms, max 5 ms (successful operations)
@@ -340,14 +308,17 @@ mod tests {
         ok    fault 1 datacenter-loss: healed: proven on 2 nodes
         ok    linearizable: 50 keys, 3 operations
 
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
-                      n1: connect refused after 0.2 ms
-                      n2: connect refused after 0.2 ms
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
-                      n1: answers after 310 ms
-                      n2: answers after 310 ms
+        FAIL  recovery: outage 41.2 s, allowed 30 s (line 31)
+                fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
+                no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
+                    leader` 9,120 times
+              = The service comes back, but users wait longer than allowed.
+                more: firedrill explain recovery-too-slow
+        ??    latency: 2 operations after it, 100 needed (line 32)
+              = The drill did not watch for long enough to decide.
+                more: firedrill explain too-short
+        skip  fault 3 clock-skew: the local target cannot change a node's clock; docker
+              can
 
         FAIL  leader-datacenter-loss: 1 of 7 failed (recovery); 1 of 7 inconclusive
               (latency); 1 of 7 skipped (fault 3 clock-skew)
@@ -365,17 +336,17 @@ mod tests {
         client store, model register: 500 operations/s by 10 workers on 50 keys,
         time-out 1 s
 
+           2.000 s  load begins
+          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
+          10.900 s  n3 leads
+          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
+
         operations  4 due, 2 ok, 1 failed, 0 unknown, 1 dropped; 50% successful
         latency     p50 4 ms, p99 5 ms, max 5 ms (successful operations)
         errors      1: no leader
 
         ok    recovery: outage 2.1 s, allowed 30 s
         ok    3 cases about the drill itself (-v lists all)
-
-           2.000 s  load begins
-          10.012 s  fault 1: kill n1, n2 (dc1): injected (took 12 ms)
-          10.900 s  n3 leads
-          25.012 s  fault 1: kill n1, n2 (dc1): healed (took 12 ms)
 
         PASS  leader-datacenter-loss: all of 4 cases passed
           record  reports/r1
@@ -404,6 +375,22 @@ mod tests {
           judge   firedrill check reports/r1
           repeat  firedrill run scenarios/leader-datacenter-loss.yaml --seed 42
         ");
+    }
+
+    #[test]
+    fn one_failure_fits_on_a_screen_however_much_it_has_to_tell() {
+        let (mut run, long) = (fixtures::failed(), "many words ".repeat(90));
+        run.cases.retain(|case| case.status == Status::Fail);
+        let lines = ["written", "vanished"].map(|label| (label.into(), long.clone())).into();
+        run.cases[0].blame = Some(crate::BlameReport { lines, ..Default::default() });
+        (run.cases[0].evidence, run.cases[0].example) =
+            (vec![long.clone(); 40], vec![long.clone(); 2]);
+        (run.log_lines, run.cases[0].summary) = (vec![long.clone(); 3], long);
+        let [short, full] = [Detail::Problems, Detail::Figures]
+            .map(|detail| render(&[run.clone()], detail, Colour::No));
+        assert!(short.lines().count() <= SCREEN && short.contains("vanished"), "{short}");
+        assert!(short.lines().all(|line| line.chars().count() <= 80), "{short}");
+        assert!(full.lines().count() > 400, "{full}");
     }
 
     #[test]

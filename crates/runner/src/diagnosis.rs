@@ -7,7 +7,6 @@ use firedrill_core::secret;
 use firedrill_record::history::run::Run;
 use firedrill_report::RunReport;
 use firedrill_report::diagnosis::Diagnosis;
-use firedrill_report::logs::Search;
 use firedrill_scenario::Scenario;
 
 /// Reads them, and adds to the report what the terminal and JUnit show of them.
@@ -28,7 +27,7 @@ pub(crate) fn add(
         ..Diagnosis::default()
     };
     if is_redacted || !has_secrets || secret::has_known_secrets() {
-        let search = Search::new(run, diagnosis.searched_texts(report, &run.record));
+        let search = diagnosis.search(report, run);
         diagnosis.logs = node_logs::search(folder, run, &search);
     }
     report.add_diagnosis(run, &diagnosis, scenario.is_some_and(|all| all.shows_logs()));

@@ -8,7 +8,7 @@ use crate::folder::{self, SCENARIO_FILE};
 use crate::{assemble, baseline, config, consent};
 use firedrill_consistency::explanation::html::html;
 use firedrill_core::secret::{files, scrub};
-use firedrill_judge::{self as check, Budget, Code, RunCheck, Spec, not_tested};
+use firedrill_judge::{self as check, Budget, Code, RunCheck, Spec};
 use firedrill_record::history::run::{RUN_FILE, Run, Stage, find_history};
 use firedrill_record::history::{End, encoding};
 use firedrill_report::diagnosis::shown_operations;
@@ -34,13 +34,10 @@ pub(crate) fn after_drill(
     let mut report = match &run {
         Some(Ok(run)) => {
             let checks = assemble::checks(&prepared.scenario);
-            let judgement = check::judge_all(run, &checks, Budget::default(), &|_| None);
-            let report = RunReport::from_run(run, &judgement, Some(display_path(&paths.folder)))
-                .with_key_figures(run, &checks, &judgement)
-                .with_not_tested(
-                    not_tested::list(run, &checks, &judgement),
-                    &prepared.scenario.accept,
-                );
+            let (accepted, folder) = (&prepared.scenario.accept, Some(display_path(&paths.folder)));
+            let report = RunReport::judged(run, &checks, accepted, folder, || {
+                check::judge_all(run, &checks, Budget::default(), &|_| None)
+            });
             // If the disk was full, the record does not say how the drill ended.
             match (&run.record.end, &end.aborted) {
                 (None, Some(reason)) => {
@@ -158,18 +155,15 @@ pub(crate) fn judge(
     };
     let refusal = consent::refusal(folder, || recorded().filter(|_| !options.refuse_commands));
     let refuse = |spec: &Spec| if options.allow_commands { None } else { refusal(spec) };
-    let judgement = check::judge_all(run, &checks, options.budget, &refuse);
+    let judge = || check::judge_all(run, &checks, options.budget, &refuse);
+    let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
     let report = RunReport {
         notes: run.notes.clone(),
         description: checked.map(|scenario| scenario.description.clone()).unwrap_or_default(),
         origin: folder::origin(folder),
-        ..RunReport::from_run(run, &judgement, Some(display_path(folder)))
+        ..RunReport::judged(run, &checks, accepted, Some(display_path(folder)), judge)
     };
-    let accepted = checked.map_or(&[][..], |scenario| &scenario.accept);
-    report
-        .with_not_tested(not_tested::list(run, &checks, &judgement), accepted)
-        .with_key_figures(run, &checks, &judgement)
-        .with_set(&folder::overrides(folder).unwrap_or_default())
+    report.with_set(&folder::overrides(folder).unwrap_or_default())
 }
 
 /// The scenario with the checks to apply: the named one, or else that of the run with its recorded overrides.

@@ -166,7 +166,10 @@ impl Contents {
         let dependencies = Vec::from_iter(scenario.dependencies.keys().map(String::as_str));
         let location = crate::notify::location(&scenario.target);
         let failed = self.report.cases.iter().filter(|case| case.status == Status::Fail);
-        let failures = Vec::from_iter(failed.map(|case| case.fault));
+        let failures = Vec::from_iter(failed.flat_map(|case| match &case.blame {
+            Some(blame) => blame.faults.iter().copied().map(Some).collect(),
+            None => vec![case.fault],
+        }));
         Some(Coverage::of(
             self.report.verdict,
             &failures,

@@ -74,8 +74,10 @@ pub struct Options {
 pub struct LateWrites<'a> {
     /// The end of the wait.
     pub until: Time,
-    /// Whether the recorded reads lack more writes than the checks allow.
-    pub are_missing: &'a (dyn Fn() -> BoxFuture<'a, bool> + Sync),
+    /// How many writes the recorded reads lack, if that is more than the checks allow.
+    pub missing: &'a (dyn Fn() -> BoxFuture<'a, Option<u64>> + Sync),
+    /// Is asked once if writes are missing, and returns an earlier end if their fate cannot change the verdict.
+    pub shorten: BoxFuture<'a, Option<Time>>,
 }
 
 impl std::fmt::Debug for LateWrites<'_> {
@@ -313,16 +315,22 @@ impl Reader {
     }
 
     /// Repeats all reads that were answered, while writes are missing. Extends the deadline for that.
-    async fn wait_for_late_writes(self: &Arc<Self>, late: LateWrites<'_>) {
-        let mut judged = None;
+    async fn wait_for_late_writes(self: &Arc<Self>, mut late: LateWrites<'_>) {
+        let (mut judged, mut missing, mut shorten) = (None, 0, Some(late.shorten));
         while self.clock.now() < late.until && self.summary.lock().flaw.is_none() {
             let results = self.results.lock().clone();
-            if judged.as_ref() != Some(&results) && !(late.are_missing)().await {
-                return;
+            if judged.as_ref() != Some(&results) {
+                let Some(count) = (late.missing)().await else { return };
+                missing = count;
+            }
+            if let Some(shorten) = shorten.take() {
+                late.until = shorten.await.unwrap_or(late.until).min(late.until);
             }
             let left = late.until.since(self.clock.now()).as_secs();
-            self.reason
-                .set(format!("writes are missing; a queue may deliver them within {left} s more"));
+            let are = if missing == 1 { "write is" } else { "writes are" };
+            self.reason.set(format!(
+                "{missing} {are} missing; {left} s are left for late ones (`wait` of lost-writes)"
+            ));
             let deadline = self.deadline().max(late.until + BACKLOG_TIMEOUT);
             *self.deadline.lock() = deadline;
             self.clock.sleep_until(late.until.min(self.clock.now() + LATE_PAUSE)).await;

@@ -19,7 +19,7 @@ target:
   local:
     env: {APPENDONLY: "yes"}
     groups:
-      api: {command: [python3, scenarios/applications/fastapi/app.py, "{listen.client}", "{nodes.redis1.redis}"]}
+      api: {command: [python3, scenarios/applications/fastapi/app.py, "{listen.client}", "{nodes.redis.redis}"]}
       redis:
         ports: [redis]
         command: [sh, -c, 'exec redis-server --dir "$0" --bind "$1" --port "$2" --appendonly "$APPENDONLY"',

@@ -17,7 +17,7 @@ target:
   local:
     env: {DEFECT: none}
     groups:
-      shop: {command: [python3, scenarios/applications/shop/services.py, shop, "{listen.client}", "{nodes.payments1.api}"]}
+      shop: {command: [python3, scenarios/applications/shop/services.py, shop, "{listen.client}", "{nodes.payments.api}"]}
       payments: {ports: [api], command: [python3, scenarios/applications/shop/services.py, payments, "{listen.api}"]}
 
 workload:
@@ -33,5 +33,5 @@ recover: 5s
 checks:
   - invariant:
       name: one charge for each order
-      run: [python3, scenarios/applications/shop/check_books.py, "{nodes.shop1.client}", "{nodes.payments1.api}"]
+      run: [python3, scenarios/applications/shop/check_books.py, "{nodes.shop.client}", "{nodes.payments.api}"]
       within: 10s

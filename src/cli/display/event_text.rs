@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use firedrill_core::event::Event;
 use firedrill_core::event::{EventKind, Start};
 use firedrill_core::secret::scrub;
+use firedrill_record::history::Time;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{RunbookFact, StepState};
@@ -22,6 +24,23 @@ pub enum Severity {
     Change,
     /// Something is wrong.
     Alarm,
+}
+
+/// The clock of the lines. It counts from the start of the load, as the scenario and the result do.
+#[derive(Debug, Default)]
+pub struct Stamps(Option<Time>);
+
+impl Stamps {
+    /// Puts the time of an event before its text. It must see the start of the load.
+    pub fn line(&mut self, event: &Event, text: &str) -> String {
+        match &event.kind {
+            EventKind::Started(_) => self.0 = None,
+            EventKind::LoadStarted(load) => self.0 = Some(load.began),
+            _ => {}
+        }
+        let time = self.0.map(|began| format!("{:.1} s", event.at.since(began).as_secs_f64()));
+        format!("{:>12}  {text}", time.as_deref().unwrap_or("start"))
+    }
 }
 
 /// Formats an event as one line. `None`: the event only updates measurements. `real_traffic`: the drill has no
@@ -140,6 +159,10 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::FinalReads { reads } => {
             (Severity::Plain, format!("all faults healed; {} at the end", plural(*reads, "read")))
         }
+        EventKind::ShortWait(check) => (
+            Severity::Plain,
+            format!("writes are missing; the wait is short, because {check} has failed"),
+        ),
         EventKind::CleanedUp { data, kept: None } => (Severity::Plain, format!("removed {data}")),
         EventKind::CleanedUp { data, kept: Some(why) } => {
             (Severity::Change, format!("kept {data}: {why}"))
@@ -172,11 +195,14 @@ pub(super) fn hook_name(stage: Stage) -> &'static str {
 
 fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
     format!(
-        "{}: {} of {} in {}, {} in {}, seed {}",
+        "{}: {} of {}{}, {} in {}, seed {}",
         header.run,
         header.target,
         plural(header.inventory.nodes().len(), "node"),
-        plural(header.inventory.zones().len(), "zone"),
+        match header.inventory.zones().len() {
+            0 | 1 => String::new(),
+            zones => format!(" in {zones} zones"),
+        },
         plural(faults.len(), "fault"),
         clock(*load),
         header.seed,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use firedrill_core::event::{Event, EventKind, Progress};
 
-use super::event_text::{Severity, clock, describe, millis, samples};
+use super::event_text::{Severity, Stamps, clock, describe, millis, samples};
 
 /// How often to print throughput and latency, in drill time.
 const FIGURES_EVERY: Duration = Duration::from_secs(5);
@@ -17,12 +17,13 @@ pub struct Lines<W> {
     next_figures: Duration,
     /// Whether the drill has no workload.
     real_traffic: bool,
+    stamps: Stamps,
 }
 
 impl<W: Write> Lines<W> {
     /// Creates a writer that ignores write errors.
     pub fn new(out: W) -> Lines<W> {
-        Lines { out, next_figures: FIGURES_EVERY, real_traffic: false }
+        Lines { out, next_figures: FIGURES_EVERY, real_traffic: false, stamps: Stamps::default() }
     }
 
     /// Writes a line for the event, if it has a text.
@@ -45,7 +46,7 @@ impl<W: Write> Lines<W> {
             }),
         };
         if let Some(text) = text {
-            let _ = writeln!(self.out, "{:>12}  {text}", event.at);
+            let _ = writeln!(self.out, "{}", self.stamps.line(event, &text));
             let _ = self.out.flush();
         }
     }

@@ -23,7 +23,7 @@ use tokio::sync::mpsc::error::TryRecvError;
 
 use firedrill_core::event::Event;
 
-use super::event_text::{Severity, describe, one_line};
+use super::event_text::{Severity, Stamps, describe, one_line};
 use super::lines::Lines;
 use super::logs::Logs;
 use super::state::State;
@@ -143,7 +143,7 @@ impl<B: Backend> Screen<B> {
         mut events: UnboundedReceiver<Event>,
         log_lines: &Receiver<Vec<u8>>,
     ) -> Option<UnboundedReceiver<Event>> {
-        let mut state = State::default();
+        let (mut state, mut stamps) = (State::default(), Stamps::default());
         loop {
             let until = Instant::now() + REDRAW;
             let mut traces = vec![];
@@ -152,9 +152,7 @@ impl<B: Backend> Screen<B> {
                     Ok(event) => {
                         state.update(&event);
                         let trace = describe(&event.kind, state.real_traffic());
-                        traces.extend(
-                            trace.map(|(w, text)| (w, format!("{:>12}  {text}", event.at))),
-                        );
+                        traces.extend(trace.map(|(w, text)| (w, stamps.line(&event, &text))));
                     }
                     Err(TryRecvError::Empty) => break true,
                     Err(TryRecvError::Disconnected) => break false,

@@ -44,17 +44,42 @@ pub fn init(verbosity: Verbosity) -> Logs {
 }
 
 fn subscriber(logs: &Logs, verbosity: Verbosity, requested: Option<String>) -> impl Subscriber {
-    let terminal = fmt::layer()
-        .with_writer(Stderr(logs.terminal.clone()))
-        .with_ansi(false)
-        .with_target(verbosity.verbose > 0)
-        .with_timer(fmt::time::uptime())
-        .with_filter(filter(verbosity, requested));
+    let terminal = fmt::layer().with_writer(Stderr(logs.terminal.clone())).with_ansi(false);
+    let terminal = match verbosity.verbose > 0 || requested.is_some() {
+        true => terminal.with_timer(fmt::time::uptime()).boxed(),
+        false => terminal.event_format(BetweenEvents).boxed(),
+    };
+    let terminal = terminal.with_filter(filter(verbosity, requested));
     let in_full = Targets::new()
         .with_default(tracing::Level::INFO)
         .with_target("firedrill", tracing::Level::DEBUG);
     let file = fmt::layer().with_writer(logs.file.clone()).with_ansi(false).with_filter(in_full);
     tracing_subscriber::registry().with(terminal).with(file)
+}
+
+/// The format of a line among the events of a drill, which have the only clock.
+struct BetweenEvents;
+
+impl<S, N> fmt::FormatEvent<S, N> for BetweenEvents
+where
+    S: Subscriber + for<'a> tracing_subscriber::registry::LookupSpan<'a>,
+    N: for<'a> fmt::FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        context: &fmt::FmtContext<'_, S, N>,
+        mut writer: fmt::format::Writer<'_>,
+        event: &tracing::Event<'_>,
+    ) -> std::fmt::Result {
+        let label = match *event.metadata().level() {
+            tracing::Level::ERROR => "error",
+            tracing::Level::WARN => "warning",
+            _ => "",
+        };
+        write!(writer, "{label:>12}  ")?;
+        context.field_format().format_fields(writer.by_ref(), event)?;
+        writeln!(writer)
+    }
 }
 
 /// The filter from the environment, or else from `-q` and `-v`.

@@ -116,9 +116,18 @@ fn scrubbed(runs: &[RunReport]) -> Cow<'_, [RunReport]> {
 
 /// A run's result as text.
 pub fn text(run: &RunReport, verbosity: Verbosity) -> String {
+    render(run, verbosity, Detail::Summary)
+}
+
+/// The same after a drill whose events were printed.
+pub fn text_after_events(run: &RunReport, verbosity: Verbosity) -> String {
+    render(run, verbosity, Detail::AfterEvents)
+}
+
+fn render(run: &RunReport, verbosity: Verbosity, usual: Detail) -> String {
     let detail = match verbosity {
         Verbosity { quiet: true, .. } => Detail::Problems,
-        Verbosity { verbose: 0, .. } => Detail::Summary,
+        Verbosity { verbose: 0, .. } => usual,
         _ => Detail::Figures,
     };
     report::text::render(&scrubbed(std::slice::from_ref(run)), detail, terminal::stdout_colour())

@@ -307,7 +307,7 @@ pub(super) mod tests {
         }))
     }
 
-    pub const LOAD: LoadSpan = LoadSpan { began: Time::ZERO, ended: None };
+    pub const LOAD: LoadSpan = LoadSpan { began: Time(1_000_000_000), ended: None };
 
     fn span(id: u32, what: &str, second: u64) -> FaultSpan {
         FaultSpan {

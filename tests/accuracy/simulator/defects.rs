@@ -43,9 +43,12 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
                     disks::Defect::SkipsLastSync,
                     disks::Defect::SkipsFlush,
                 ];
-                let others = vec![Defect::Regions(regions::Defect::SkipsKey), Defect::Shops(shops::Defect::Forgets), Defect::Shops(shops::Defect::Lags)];
-                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others]
-                    .concat()
+                let others = vec![
+                    Defect::Regions(regions::Defect::SkipsKey),
+                    Defect::Shops(shops::Defect::Forgets),
+                    Defect::Shops(shops::Defect::Lags),
+                ];
+                [of_store(store::found_by(spec)), late.map(Defect::Disks).into(), others].concat()
             }
             spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
                 of_store(store::found_by(spec)),

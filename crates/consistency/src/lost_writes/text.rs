@@ -1,7 +1,6 @@
 //! The sentences about lost writes.
 
 use super::Loss;
-use crate::operations::latest_effect;
 use crate::{backlog, describe};
 use firedrill_record::history::{FaultSpan, Key, Record, Stage};
 
@@ -68,7 +67,7 @@ pub fn overwritten(acknowledged: usize) -> String {
 }
 
 /// Compares the number of lost writes with the limit, and describes the oldest one.
-pub fn summary(record: &Record, loss: &Loss, max: u64) -> String {
+pub fn summary(loss: &Loss, max: u64) -> String {
     let (identified, (min_lost, max_lost)) = (loss.lost.len(), loss.unidentified);
     let (min_lost, max_lost) = (identified + min_lost, identified + max_lost);
     let writes = describe::count(loss.acknowledged, "acknowledged write");
@@ -83,14 +82,13 @@ pub fn summary(record: &Record, loss: &Loss, max: u64) -> String {
         }
         _ => format!("at least {min_lost} of {writes} lost, at most {max_lost}, allowed {max}"),
     };
-    if let Some((age, first, read)) = loss.oldest() {
+    if let Some((age, _, read)) = loss.oldest() {
         let which = match read.stage {
             Stage::Final => "the final read",
             _ => "a read that misses it",
         };
         let age = describe::millis(age.as_secs_f64() * 1e3);
-        let place = describe::place(record, latest_effect(first));
-        summary += &format!("; the oldest {age} before {which}, {place}");
+        summary += &format!("; the oldest {age} before {which}");
     }
     if let Some(observed_writes) =
         loss.observed_writes.filter(|observed_writes| *observed_writes < loss.acknowledged)

@@ -48,9 +48,14 @@ pub fn summary(NamedRecord { record, names }: NamedRecord, violations: &[Violati
         return parts;
     };
     let verb = if matches!(o.call, Call::Insert { .. }) { "inserted" } else { "read" };
-    let (element, place) = (names.value(first.element), describe::place(record, o.invoked));
+    let element = names.value(first.element);
+    // The time of an insertion does not say when its element was lost or repeated.
+    let place = match first.kind {
+        ViolationKind::Lost | ViolationKind::Vanished | ViolationKind::Duplicated => String::new(),
+        _ => format!(", {}", describe::place(record, o.invoked)),
+    };
     format!(
-        "{parts}; the first: element {element} of k{}, {verb} at {}, {place}",
+        "{parts}; the first: element {element} of k{}, {verb} at {}{place}",
         first.key, o.invoked
     )
 }

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::describe::count;
+use super::text;
 use crate::operations::reply;
 use crate::{Code, Measurement};
 use firedrill_record::history::{Call, Key, Record, Reply, Stage};
@@ -30,19 +30,9 @@ pub(crate) fn explain(record: &Record, mut measured: Measurement) -> Measurement
             .filter(|o| matches!(o.call, Call::Insert { key, .. } if !answers.contains_key(&key)));
         let last_error =
             record.operations.iter().rfind(|o| o.stage == Stage::Final && !o.outcome.is_ok());
-        measured.summary =
-            format!("{} never read back by id", count(unread.count(), "acknowledged write"));
+        measured.summary = text::unread(unread.count());
         return measured.with_operations(record, last_error);
     }
-    if reused > 0 {
-        measured.summary += &format!(
-            "; {} given twice, as after a failover with a lagging sequence",
-            count(reused, "id")
-        );
-    }
-    if changed > 0 {
-        measured.summary +=
-            &format!("; {} with a value that the load did not write", count(changed, "id"));
-    }
+    measured.summary += &text::other_values(reused, changed);
     measured.with_figure("ids_given_twice", reused as f64)
 }

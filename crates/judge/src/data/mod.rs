@@ -11,3 +11,5 @@ pub(crate) mod lookups;
 #[cfg(test)]
 pub(crate) mod mutation_tests;
 pub mod protection;
+pub(crate) mod short_wait;
+mod text;

@@ -10,6 +10,7 @@ use crate::data::evidence;
 use crate::data::exec;
 use crate::data::lookups;
 use crate::data::protection::restores;
+use crate::data::short_wait;
 use crate::drill::node_deaths;
 use crate::faults::deploys;
 use crate::monitoring::alert;
@@ -128,16 +129,13 @@ impl Requirement for ScopedCheck {
                 restores::add_times(run, &spec, measured)
             }
             Spec::Alert(spec) => alert::Alert(spec).measure(record, self.until_heal),
-            spec @ (Spec::LostWrites(_) | Spec::Set) if run.reads_by_id() => {
-                let measure =
-                    |one: &Record| lookups::explain(one, spec.measure(one, Names::none(), budget));
-                match spec {
-                    Spec::Set => measure(record),
-                    _ => entries::measure_losses(run, record, measure),
-                }
-            }
-            spec @ Spec::LostWrites(_) => {
-                entries::measure_losses(run, record, |one| spec.measure(one, Names::none(), budget))
+            spec @ (Spec::LostWrites(_) | Spec::Set) => {
+                let measure = |one: &Record| match spec.measure(one, Names::none(), budget) {
+                    measured if run.reads_by_id() => lookups::explain(one, measured),
+                    measured => measured,
+                };
+                let Spec::LostWrites(limit) = &spec else { return measure(record) };
+                short_wait::qualify(run, limit.max, entries::measure_losses(run, record, measure))
             }
             spec => spec.measure(record, Names::none(), budget),
         }

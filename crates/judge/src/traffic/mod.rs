@@ -100,6 +100,26 @@ impl<'a> NetworkFault<'a> {
         !self.scope.links.is_empty() && !busy.any(|route| self.names(route))
     }
 
+    /// Whether clearly fewer operations succeeded or messages arrived than just before, with no other fault in effect.
+    /// Its links were then in use, however light their traffic looks.
+    pub(crate) fn was_noticed(&self) -> bool {
+        let (from, to) = (self.window.injected.issued, self.window.end());
+        let overlaps = |other: &Window| other.injected.issued <= to && other.end() >= from;
+        let done = self.run.record.operations.iter().filter(|o| o.outcome.is_ok());
+        let subscribers = self.run.subscriptions.iter().flat_map(|all| &all.subscribers);
+        let arrivals = subscribers.flat_map(|one| &one.deliveries).map(|delivery| delivery.at);
+        let length = to.since(from).min(LEAD);
+        let has_fallen = |times: Vec<Time>| {
+            let [before, after] = [from - length..from, from..from + length]
+                .map(|time| times.iter().filter(|at| time.contains(at)).count() as f64);
+            // Chance explains a few times the square root of a count.
+            before - after > 2.0 * before.sqrt()
+        };
+        Window::all(&self.run.record).filter(overlaps).count() == 1
+            && (has_fallen(done.filter_map(|o| o.returned).collect())
+                || has_fallen(arrivals.collect()))
+    }
+
     /// The nodes at its links and with its DNS fault, if their traffic is unknown.
     pub(crate) fn unmeasured(&self) -> BTreeSet<&'a NodeId> {
         let ends = self.scope.links.iter().map(|link| &link.node).chain(&self.scope.dns);

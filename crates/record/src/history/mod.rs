@@ -31,7 +31,7 @@ pub mod runbook;
 mod sample;
 pub mod scaling;
 pub mod spared;
-mod time;
+pub(crate) mod time;
 pub mod traffic;
 pub mod transactions;
 
@@ -47,7 +47,7 @@ pub use record::{
     Record, Steady, WorkloadFacts,
 };
 pub use sample::{Sample, SampleValue};
-pub use time::Time;
+pub use time::{LoadClock, Time};
 
 // A re-export, because `use Standing::Full` does not work with a type alias.
 #[deprecated(note = "use `MemberStatus`")]

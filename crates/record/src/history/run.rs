@@ -87,6 +87,8 @@ pub struct Run {
     pub geography: Geography,
     /// The results of the checks `invariant` after the load.
     pub invariants: Vec<InvariantResult>,
+    /// The check because of whose failure the final reads have waited only briefly for missing writes.
+    pub short_wait: Option<String>,
 }
 
 /// What a fault changed on one node.
@@ -298,6 +300,8 @@ pub enum Entry {
     Geography(GeographyFact),
     /// The result of an invariant.
     Invariant(InvariantResult),
+    /// See [`Run::short_wait`].
+    ShortWait(String),
 }
 
 impl From<Record> for Run {
@@ -325,6 +329,7 @@ impl From<Record> for Run {
             runbooks: Runbooks::default(),
             geography: Geography::default(),
             invariants: vec![],
+            short_wait: None,
         }
     }
 }
@@ -386,6 +391,7 @@ impl Run {
             Entry::Runbook(fact) => self.runbooks.add(fact),
             Entry::Geography(fact) => self.geography.add(fact),
             Entry::Invariant(result) => self.invariants.push(result),
+            Entry::ShortWait(check) => self.short_wait = Some(check),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

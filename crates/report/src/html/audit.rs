@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Page;
-use crate::layout::{date, instant, millis};
+use crate::layout::{date, instant, length, millis};
 use crate::sentences::describe_workload;
 use crate::{Applied, FaultReport, RunReport, commands};
 
@@ -37,7 +37,7 @@ fn facts(report: &RunReport) -> Vec<(&'static str, String)> {
     let known = |text: String| Some(if text.is_empty() { "not recorded".into() } else { text });
     let person = origin.on_behalf_of.map(|name| format!(", for {name}")).unwrap_or_default();
     let labels = report.labels.iter().map(|(name, value)| format!("{name}={value}"));
-    let began = |time| format!("{} UTC, and took {}", date(time), instant(report.seconds));
+    let began = |time| format!("{} UTC, and took {}", date(time), length(report.seconds));
     let this = env!("CARGO_PKG_VERSION");
     let restored = match report.left_behind.len() {
         0 if report.aborted.is_none() => "all changes were reverted".into(),
@@ -76,7 +76,8 @@ fn fault(page: Page, fault: &FaultReport) -> Value {
         json!({"at": at, "took": took, "proof": change.proof, "unproven": change.unproven})
     };
     let changes = page.run.iter().flat_map(|run| &run.changes).filter(|c| c.fault == fault.id);
-    let (at, length) = (instant(fault.planned_at_s), instant(fault.planned_for_s));
+    let planned = if page.report.load_began_s.is_some() { instant } else { length };
+    let (at, length) = (planned(fault.planned_at_s), length(fault.planned_for_s));
     json!({
         "number": fault.id + 1,
         "what": fault.what,

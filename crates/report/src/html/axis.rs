@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::layout::number;
+use firedrill_record::history::LoadClock;
 use firedrill_record::history::Time;
 
 /// The maximum number of intervals. It bounds the size of a chart.
@@ -58,8 +59,10 @@ impl Axis {
     /// The position and the text of each label.
     pub fn ticks(&self) -> Vec<(f64, String)> {
         let step = round_up((self.end() - self.from) / TICKS_MAX);
-        let times = (0..).map(|n| ((self.from / step).ceil() + f64::from(n)) * step);
-        let ticks = times.map(|at| (self.position(at), format!("{} s", number(at))));
+        let from = LoadClock::seconds(self.from);
+        let times = (0..).map(|n| ((from / step).ceil() + f64::from(n)) * step + 0.0);
+        let ticks =
+            times.map(|at| (self.position(at - from + self.from), format!("{} s", number(at))));
         ticks.take_while(|(position, _)| *position < 90.0).collect()
     }
 }

@@ -27,7 +27,9 @@ pub(super) fn rows(axis: &Axis, run: &Run, limit: usize) -> Vec<Row> {
     let mut rows = vec![];
     for ((group, zone), mut nodes) in places {
         let group = group.map_or("Nodes".into(), |name| format!("Group {name}"));
-        rows.push(Row::Heading { text: format!("{group} in zone {zone}") });
+        let has_zones = run.record.header.inventory.zones().len() > 1;
+        let text = if has_zones { format!("{group} in zone {zone}") } else { group };
+        rows.push(Row::Heading { text });
         nodes.sort();
         rows.extend(nodes.into_iter().map(|node| Row::Lane(lane(axis, run, node))));
     }

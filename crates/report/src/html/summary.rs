@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use super::Page;
 use super::diagnosis::stories;
 use crate::causes::first_clause;
-use crate::diagnosis::is_loss;
 use crate::layout::{instant, plural};
 use crate::{CaseReport, RunReport, Status, explain};
 use firedrill_core::secret::scrub;
+use firedrill_judge::blame::is_loss;
 use firedrill_judge::{CaseKind, Code};
+use firedrill_record::history::Stage;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{Record, Stage};
 use firedrill_record::shorten;
 
 /// How many drawings of a check a page has.
@@ -66,76 +66,34 @@ pub(crate) fn sentence(report: &RunReport) -> String {
     }
 }
 
-/// When the first lost write or the last operation that shows a result began, or else when its fault was injected, in
-/// seconds.
-pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: Option<&Run>) -> Option<f64> {
-    let operations = run.map_or(&[][..], |run| &run.record.operations);
-    let fault = case.fault.and_then(|number| report.faults.iter().find(|f| f.id + 1 == number));
-    let injected = fault.and_then(|fault| fault.injected.as_ref()).map(|change| change.effective_s);
-    let times = case.operations.iter().filter_map(|id| {
+/// When a failure arose, in seconds. Without a blame, when its last operation began, or its fault was injected.
+pub(super) fn time_of(case: &CaseReport, report: &RunReport, run: &Run) -> Option<(f64, f64)> {
+    let times = case.blame.as_ref().map_or(&[][..], |blame| &blame.times_s);
+    if let Some(([from, _], [_, to])) = times.first().zip(times.last()) {
+        return Some((*from, *to));
+    }
+    let operations = &run.record.operations;
+    let times = case.operations.iter().filter(|_| !is_loss(case.code)).filter_map(|id| {
         let operation = &operations[operations.binary_search_by_key(id, |o| o.id).ok()?];
-        let is_load = operation.stage == Stage::Load;
-        is_load.then(|| operation.invoked.as_secs_f64())
+        (operation.stage == Stage::Load).then(|| operation.invoked.as_secs_f64())
     });
-    if is_loss(case) {
-        return times.reduce(f64::min).or(injected);
-    }
-    // The evidence starts with the writes that the last operation contradicts.
-    times.reduce(f64::max).or(injected)
+    let fault = report.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
+    let injected = || Some(fault?.injected.as_ref()?.effective_s);
+    times.reduce(f64::max).or_else(injected).map(|at| (at, at))
 }
 
-/// Says when the service was bad, for a check that has no single operation or fault as its evidence.
-fn bad_service(code: Code, report: &RunReport, record: &Record) -> Option<String> {
-    let began = record.load?.began;
-    let load = record.operations.iter().filter(|o| o.stage == Stage::Load && o.invoked >= began);
-    let (at, text) = match code {
-        Code::AvailabilityTooLow => {
-            let failed = load.filter(|o| !o.outcome.is_ok()).map(|o| o.intended);
-            let times = failed.chain(record.dropped.iter().copied().filter(|due| *due >= began));
-            let (first, last) = (times.clone().min()?, times.max()?);
-            let [from, to] = [first, last].map(|time| instant(time.as_secs_f64()));
-            (first, format!("errors in operations that began from {from} to {to}"))
-        }
-        Code::LatencyTooHigh => {
-            let at = load.max_by_key(|o| o.returned.map(|end| end.since(o.intended)))?.intended;
-            (at, format!("the slowest operation began at {}", instant(at.as_secs_f64())))
-        }
-        _ => return None,
+/// The labelled lines about the time and the faults of a problem.
+fn when(case: &CaseReport, page: Page) -> Vec<(String, String)> {
+    let plain = || {
+        let at = instant(time_of(case, page.report, page.run?)?.0);
+        let fault = page.report.faults.iter().find(|fault| Some(fault.id + 1) == case.fault);
+        let fault = fault.map(|fault| format!(", with fault {}: {}", fault.id + 1, fault.what));
+        Some(("when".into(), format!("at {at}{}", fault.unwrap_or_default())))
     };
-    // An operation that is in flight at an injection has begun just before it.
-    let latest = at + record.header.workload.timeout.0;
-    let injections = record.faults.iter().filter_map(|f| Some((f.injected.as_ref()?.issued, f)));
-    let before =
-        |limit| injections.clone().filter(|(issued, _)| *issued <= limit).max_by_key(|i| i.0);
-    let fault = before(at).or_else(|| before(latest)).map(|(issued, fault)| {
-        let (number, issued) = (fault.number(), instant(issued.as_secs_f64()));
-        format!("; fault {number} ({}) began at {issued}", fault.what)
-    });
-    let error = report.operations.iter().flat_map(|all| &all.reasons).next();
-    let error = error.filter(|_| code == Code::AvailabilityTooLow);
-    let error =
-        error.map(|(reason, _)| format!(". The most frequent error: “{}”", first_clause(reason).0));
-    Some(text + &fault.unwrap_or_default() + &error.unwrap_or_default())
-}
-
-fn when(case: &CaseReport, page: Page) -> Option<String> {
-    if let Some(text) = page.run.and_then(|run| bad_service(case.code, page.report, &run.record)) {
-        return Some(text);
+    match &case.blame {
+        Some(blame) => blame.lines.clone(),
+        None => plain().filter(|_| case.status != Status::Pass).into_iter().collect(),
     }
-    let at = instant(time_of(case, page.report, page.run)?);
-    let fault =
-        case.fault.and_then(|number| page.report.faults.iter().find(|f| f.id + 1 == number));
-    Some(match fault {
-        Some(fault) if case.operations.is_empty() => {
-            format!("fault {} ({}), injected at {at}", fault.id + 1, fault.what)
-        }
-        Some(fault) if is_loss(case) => {
-            format!("writes from {at} on, with fault {} ({})", fault.id + 1, fault.what)
-        }
-        None if is_loss(case) => format!("writes from {at} on"),
-        Some(fault) => format!("at {at}, with fault {} ({})", fault.id + 1, fault.what),
-        None => format!("at {at}"),
-    })
 }
 
 /// `limit`: the maximum length of lists.
@@ -167,7 +125,7 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
                 _ => first_clause(&case.summary).1,
             },
             "explanation": report.explanation(case),
-            "when": when(case, page).filter(|_| case.status != Status::Pass),
+            "when": when(case, page),
             "evidence": case.evidence.iter().filter(is_new).collect::<Vec<_>>(),
             "facts": diagnosed.map(|(run, found)| found.facts(case, &run.record)),
             "stories": diagnosed.map_or(vec![], |(run, found)| stories(case, run, found)),

@@ -135,23 +135,14 @@ fn first_tile_is_the_failed_check() {
 fn first_screen_says_when_the_service_was_bad() {
     let mut run = frozen_run();
     run.record.dropped = vec![Time(7_000_000_000), Time(8_500_000_000)];
-    let when = |code| {
-        let mut report = fixtures::failed();
-        report.cases = vec![CaseReport { code, ..CaseReport::new("service", Status::Fail, "bad") }];
-        report.operations.as_mut().unwrap().reasons = vec![("out of memory".into(), 2)];
-        let page = Page {
-            report: &report,
-            run: Some(&run),
-            thresholds: &[],
-            diagnosis: None,
-            warnings: &[],
-        };
-        summary::summary(page, 9)["cases"][0]["when"].clone()
-    };
-    assert_eq!(
-        when(firedrill_judge::Code::AvailabilityTooLow),
-        "errors in operations that began from 7 s to 8.5 s. The most frequent error: “out of \
-         memory”"
-    );
-    assert_eq!(when(firedrill_judge::Code::LatencyTooHigh), "the slowest operation began at 6 s");
+    let finding = firedrill_judge::Finding::new(firedrill_judge::Code::AvailabilityTooLow, "bad");
+    let (name, kind) = ("service".into(), firedrill_judge::CaseKind::Check);
+    let case = firedrill_judge::Case { name, kind, line: None, finding, seconds: 0.0 };
+    let report =
+        RunReport::judged(&run, &[], &[], None, || firedrill_judge::Judgement::of(vec![case]));
+    let page =
+        Page { report: &report, run: Some(&run), thresholds: &[], diagnosis: None, warnings: &[] };
+    // The load begins at 2.1 s.
+    let when = summary::summary(page, 9)["cases"][0]["when"].to_string();
+    assert!(when == r#"[["errors","from 4.9 s to 6.4 s"]]"#, "{when}");
 }

@@ -12,6 +12,7 @@ use crate::causes::first_clause;
 use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
+use firedrill_record::history::LoadClock;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Record, Stage};
 
@@ -23,6 +24,9 @@ const OUTAGE_WIDTH_MIN: f64 = 0.1;
 #[derive(Debug, Serialize)]
 pub(super) struct Timeline {
     axis: Axis,
+    /// Its start on the clock of texts, and what began at zero.
+    from: f64,
+    origin: &'static str,
     ticks: Vec<(f64, String)>,
     /// The disjoint parts of the axis with an active fault, in percent.
     bands: Vec<(f64, f64)>,
@@ -55,7 +59,9 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     rows.extend(super::sizes::rows(&axis, run, limit));
     rows.extend(probes::rows(&axis, page, run, limit));
     rows.extend(nodes::rows(&axis, run, limit));
-    Some(Timeline { axis, ticks: axis.ticks(), bands, outages, rows })
+    let (from, origin) =
+        (LoadClock::seconds(axis.from), LoadClock::origin().map_or("drill", |_| "load"));
+    Some(Timeline { axis, from, origin, ticks: axis.ticks(), bands, outages, rows })
 }
 
 /// Covers the load, the faults, the samples and the deliveries, but not the start and the end of the nodes.
@@ -131,8 +137,8 @@ fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
 fn problems(axis: &Axis, page: Page, run: &Run) -> Vec<Bar> {
     let failed = page.report.cases.iter().filter(|case| case.status == Status::Fail);
     let failed = failed.filter_map(|case| {
-        let at = summary::time_of(case, page.report, Some(run))?;
-        Some(Bar::new(axis, (at, at), "problem", &format!("{} failed", case.name)))
+        let time = summary::time_of(case, page.report, run)?;
+        Some(Bar::new(axis, time, "problem", &format!("{} failed", case.name)))
     });
     let end = axis.end() - axis.step / 2.0;
     let aborted =

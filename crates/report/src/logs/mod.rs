@@ -7,19 +7,22 @@ mod entries;
 mod pattern;
 #[cfg(test)]
 mod tests;
+mod wanted;
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use aho_corasick::{AhoCorasick, MatchKind};
 
-use crate::plain;
+use crate::{BlameReport, plain};
 use entries::Entry;
 use firedrill_core::transcript::mask;
 use firedrill_record::history::run::{Run, Stage};
 use firedrill_record::history::{self, Time};
 use firedrill_record::shorten;
 pub(crate) use pattern::Severity;
+pub use wanted::Wanted;
+pub(crate) use wanted::wanted;
 
 /// How many entries of all nodes the sample has at most.
 const SAMPLE_MAX: usize = 6_000;
@@ -35,6 +38,9 @@ const LINE_READ: usize = 8_192;
 const LINE_KEPT: usize = 300;
 /// How many lines of a stack trace are kept.
 const TRACE_MAX: usize = 40;
+
+/// The seconds before and after the time of a failure in which a line may be about it.
+const MARGINS: [f64; 2] = [0.5, 2.0];
 
 /// A line of a log, without its line break.
 #[derive(Debug, Clone, Copy)]
@@ -67,6 +73,21 @@ pub(crate) struct NewPattern {
     pub has_value: bool,
     /// Whether the node also logged it when it started, so that it may only show a restart.
     pub is_from_start: bool,
+    /// The time and the title of its first entry with such a value, or else at the time of a failure.
+    in_focus: Option<(Time, String)>,
+    /// See [`pattern::weight`].
+    weight: u8,
+    /// Whether a failure is about its node.
+    is_concerned: bool,
+}
+
+impl NewPattern {
+    /// The time of its most telling entry, and its title without a timestamp.
+    pub fn shown(&self) -> (Time, &str) {
+        let (at, title) =
+            self.in_focus.as_ref().map_or((self.first.at, &self.title), |(at, title)| (*at, title));
+        (at, pattern::without_timestamp(title))
+    }
 }
 
 /// What is kept of the logs.
@@ -91,7 +112,11 @@ pub struct Search {
     times: [Time; 3],
     /// The starts of the injections and heals, in order.
     changes: Vec<Time>,
-    texts: Vec<String>,
+    texts: Vec<Wanted>,
+    /// The times of the failures, in seconds. Empty: any time.
+    focus: Vec<[f64; 2]>,
+    /// The nodes that they are about.
+    concerned: BTreeSet<String>,
     searcher: Option<AhoCorasick>,
     /// The part of the sample that each node gets.
     sample_max: usize,
@@ -112,8 +137,10 @@ enum Seen {
 }
 
 impl Search {
-    /// `texts`: the values and the IDs of traces to find.
-    pub fn new(run: &Run, texts: Vec<String>) -> Search {
+    /// A search for these texts, and for new patterns at any time.
+    pub fn new(run: &Run, mut texts: Vec<Wanted>) -> Search {
+        texts.sort();
+        texts.dedup_by(|a, b| a.text == b.text);
         let record = &run.record;
         let changes = record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
         let mut changes = Vec::from_iter(changes.map(|change| change.issued));
@@ -123,21 +150,44 @@ impl Search {
         let (load, injection) = load.zip(changes.first().copied()).unwrap_or_default();
         let is_end = |stage: &Stage| matches!(stage, Stage::Cleanup | Stage::Restore);
         let end = run.stages.iter().find(|(_, stage)| is_end(stage)).map(|(at, _)| *at);
-        let searcher = AhoCorasick::builder().match_kind(MatchKind::LeftmostLongest).build(&texts);
+        let searcher = AhoCorasick::builder()
+            .match_kind(MatchKind::LeftmostLongest)
+            .build(texts.iter().map(|one| &one.text));
         Search {
             times: [load, injection, end.unwrap_or(Time(u64::MAX))],
             changes,
             searcher: searcher.ok().filter(|_| !texts.is_empty()),
             texts,
+            focus: vec![],
+            concerned: BTreeSet::new(),
             sample_max: SAMPLE_MAX / record.header.inventory.nodes().len().max(1),
         }
     }
 
-    /// The searched texts in a line. `v0-14` is not in `v0-140`.
+    /// Prefers the lines from the times and the nodes of these failures.
+    #[must_use]
+    pub fn focused_on<'a>(mut self, blames: impl Iterator<Item = &'a BlameReport>) -> Search {
+        for blame in blames {
+            self.focus.extend(
+                blame.times_s.iter().map(|[from, to]| [from - MARGINS[0], to + MARGINS[1]]),
+            );
+            self.concerned.extend(blame.nodes.iter().cloned());
+        }
+        self
+    }
+
+    fn is_in_focus(&self, at: Time) -> bool {
+        self.focus.is_empty()
+            || self.focus.iter().any(|[from, to]| (*from..=*to).contains(&at.as_secs_f64()))
+    }
+
+    /// The searched texts in a line.
     fn find<'a>(&'a self, line: &'a [u8]) -> impl Iterator<Item = &'a String> {
         let found = self.searcher.iter().flat_map(move |searcher| searcher.find_iter(line));
-        let whole = found.filter(|found| !line.get(found.end()).is_some_and(u8::is_ascii_digit));
-        whole.map(|found| &self.texts[found.pattern()])
+        let whole = found.filter(|found| {
+            self.texts[found.pattern()].is_between(&line[..found.start()], &line[found.end()..])
+        });
+        whole.map(|found| &self.texts[found.pattern()].text)
     }
 
     /// The start of a line, and the part with a searched text if that comes later.
@@ -192,6 +242,9 @@ impl Logs {
                         count: 0,
                         has_value: false,
                         is_from_start: seen.is_some(),
+                        in_focus: None,
+                        weight: pattern::weight(&title),
+                        is_concerned: search.concerned.contains(node),
                     });
                     seen = Some(Seen::Later(self.patterns.len() - 1));
                     known.extend(seen.map(|seen| (hash, seen)));
@@ -203,10 +256,21 @@ impl Logs {
                 Some(Seen::Later(position)) => self.patterns.get_mut(position),
                 _ => None,
             };
-            new.iter_mut().for_each(|new| new.count += 1);
+            let shown = || {
+                let title = pattern::json_title(title).map_or(title.into(), String::into_bytes);
+                Some((at, search.shown(&title)))
+            };
+            if let Some(new) = &mut new {
+                new.count += 1;
+                if new.in_focus.is_none() && search.is_in_focus(at) {
+                    new.in_focus = shown();
+                }
+            }
             let severity = new.as_ref().and_then(|new| new.first.severity);
             for text in entry.lines.iter().flat_map(|line| search.find(line.text)) {
-                new.iter_mut().for_each(|new| new.has_value = true);
+                if let Some(new) = new.as_mut().filter(|new| !new.has_value) {
+                    (new.has_value, new.in_focus) = (true, shown());
+                }
                 let all = self.mentions.entry(text.clone()).or_default();
                 if all.iter().filter(|other| other.node == node).count() < MENTIONS_MAX {
                     all.push(search.excerpt(node, &entry, severity));
@@ -222,7 +286,8 @@ impl Logs {
         self.sample.sort_by_key(|excerpt| excerpt.at);
         self.mentions.values_mut().for_each(|all| all.sort_by_key(|excerpt| excerpt.at));
         self.patterns.sort_by_key(|new| {
-            (Reverse((new.has_value, !new.is_from_start, new.first.severity)), new.first.at)
+            let kind = (new.weight, !new.is_from_start, new.first.severity, new.is_concerned);
+            (Reverse((new.has_value, new.in_focus.is_some(), kind)), new.shown().0)
         });
     }
 
@@ -232,14 +297,30 @@ impl Logs {
             let hash = new.hash;
             self.patterns.iter().filter(move |other| other.hash == hash)
         };
+        let leader = self
+            .patterns
+            .iter()
+            .find(|new| new.weight > 1 && new.in_focus.is_some() && !new.is_from_start);
         // A harmless line would only mislead.
-        let is_telling = |new: &NewPattern| {
-            new.has_value || !new.is_from_start && new.first.severity > Some(Severity::Info)
+        let is_telling = move |new: &NewPattern| {
+            // One line tells of a new leader, and the warnings around that are routine.
+            let is_notable = match leader {
+                Some(first) if new.weight > 0 => first == new || first.first.node != new.first.node,
+                Some(_) => new.first.severity == Some(Severity::Error),
+                None => new.weight > 0 || new.first.severity > Some(Severity::Info),
+            } && !new.title.starts_with("During handling of the above");
+            let is_in_time = new.in_focus.is_some() || self.has_coarse_times;
+            new.has_value || is_in_time && is_notable && !new.is_from_start
         };
         let is_best = move |new: &&NewPattern| same(new).next() == Some(new) && is_telling(new);
         self.patterns.iter().filter(is_best).map(move |new| {
-            let nodes = same(new).map(|other| other.first.node.as_str()).collect();
-            (new, nodes, same(new).map(|other| other.count).sum())
+            let own =
+                || same(new).filter(|other| other.in_focus.is_some() == new.in_focus.is_some());
+            (
+                new,
+                own().map(|other| other.first.node.as_str()).collect(),
+                own().map(|other| other.count).sum(),
+            )
         })
     }
 }

@@ -29,6 +29,19 @@ const WARNING_WORDS: [&str; 14] = [
     "denied",
 ];
 
+/// Parts of lines, in lower case.
+const LEADER_WORDS: [&str; 7] = [
+    "promoted",
+    " elected",
+    "became leader",
+    "became the leader",
+    "switch-master",
+    "master mode enabled",
+    "transition to primary",
+];
+const LOSS_WORDS: [&str; 7] =
+    ["promot", "demot", "not properly shut", "diverge", "rewind", "truncat", "flushing old data"];
+
 /// How alarming a line sounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -137,4 +150,26 @@ pub(super) fn severity(line: &[u8]) -> Severity {
     let has_inability = line.windows(5).any(|part| part.eq_ignore_ascii_case(b"can't"));
     let least = if has_inability { Severity::Error } else { Severity::Info };
     words(line).map(of_word).fold(least, Severity::max)
+}
+
+/// How much a line says about a change that can lose data or end an outage, however harmless it sounds: 2 for a new
+/// leader, 1 for a crash or for data that is given up, otherwise 0.
+pub(super) fn weight(line: &[u8]) -> u8 {
+    let line = format!(" {}", String::from_utf8_lossy(line).to_lowercase());
+    let has = |all: &[&str]| all.iter().any(|words| line.contains(words));
+    if has(&LEADER_WORDS) { 2 } else { has(&LOSS_WORDS).into() }
+}
+
+/// A line without the date, the time and the process at its start.
+pub(super) fn without_timestamp(line: &str) -> &str {
+    let is_stamp = |word: &&str| {
+        let mut parts = word.split(|c: char| !c.is_alphabetic());
+        parts.all(|part| {
+            part.len() < 2 || part == "UTC" || part.len() == 3 && DATE_WORDS.contains(part)
+        }) && !word.contains(['"', '\''])
+    };
+    let length = line.split_inclusive(' ').take_while(is_stamp).map(str::len).sum();
+    Some(&line[length..])
+        .filter(|rest| !rest.is_empty() && line[..length].contains(':'))
+        .unwrap_or(line)
 }

@@ -10,7 +10,7 @@ fn logs(all: &[(u64, &str)], texts: &[&str]) -> Logs {
             .map(move |line| Line { at: Time(second * 1_000_000_000), text: line.as_bytes() })
     });
     let search =
-        Search::new(&fixtures::record().into(), texts.iter().map(|t| t.to_string()).collect());
+        Search::new(&fixtures::record().into(), texts.iter().map(|t| (*t).into()).collect());
     let mut logs = Logs::default();
     logs.add("n1", &Vec::from_iter(lines), &search);
     logs
@@ -31,7 +31,7 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
                 "[01/Jan/2027:00:00:01] \"GET /a/2 HTTP/1.1\" 201 512 req=0b1d-7c sid9 MqzTYhbWceOa",
             ),
             (12, "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9"),
-            (13, "elected in term 4"),
+            (13, "compacted in term 4"),
             (14, "ERROR pool is empty after 12ms"),
             (15, "ERROR pool is empty after 1.5s"),
             (16, "ERROR no config"),
@@ -40,7 +40,7 @@ fn numbers_ids_and_dates_make_no_new_pattern() {
     );
     let failed = "[01/Jan/2027:00:00:02] \"GET /a/3 HTTP/1.1\" 503 req=1 sid9";
     assert_eq!(titles(&logs), [("ERROR pool is empty after 12ms", 2), (failed, 1)]);
-    assert_eq!(logs.patterns[2].title, "elected in term 4");
+    assert_eq!(logs.patterns[2].title, "compacted in term 4");
     assert!(logs.patterns[3].is_from_start);
 }
 
@@ -101,4 +101,39 @@ fn long_log_is_sampled_over_its_whole_time() {
         logs.sample.iter().any(|excerpt| excerpt.text == "WARN rare")
             && logs.sample.last().unwrap().at.as_secs_f64() > 57.0
     );
+}
+
+#[test]
+fn an_id_of_the_answer_counts_after_a_word_for_its_kind() {
+    let exchange = firedrill_core::exchange::Exchange {
+        value: "v0-1".into(),
+        request: "POST /rooms/2/messages {}".into(),
+        answer: r#"status 202 {"jobId":"327","room_id":2,"id": 99}"#.into(),
+        ..Default::default()
+    };
+    let search = Search::new(&fixtures::record().into(), wanted(&exchange));
+    let has = |line: &str| search.find(line.as_bytes()).count() > 0;
+    for line in ["job 327 failed", "jobId=327", "Job id: 327.", "message #99 dropped"] {
+        assert!(has(line), "{line}");
+    }
+    for line in ["12:00:01.327 sent 99 bytes", "job 3270 failed", "job 1327 failed", "room 2"] {
+        assert!(!has(line), "{line}");
+    }
+}
+
+#[test]
+fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
+    let blame = BlameReport { times_s: vec![[20.0, 25.0]], ..Default::default() };
+    let search = Search::new(&fixtures::record().into(), vec![]).focused_on([&blame].into_iter());
+    let all = [
+        (11, "WARNING api2 is DOWN"),
+        (12, "ERROR no route to pg1"),
+        (21, "ERROR no route to pg3"),
+        (24, "2027-01-01 06:00:24,120 INFO: promoted self to leader"),
+    ];
+    let lines = all.map(|(at, text)| Line { at: Time(at * 1_000_000_000), text: text.as_bytes() });
+    let mut logs = Logs::default();
+    logs.add("n1", &lines, &search);
+    let shown = Vec::from_iter(logs.most_telling().map(|(new, ..)| new.shown().1));
+    assert_eq!(shown, ["INFO: promoted self to leader", "ERROR no route to pg3"]);
 }

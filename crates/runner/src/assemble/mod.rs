@@ -366,6 +366,7 @@ pub(crate) fn options_with(
         final_reads: drill::final_reads::Options {
             settle: workload.map_or(SETTLE, |workload| settle.max(workload.visible_within().0)),
             late_writes: late_writes(scenario),
+            of_load: checks_of_load(scenario),
             entries: geography::entries(scenario),
             cleanup: workload
                 .map_or(prepared.keeps_data, |w| {
@@ -437,6 +438,18 @@ fn late_writes(scenario: &Scenario) -> Option<(Duration, Vec<RunCheck>)> {
     let wait =
         all.iter().filter_map(RunCheck::as_record).map(|check| check.wait.unwrap_or(default)).max();
     wait.filter(|wait| !wait.is_zero()).map(|wait| (wait, all))
+}
+
+/// The checks whose failure shortens that wait. There are none if a late write would also fail another check of data.
+fn checks_of_load(scenario: &Scenario) -> Vec<RunCheck> {
+    let mut all = checks(scenario);
+    let counts_losses =
+        ["data-loss", "convergence", "delivery", "set", "log", "queue", "counter", "list-append"];
+    let may_shorten = all.iter().all(|check| !counts_losses.contains(&check.name()));
+    all.retain(|check| {
+        may_shorten && ["recovery", "availability", "latency", "probe"].contains(&check.name())
+    });
+    all
 }
 
 /// The `recovery` checks that may extend the load. An explicit `duration` is not extended.

@@ -1,6 +1,7 @@
 //! Reads the workload's data after the last heal: on the normal path, and from each replica.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt;
@@ -14,7 +15,7 @@ use super::protection::Reads;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
-use firedrill_judge::{Budget, Code, RunCheck, judge_all};
+use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict, judge_all};
 use firedrill_record::history::run::{Run, Stage};
 use firedrill_record::history::{Membership, Time, WorkloadFacts};
 use firedrill_workload::{Sink, engine, final_reads};
@@ -24,6 +25,9 @@ const LEADER_LIMIT: Duration = Duration::from_secs(10);
 /// Time limit for the final reads. Missing reads are recorded as unknown, and the checks report them.
 const FINAL_READS_LIMIT: Duration = Duration::from_secs(60);
 
+/// How long they wait for missing writes if the drill has failed anyway.
+const SHORT_WAIT: Duration = Duration::from_secs(3);
+
 /// When the final reads begin and end, and what becomes of the data after them.
 #[derive(Debug, Default)]
 pub struct Options {
@@ -31,6 +35,8 @@ pub struct Options {
     pub settle: Duration,
     /// How long after the last heal they wait for missing writes, and the checks that count these.
     pub late_writes: Option<(Duration, Vec<RunCheck>)>,
+    /// The checks that need no final read. If one has failed, the wait is short.
+    pub of_load: Vec<RunCheck>,
     /// How they are repeated at each entry. `None`: they are not.
     pub entries: Option<entries::Options>,
     /// The checks that must not fail for the clients' data to be removed at the end. `None`: it is not removed.
@@ -84,15 +90,17 @@ impl FinalReads<'_> {
             self.context.emit(EventKind::FinalReads { reads });
             let sink = self.monitor.clone() as Arc<dyn Sink>;
             let writes = self.monitor.acknowledged();
-            let are_missing = || self.has_lost_writes().boxed();
+            let (missing, is_short) = (|| self.missing_writes().boxed(), AtomicBool::new(false));
             let late = self.options.late_writes.as_ref().map(|(wait, _)| final_reads::LateWrites {
                 until: healed + *wait,
-                are_missing: &are_missing,
+                missing: &missing,
+                shorten: self.shorten_wait(healed + *wait, &is_short).boxed(),
             });
             let mut entries = self.entries.record(self.context);
             entries.iter_mut().for_each(|entry| entry.servers.retain(|id| !dead.contains(id)));
             let matters = || match self.options.entries.is_some_and(|all| all.is_only_for_losses) {
-                true => are_missing(),
+                true if is_short.load(Ordering::Relaxed) => std::future::ready(false).boxed(),
+                true => missing().map(|count| count.is_some()).boxed(),
                 false => std::future::ready(true).boxed(),
             };
             let entries = self.options.entries.map(|all| final_reads::AtEntries {
@@ -118,19 +126,36 @@ impl FinalReads<'_> {
         self.context.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
     }
 
-    /// Whether a check of lost writes fails on the record so far.
-    async fn has_lost_writes(&self) -> bool {
-        let Some((_, checks)) = self.options.late_writes.clone() else { return true };
-        let history = self.context.history();
+    /// How many writes are missing, if a check of lost writes fails on the record so far.
+    async fn missing_writes(&self) -> Option<u64> {
+        let Some((_, checks)) = &self.options.late_writes else { return Some(0) };
+        let cases = self.judge(checks).await;
+        let own = cases.iter().filter(|case| case.name.starts_with("lost-writes"));
+        let mut findings = own.map(|case| &case.finding);
+        let found =
+            findings.find(|one| matches!(one.code, Code::LostWrite | Code::QueueNotDrained))?;
+        let name =
+            if found.code == Code::LostWrite { "lost_writes" } else { "lost_writes_at_most" };
+        Some(found.figures.get(name).map_or(0, |count| *count as u64))
+    }
+
+    /// The end of a short wait, if another check has failed. Records that the wait is shorter than `until`.
+    async fn shorten_wait(&self, until: Time, is_short: &AtomicBool) -> Option<Time> {
+        let cases = self.judge(&self.options.of_load).await;
+        let is_failed =
+            |case: &Case| case.kind == CaseKind::Check && case.finding.verdict == Verdict::Fail;
+        let failed = cases.into_iter().find(is_failed)?;
+        let end = Some(self.context.now() + SHORT_WAIT).filter(|end| *end < until)?;
+        is_short.store(true, Ordering::Relaxed);
+        self.context.emit(EventKind::ShortWait(failed.name));
+        Some(end)
+    }
+
+    async fn judge(&self, checks: &[RunCheck]) -> Vec<Case> {
+        let (history, checks) = (self.context.history(), checks.to_vec());
         let judge = move || {
-            let cases =
-                judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases;
-            let mut codes = cases
-                .iter()
-                .filter(|case| case.name.starts_with("lost-writes"))
-                .map(|case| case.finding.code);
-            codes.find(|code| matches!(code, Code::LostWrite | Code::QueueNotDrained))
+            Some(judge_all(&Run::read(&history).ok()?, &checks, Budget::default(), &|_| None).cases)
         };
-        matches!(tokio::task::spawn_blocking(judge).await, Ok(Some(_)))
+        tokio::task::spawn_blocking(judge).await.ok().flatten().unwrap_or_default()
     }
 }

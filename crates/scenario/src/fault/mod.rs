@@ -429,7 +429,7 @@ fn names(inventory: &Inventory, nodes: &[NodeId]) -> String {
         .collect();
     zones.dedup();
     match zones[..] {
-        [zone] if !zone.is_empty() => format!("{list} ({zone})"),
+        [zone] if !zone.is_empty() && inventory.zones().len() > 1 => format!("{list} ({zone})"),
         _ => list,
     }
 }

@@ -59,6 +59,8 @@ fn messages_name_only_fields_that_exist() {
     known.extend(["docker-compose", "proxy-url", "ssh", "volumes_from"].map(String::from));
     known.extend(["driver", "driver_opts", "network_mode", "e_machine"].map(String::from));
     known.insert("windows".into()); // a field of the configuration file
+    // Keys of `operations`, and fields of an API's description.
+    known.extend(["insert", "elements", "lookup", "openapi", "swagger"].map(String::from));
     // Commands of firedrill, and words of GitHub Actions.
     known.extend(["due", "remove", "serve", "event_name", "workflow_dispatch"].map(String::from));
     let field = Regex::new(r"^([a-z][a-z_-]*)(: .*)?$").unwrap();

@@ -1,5 +1,5 @@
-//! The final reads of writes that are read by their ids. There is one for each write, so they speed up while the service
-//! answers, slow down after errors, and have no deadline while they make progress.
+//! The final reads of writes that are read by their ids. There is one for each write, so they speed up while the
+//! service answers, slow down after errors, and have no deadline while they make progress.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use firedrill_record::history::{Call, Outcome, Reply};
 
 /// The lookups end after this time without an answer. Rate limits often count the requests of a minute.
 const SILENCE_LIMIT: Duration = Duration::from_secs(90);
-/// Each answer shortens the time between two lookups to this share, and each error doubles it. So at a rate limit, about
-/// one lookup in 25 is refused.
+/// Each answer shortens the time between two lookups to this share, and each error doubles it. So at a rate limit,
+/// about one lookup in 25 is refused.
 const SPEED_UP: f64 = 0.97;
 /// The least time between two lookups after an error.
 const BACKOFF_MIN: Duration = Duration::from_millis(1);

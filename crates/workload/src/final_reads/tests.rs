@@ -274,7 +274,9 @@ async fn refused_reads_keep_to_the_rate() {
 #[tokio::test(start_paused = true)]
 async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
     // The last missing write arrives at this second, and the reads end at that one.
-    for (arrival, end) in [(0, 0), (40, 42), (200, 90)] {
+    for (arrival, short, end) in
+        [(0, None, 0), (40, None, 42), (200, None, 90), (40, Some(ms(5_000)), 5)]
+    {
         let (clock, second) = (Clock::start(), Duration::from_secs(1));
         let (calls, deadline) = (vec![Call::Elements { key: 0 }], ms(60_000));
         let options = Options {
@@ -285,9 +287,11 @@ async fn late_writes_are_awaited_while_they_are_missing_and_until_the_limit() {
             timeout: second,
             deadline,
         };
-        let are_missing =
-            || -> BoxFuture<bool> { Box::pin(async { clock.now() < ms(arrival * 1_000) }) };
-        let late = Some(LateWrites { until: ms(90_000), are_missing: &are_missing });
+        let missing = || -> BoxFuture<Option<u64>> {
+            Box::pin(async { (clock.now() < ms(arrival * 1_000)).then_some(1) })
+        };
+        let shorten = Box::pin(async move { short });
+        let late = Some(LateWrites { until: ms(90_000), missing: &missing, shorten });
         let (system, history) = (Arc::new(Draining(clock, 999)), Arc::new(Recorder::default()));
         run_expecting(options, &Acknowledged::default(), late, None, system, history, clock).await;
         assert_eq!(clock.now().as_secs_f64() as u64, end);

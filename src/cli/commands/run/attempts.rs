@@ -27,7 +27,7 @@ pub async fn run<'a>(
             terminal::say("not repeating the drill: its runbook has changed a running system");
             return Ok(report);
         }
-        terminal::data(&output::text(&report, verbosity))?;
+        terminal::data(&output::text_after_events(&report, verbosity))?;
         let (number, run) = (notes.len() + 1, report.run.as_deref().unwrap_or_default());
         notes.push(format!(
             "attempt {number} was inconclusive, and has the run {run}: {}: {}",

@@ -143,7 +143,8 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
                     runtime.block_on(notify::not_run(drill, report, &commands))
                 })
         };
-        let printed = terminal::data(&output::text(&report, verbosity)).map_err(CliError::from);
+        let printed =
+            terminal::data(&output::text_after_events(&report, verbosity)).map_err(CliError::from);
         done.push(report);
         let written = outputs.write(&done, exit(&done));
         output_error = output_error.or(printed.and(written).err());

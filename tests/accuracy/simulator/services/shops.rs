@@ -40,6 +40,10 @@ pub struct Setup {
     /// The time from the first command after the load until the books balance, and its limit.
     settle: Millis,
     within: Millis,
+    /// How long the writes after the second kill wait in a queue.
+    delay: Millis,
+    /// A further entry of `checks`.
+    check: &'static str,
 }
 
 #[derive(Default)]
@@ -77,6 +81,8 @@ impl Behavior for Shop {
             Call::Elements { key } if is_corrupt(key) => Outcome::Fail("status 500".into()),
             Call::Elements { key } => {
                 let own = state.orders.range((*key, i64::MIN)..=(*key, i64::MAX));
+                let own =
+                    own.filter(|(_, at)| **at < self.0.kills[1].1 || **at + self.0.delay <= now);
                 Outcome::Ok(Reply::Values(own.map(|((_, element), _)| *element).collect()))
             }
             Call::Insert { key, element } => {
@@ -116,14 +122,20 @@ impl Simulation for Setup {
             kills: [(one, first), (other, second)],
             settle: if defect == Some(Defect::ChargesTwice) { NEVER } else { settle },
             within: dice.between(10_000.0, 30_000.0),
+            delay: 0.0,
+            check: "",
         }
     }
 
     fn yaml(&self) -> String {
-        let Setup { seed, rate, within, kills: [(one, first), (other, second)], .. } = self;
+        let Setup { seed, rate, within, check, kills: [(one, first), (other, second)], .. } = self;
         let operations = match self.is_by_id {
-            true => "insert: {post: /, json: {note: '{value}'}, capture: {order: $.id}}, lookup: {get: '/{order}', value: $.note}",
-            false => "insert: {post: '/{key}', json: {note: '{value}'}}, elements: {get: '/{key}', values: '$[*].note'}",
+            true => {
+                "insert: {post: /, json: {note: '{value}'}, capture: {order: $.id}}, lookup: {get: '/{order}', value: $.note}"
+            }
+            false => {
+                "insert: {post: '/{key}', json: {note: '{value}'}}, elements: {get: '/{key}', values: '$[*].note'}"
+            }
         };
         format!(
             "name: simulated
@@ -137,7 +149,7 @@ faults:
 checks:
   - lost-writes
   - invariant: {{run: [sh, compare], in: db, within: {within}ms}}
-"
+{check}"
         )
     }
 
@@ -169,5 +181,62 @@ checks:
         }
         run.invariants.clear();
         "no answer after the load"
+    }
+}
+
+#[cfg(feature = "http")]
+mod tests {
+    use firedrill::check::{CaseKind, Code, Finding};
+    use firedrill_judge::blame::Blame;
+
+    use super::*;
+
+    /// A check that fails, because the shop is down without its database.
+    const FAILING_CHECK: &str = "  - availability: {at_least: 100%}\n";
+
+    fn findings(drill: &Drill) -> Vec<Finding> {
+        let all = drill::judge(&drill.run, &drill.checks).cases.into_iter();
+        all.filter(|case| case.kind == CaseKind::Check).map(|case| case.finding).collect()
+    }
+
+    #[test]
+    fn the_database_is_blamed_and_the_api_is_not() {
+        for seed in 0..24 {
+            let defect = Some([Defect::Forgets, Defect::Lags][seed as usize % 2]);
+            let setup = Setup { defect, settle: 0.0, check: FAILING_CHECK, ..Setup::draw(seed) };
+            let (drill, _) = setup.run();
+            let all = findings(&drill);
+            for (index, code) in [(0, Code::LostWrite), (2, Code::AvailabilityTooLow)] {
+                // After a short wait, writes that no read has shown give no verdict.
+                if index == 0
+                    && all[0].code == Code::QueueNotDrained
+                    && defect == Some(Defect::Lags)
+                {
+                    continue;
+                }
+                assert_eq!(all[index].code, code, "{setup:?}");
+                let blame = Blame::of(&drill.run, drill.checks[index].as_record(), &all[index]);
+                let named = Vec::from_iter(blame.named().into_iter().map(|fault| &fault.what));
+                assert_eq!(named, ["kill db"], "{setup:?}: {:?}", blame.periods);
+            }
+        }
+    }
+
+    #[test]
+    fn the_wait_for_a_queue_is_short_only_if_another_check_has_failed() {
+        for (check, code, is_short) in
+            [("", Code::Ok, false), (FAILING_CHECK, Code::QueueNotDrained, true)]
+        {
+            let setup =
+                Setup { defect: None, settle: 0.0, delay: 50_000.0, check, ..Setup::draw(1) };
+            let (drill, _) = setup.run();
+            let record = &drill.run.record;
+            let waited = record.end.as_ref().unwrap().at.since(record.load.unwrap().ended.unwrap());
+            assert_eq!(
+                (findings(&drill)[0].code, waited.as_secs() < 25),
+                (code, is_short),
+                "{waited:?}"
+            );
+        }
     }
 }

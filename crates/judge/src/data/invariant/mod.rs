@@ -80,3 +80,37 @@ impl Requirement for InvariantCheck {
         measured.with_figure("attempts", result.attempts.into())
     }
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+    use crate::Finding;
+    use crate::fixtures::ms;
+    use firedrill_record::history::invariant::InvariantResult;
+    use firedrill_record::history::run::Run;
+
+    pub(crate) fn all() -> Vec<Finding> {
+        let check: InvariantCheck = serde_json::from_str(r#"{"run": ["./compare"]}"#).unwrap();
+        let violated = InvariantOutcome::Violated { code: 1, output: "2 charges".into() };
+        let outcomes =
+            [InvariantOutcome::Holds, violated, InvariantOutcome::NotRun("no such program".into())];
+        let judge = |outcome| {
+            let mut run = Run::from(crate::fixtures::record("requests"));
+            run.invariants.push(InvariantResult::new(
+                "compare".into(),
+                [ms(0.0), ms(2e3)],
+                3,
+                outcome,
+            ));
+            check.measure(Drill::of(&run)).into_finding()
+        };
+        outcomes.map(judge).into()
+    }
+
+    #[test]
+    fn only_an_exit_code_is_a_violation() {
+        let codes = Vec::from_iter(all().iter().map(|finding| finding.code));
+        assert_eq!(codes, [Code::Ok, Code::InvariantViolated, Code::CheckProgramFailed]);
+        assert_eq!(all()[1].evidence, ["output: 2 charges"]);
+    }
+}

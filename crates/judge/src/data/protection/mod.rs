@@ -192,6 +192,37 @@ impl Injected<'_> {
     }
 }
 
+/// An acknowledged write that is missing at the end.
+pub(crate) struct LostWrite {
+    pub acknowledged_at: Time,
+    /// It has vanished between these times.
+    pub vanished: [Time; 2],
+}
+
+/// The writes that a set, a log or a list has lost, and when those were acknowledged that it has kept. With `fault`,
+/// only that one's losses count. Otherwise those of disasters count only if there are no others.
+pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec<Time>) {
+    let writes::Writes { surviving, mut missing, mut newest, .. } =
+        writes::follow(run, &injected(&run.record), None);
+    let counts = |one: &writes::Missing| match (fault, one.faults) {
+        (Some(id), all) => all.is_some_and(|all| all.iter().any(|one| one.span.id == id)),
+        (None, all) => all.is_none_or(|[first, _]| !first.is_disaster()),
+    };
+    if fault.is_some() || missing.iter().any(counts) {
+        missing.retain(counts);
+    }
+    newest.sort_unstable();
+    newest.dedup_by(|next, last| next.1 <= last.1);
+    let lost = missing.iter().map(|writes::Missing { write, vanished: [from, to], .. }| {
+        // A write that no read has shown may wait in a queue, until a newer one has passed it.
+        let acknowledged_at = write.acknowledged_at;
+        let passed = newest.get(newest.partition_point(|(_, written)| *written <= acknowledged_at));
+        let passed = passed.filter(|_| *from == acknowledged_at).map(|(at, _)| *at);
+        LostWrite { acknowledged_at, vanished: [*from, passed.unwrap_or_default().max(*to)] }
+    });
+    (lost.collect(), surviving.iter().map(|write| write.acknowledged_at).collect())
+}
+
 /// The injected faults, in the order of their injections.
 fn injected(record: &Record) -> Vec<Injected<'_>> {
     let all = record.faults.iter().filter_map(|span| {

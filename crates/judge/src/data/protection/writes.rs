@@ -27,6 +27,8 @@ pub(super) struct Missing<'a> {
     pub write: Write<'a>,
     /// The first and the last fault that may have lost it. `None`: it was missing before any fault.
     pub faults: Option<[Injected<'a>; 2]>,
+    /// Its acknowledgement or its last sighting, and the end of the first read that shows it to be gone.
+    pub vanished: [Time; 2],
 }
 
 /// The writes, as the last reads of one source show them.
@@ -34,6 +36,8 @@ pub(super) struct Missing<'a> {
 pub(super) struct Writes<'a> {
     pub surviving: Vec<Write<'a>>,
     pub missing: Vec<Missing<'a>>,
+    /// The end of each read, with the start of the newest write that it has.
+    pub newest: Vec<(Time, Time)>,
     /// The keys without a last read.
     pub unread: Vec<Key>,
 }
@@ -158,6 +162,8 @@ pub(super) fn follow<'a>(
         let newest =
             |read: &Read| read.items.iter().filter_map(|item| starts.get(item)).max().copied();
         let newest = Vec::from_iter(reads.iter().map(newest));
+        all.newest
+            .extend(reads.iter().zip(&newest).filter_map(|(read, at)| Some((read.to, (*at)?))));
         let (surviving, missing): (Vec<_>, Vec<_>) =
             writes.into_iter().partition(|write| present.contains(&write.item));
         all.surviving.extend(surviving);
@@ -176,7 +182,7 @@ pub(super) fn follow<'a>(
             };
             let missed_at = later.find(shows_loss).map_or(last.to, |(read, _)| read.to);
             let faults = copy.map(|copy| [copy; 2]).or_else(|| causes(faults, seen_at, missed_at));
-            Missing { write, faults }
+            Missing { write, faults, vanished: [seen_at, missed_at.max(seen_at)] }
         }));
     }
     all

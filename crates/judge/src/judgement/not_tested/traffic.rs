@@ -26,7 +26,7 @@ pub(super) fn not_tested(run: &Run) -> [(NotTestedCode, Option<String>); 4] {
         let all = Vec::from_iter(measured.filter(is_selected).map(|fault| fault.span()));
         Some(all).filter(|all| !all.is_empty())
     };
-    let idle = faults(|fault| fault.is_idle());
+    let idle = faults(|fault| fault.is_idle() && !fault.was_noticed());
     let unasked = faults(|fault| !fault.scope.dns.is_empty() && fault.failed_queries() == 0);
     [
         (NotTestedCode::IdleLink, idle.as_deref().map(text::idle_links)),
@@ -43,7 +43,8 @@ pub fn was_felt(run: &Run, fault: &FaultSpan, node: &NodeId) -> bool {
     let earlier = run.traffic.around(issued - RECENT, issued);
     let talks = || busy_at_times(run, earlier).iter().any(|route| route.peer_of(node).is_some());
     let is_used = || !earlier.measures(node) || answered(run, node, Time::ZERO..issued) || talks();
-    !own.any(|fault| fault.unmeasured().is_empty() && fault.is_idle()) && is_used()
+    !own.any(|fault| fault.unmeasured().is_empty() && fault.is_idle() && !fault.was_noticed())
+        && is_used()
 }
 
 /// Whether an operation of the load in this time went to this node, and succeeded.
@@ -100,6 +101,7 @@ fn unused_nodes(run: &Run) -> Option<String> {
                 before.insert(node.as_str());
             } else if later.length() > RETURN_TIME
                 && !run.refusing_nodes().contains(&node)
+                && !is_former_leader(run, node)
                 && later.measures(node)
                 && !answered(run, node, healed..next)
             {
@@ -115,6 +117,16 @@ fn unused_nodes(run: &Run) -> Option<String> {
     }
     after.extend(dropped_out(run).into_iter().flatten().map(NodeId::as_str));
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
+}
+
+/// Whether another member of its group has replaced a node as the leader. It is then meant to be a standby.
+fn is_former_leader(run: &Run, node: &NodeId) -> bool {
+    run.groups.iter().any(|group| {
+        let mut leaders =
+            group.events.iter().rev().filter(|event| event.kind == NodeEventKind::Leads);
+        leaders.next().is_some_and(|last| last.node != *node)
+            && leaders.any(|one| one.node == *node)
+    })
 }
 
 /// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
@@ -135,8 +147,9 @@ fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
         let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
         events.any(|event| {
             matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
-        }) || Window::all(&run.record)
-            .any(|window| stopped(run, window.fault).any(|other| other == node))
+        }) || is_former_leader(run, node)
+            || Window::all(&run.record)
+                .any(|window| stopped(run, window.fault).any(|other| other == node))
     };
     let has_none = |node: &NodeId| {
         let share = Share::of(node, &run.traffic, curve.as_ref(), [first, ended]);

@@ -71,6 +71,7 @@ fn every_code_has_a_snapshot() {
     all.extend(crate::faults::disks::tests::all());
     all.extend(crate::faults::runbooks::tests::all());
     all.extend(crate::data::protection::tests::all());
+    all.extend(crate::data::invariant::tests::all());
     all.extend(crate::regression::tests::all());
     all.extend(offline::all());
     all.extend(crate::faults::scaling::tests::all());

@@ -191,11 +191,11 @@ fn counters_and_sets_are_described() {
     no-reads: no counter was ever read
     not-linearizable: counter k0: no order of its operations explains their results, since the one of process 2 at 0.015 s returned
     ok: 1 insertion and 1 read agree
-    lost-write: 1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.000 s, with no fault injected
-    vanished-write: 1 element not acknowledged, but read, and lost; the first: element 1 of k0, inserted at 0.000 s, with no fault injected
+    lost-write: 1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.000 s
+    vanished-write: 1 element not acknowledged, but read, and lost; the first: element 1 of k0, inserted at 0.000 s
     aborted-read: 1 element read although the insertion was reported as failed; the first: element 1 of k0, inserted at 0.000 s, with no fault injected
     phantom: 1 element read and never inserted; the first: element 1 of k0, read at 0.000 s, with no fault injected
-    duplicate: 1 element twice in one read; the first: element 1 of k0, read at 0.010 s, with no fault injected
+    duplicate: 1 element twice in one read; the first: element 1 of k0, inserted at 0.000 s
     stale-read: 1 element missed by a later read, and there again (stale); the first: element 1 of k0, inserted at 0.000 s, with no fault injected
     not-read-at-end: set k0 was never read after its insertions
     no-reads: no set was ever read
@@ -379,7 +379,7 @@ fn ends() -> Vec<Finding> {
 fn losses_and_replicas() {
     insta::assert_snapshot!(summaries(&ends()), @r"
     ok: 0 of 1 acknowledged write lost, allowed 0
-    lost-write: 1 of 1 acknowledged write lost, allowed 0; the oldest 895 ms before the final read, with no fault injected
+    lost-write: 1 of 1 acknowledged write lost, allowed 0; the oldest 895 ms before the final read
     not-read-at-end: 1 object written and not read at the end (k0 first)
     no-success: no write was acknowledged
     overwritten-unread: no read shows whether any of 1 acknowledged write was lost: all were overwritten before

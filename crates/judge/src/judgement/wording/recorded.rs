@@ -96,15 +96,15 @@ fn recorded_histories_are_described() {
     lost-writes--three-of-a-counter
         3 of 5 acknowledged writes lost, allowed 0
     lost-writes--three-of-a-list
-        3 of 5 acknowledged writes lost, allowed 0; the oldest 978 ms before the final read, with no fault injected
+        3 of 5 acknowledged writes lost, allowed 0; the oldest 978 ms before the final read
     lost-writes--three-of-a-log
-        3 of 5 acknowledged writes lost, allowed 0; the oldest 978 ms before the final read, with no fault injected
+        3 of 5 acknowledged writes lost, allowed 0; the oldest 978 ms before the final read
     lost-writes--three-of-a-queue
-        3 of 5 acknowledged writes lost, allowed 0; the oldest 988 ms before the final read, with no fault injected
+        3 of 5 acknowledged writes lost, allowed 0; the oldest 988 ms before the final read
     lost-writes--three-of-a-register
-        at least 3 of 10 acknowledged writes lost, allowed 0; the oldest 928 ms before the final read, 3.0 ms before fault 1: kill n1; 4 could be judged, the others were overwritten unread
+        at least 3 of 10 acknowledged writes lost, allowed 0; the oldest 928 ms before the final read; 4 could be judged, the others were overwritten unread
     lost-writes--three-of-a-set
-        3 of 10 acknowledged writes lost, allowed 0; the oldest 968 ms before the final read, with no fault injected
+        3 of 10 acknowledged writes lost, allowed 0; the oldest 968 ms before the final read
     node-deaths--none-allowed
         1 node death that firedrill did not cause, allowed 0
     probe--member-is-back-too-late
@@ -136,9 +136,9 @@ fn recorded_histories_are_described() {
     sessions--own-write-unseen
         read-your-writes does not hold: process 1 read k0 = 1 although it had written k0 = 2 before, so k0 = 2 came before k0 = 1; process 1 wrote k0 = 1 before it wrote k0 = 2
     set--acknowledged-element-lost
-        1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.000 s, with no fault injected
+        1 element acknowledged and lost; the first: element 1 of k0, inserted at 0.000 s
     set--element-twice
-        1 element twice in one read; the first: element 1 of k0, read at 0.002 s, with no fault injected
+        1 element twice in one read; the first: element 1 of k0, inserted at 0.000 s
     set--phantom-element
         1 element read and never inserted; the first: element 7 of k0, read at 0.002 s, with no fault injected
     set--stale-read-after-ack

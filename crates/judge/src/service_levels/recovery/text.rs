@@ -37,9 +37,15 @@ pub fn summary(
     deciding: Option<&FaultResult>,
     worst: Option<&FaultResult>,
     after_heal: Option<Duration>,
-    &spec::Recovery { within, .. }: &spec::Recovery,
+    &spec::Recovery { within, ref fault, .. }: &spec::Recovery,
 ) -> String {
     let name = worst.map_or("", figure_name);
+    // The outage of the whole drill may have begun earlier.
+    let start = worst.filter(|_| fault.is_some()).map(|result| match result.since {
+        Since::Injection => format!(" from the start of fault {}", result.fault.number()),
+        Since::Heal => format!(" from the heal of fault {}", result.fault.number()),
+    });
+    let start = start.unwrap_or_default();
     let share = worst.map(served).unwrap_or_default();
     match (deciding, worst.map(|result| &result.outcome)) {
         (Some(result), _) => {
@@ -50,13 +56,13 @@ pub fn summary(
             format!("{}{after}, allowed {within}{}", line(result), doubt(result, within))
         }
         (None, Some(RecoveryOutcome::AtMost { elapsed, .. })) => {
-            format!("{name} at most {}, allowed {within}", ms(*elapsed))
+            format!("{name} at most {}{start}, allowed {within}", ms(*elapsed))
         }
         (None, Some(RecoveryOutcome::Back { elapsed, resolution, .. })) => {
             let after = after_heal.filter(|after| *after > *elapsed + *resolution + NOTICEABLE);
             let after = after.map(|after| format!(", after a heal {}", ms(after)));
             let (time, after) = (describe::range(*elapsed, *resolution), after.unwrap_or_default());
-            format!("{name} {time}{share}{after}, allowed {within}")
+            format!("{name} {time}{start}{share}{after}, allowed {within}")
         }
         (None, _) => format!("recovery within {within}"),
     }

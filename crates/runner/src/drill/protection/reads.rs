@@ -112,8 +112,10 @@ impl<'a> Reads<'a> {
         loop {
             let newest_first = ledger.reads().into_iter().rev().collect();
             tokio::select! {
-            () = self.healed.notified() => {}
-            _ = reader.read_all(newest_first, Source::System, READ_LIMIT, &record) => self.healed.notified().await,
+                () = self.healed.notified() => {}
+                _ = reader.read_all(newest_first, Source::System, READ_LIMIT, &record) => {
+                    self.healed.notified().await;
+                }
             }
         }
     }

@@ -139,14 +139,27 @@ impl Login {
                 "Authorization",
                 Sample::text(format!("{} {{token}}", label(scheme))),
             );
-            return self.advice.push("set API_USER and API_PASSWORD to those of a user that exists in the drilled system".into());
+            let advice = "set API_USER and API_PASSWORD to those of a user that exists in the \
+                          drilled system";
+            return self.advice.push(advice.into());
         }
         let (header, value) = match kind {
-            Kind::Password | Kind::Bearer => ("Authorization", format!("\"{} TOKEN\"", label(scheme))),
-            Kind::Basic => ("Authorization", "\"Basic $(printf %s USER:PASSWORD | base64)\"".into()),
+            Kind::Password | Kind::Bearer => {
+                ("Authorization", format!("\"{} TOKEN\"", label(scheme)))
+            }
+            Kind::Basic => {
+                ("Authorization", "\"Basic $(printf %s USER:PASSWORD | base64)\"".into())
+            }
             Kind::Header => (name.as_str(), "your key".into()),
-            Kind::Cookie => ("Cookie", format!("\"{name}=VALUE\", or log in with `login` (docs/http.md)")),
-            Kind::Other => return self.advice.push(format!("add the login `{name}` yourself; firedrill sends secrets only in headers and bodies")),
+            Kind::Cookie => {
+                ("Cookie", format!("\"{name}=VALUE\", or log in with `login` (docs/http.md)"))
+            }
+            Kind::Other => {
+                return self.advice.push(format!(
+                    "add the login `{name}` yourself; firedrill sends secrets \
+                     only in headers and bodies"
+                ));
+            }
         };
         let variable = values::variable(header);
         self.advice.push(format!("set {variable} to {value}"));

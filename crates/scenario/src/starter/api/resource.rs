@@ -11,7 +11,8 @@ use super::values::is_free_text;
 /// Words in the names of fields that hold what users write.
 const PROSE: &str = "text body content message note comment title subject";
 /// Words in the paths of requests that configure a service, or make it call others.
-const SETTINGS: &str = "admin hook hooks webhook webhooks key keys token tokens login auth oauth oauth2 session \
+const SETTINGS: &str = "\
+    admin hook hooks webhook webhooks key keys token tokens login auth oauth oauth2 session \
     sessions mirror mirrors users accounts invitations emails payments rpc";
 
 /// Something that a drill can write and read back.

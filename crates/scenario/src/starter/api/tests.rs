@@ -24,7 +24,8 @@ fn scenario_of(document: &Document, resource: Option<&str>) -> String {
 
 #[track_caller]
 fn assert_has(description: &Value, parts: &[&str]) -> String {
-    let text = scenario_of(&load(&[("main.yaml", description.to_string().as_bytes())]).unwrap(), None);
+    let text =
+        scenario_of(&load(&[("main.yaml", description.to_string().as_bytes())]).unwrap(), None);
     parts.iter().for_each(|part| assert!(text.contains(part), "{part}\n{text}"));
     text
 }
@@ -63,7 +64,16 @@ fn required_fields_get_their_examples_or_values_of_their_types() {
         "made": {"type": "string", "readOnly": true},
         "password": {"type": "string"},
     });
-    let expected = ["color: red", "count: 5", "\"{value}@example.com\"", "# CHECK: it must match ^[A-Z]{3}$", "{env: API_PASSWORD}", "capture: {note: \"$.id\"}", "{get: \"/notes/{note}\", value: \"$.text\"}", "- lost-writes"];
+    let expected = [
+        "color: red",
+        "count: 5",
+        "\"{value}@example.com\"",
+        "# CHECK: it must match ^[A-Z]{3}$",
+        "{env: API_PASSWORD}",
+        "capture: {note: \"$.id\"}",
+        "{get: \"/notes/{note}\", value: \"$.text\"}",
+        "- lost-writes",
+    ];
     assert!(!assert_has(&notes(fields), &expected).contains("made"));
 }
 
@@ -72,7 +82,10 @@ fn parents_are_created_first_and_a_circle_ends() {
     let mut api = notes(json!({"folderId": {"type": "integer"}}));
     api["paths"]["/teams/{team}/folders"] = post(object(json!({"folder_id": {"type": "integer"}})));
     api["paths"]["/teams"] = post(object(json!({"name": {"type": "string"}})));
-    let text = assert_has(&api, &["post: \"/teams/{team}/folders\"", "folderId: \"{folder}\"", "folder_id: 1 # CHECK"]);
+    let text = assert_has(
+        &api,
+        &["post: \"/teams/{team}/folders\"", "folderId: \"{folder}\"", "folder_id: 1 # CHECK"],
+    );
     assert!(text.find("post: \"/teams\"").unwrap() < text.find("/folders").unwrap());
 }
 
@@ -80,11 +93,14 @@ fn parents_are_created_first_and_a_circle_ends() {
 fn read_is_found_by_a_link_a_location_or_a_list() {
     let mut api = notes(json!({}));
     let read = api["paths"].as_object_mut().unwrap().remove("/notes/{id}").unwrap();
-    let list = object(json!({"next": {"type": "string", "format": "uri"}, "results": {"type": "array", "items": stored()}}));
+    let list = object(
+        json!({"next": {"type": "string", "format": "uri"}, "results": {"type": "array", "items": stored()}}),
+    );
     api["paths"]["/notes"]["get"] = json!({"responses": {"200": content(list)}});
     assert_has(&api, &["elements:", "values: \"$.results[*].text\"", "next: \"$.next\""]);
     api["paths"]["/archive/{ref}"] = read.clone();
-    api["paths"]["/notes"]["post"]["responses"]["201"]["links"] = json!({"it": {"operationId": "read", "parameters": {"ref": "$response.body#/meta/ref"}}});
+    api["paths"]["/notes"]["post"]["responses"]["201"]["links"] =
+        json!({"it": {"operationId": "read", "parameters": {"ref": "$response.body#/meta/ref"}}});
     assert_has(&api, &["capture: {note: \"$.meta.ref\"}", "get: \"/archive/{note}\""]);
     api["paths"]["/notes/{id}"] = read;
     api["paths"]["/notes"]["post"]["responses"]["201"] = json!({"headers": {"Location": {}}});
@@ -103,19 +119,38 @@ fn row_of_postgrest_is_selected_by_its_key() {
         "get": {"parameters": [{"$ref": "#/parameters/rowFilter.todos.id"}], "responses": {"200": {"schema": {"type": "array", "items": table}}}},
         "post": {"parameters": [{"name": "todos", "in": "body", "schema": table}], "responses": {"201": {}}},
     }}});
-    assert_has(&api, &["url: \"http://127.0.0.1:3000\"", "return=representation", "json: {task: \"{value}\"}", "\"$[0].id\"", "/todos?id=eq.{todo}"]);
+    assert_has(
+        &api,
+        &[
+            "url: \"http://127.0.0.1:3000\"",
+            "return=representation",
+            "json: {task: \"{value}\"}",
+            "\"$[0].id\"",
+            "/todos?id=eq.{todo}",
+        ],
+    );
 }
 
 #[test]
 fn login_follows_the_security_scheme() {
     for (scheme, expected) in [
         (json!({"type": "http", "scheme": "bearer"}), "{Authorization: {env: API_AUTHORIZATION}}"),
-        (json!({"type": "apiKey", "in": "header", "name": "X-Api-Key"}), "{X-Api-Key: {env: API_KEY}}"),
-        (json!({"type": "oauth2", "flows": {"password": {"tokenUrl": "token"}}}), "login: post: \"/token\""),
-        (json!({"type": "oauth2", "flows": {"password": {"tokenUrl": "https://login.example/"}}}), "API_AUTHORIZATION"),
+        (
+            json!({"type": "apiKey", "in": "header", "name": "X-Api-Key"}),
+            "{X-Api-Key: {env: API_KEY}}",
+        ),
+        (
+            json!({"type": "oauth2", "flows": {"password": {"tokenUrl": "token"}}}),
+            "login: post: \"/token\"",
+        ),
+        (
+            json!({"type": "oauth2", "flows": {"password": {"tokenUrl": "https://login.example/"}}}),
+            "API_AUTHORIZATION",
+        ),
     ] {
         let mut api = notes(json!({}));
-        (api["security"], api["components"]) = (json!([{"own": []}]), json!({"securitySchemes": {"own": scheme}}));
+        (api["security"], api["components"]) =
+            (json!([{"own": []}]), json!({"securitySchemes": {"own": scheme}}));
         assert_has(&api, &[expected]);
     }
 }
@@ -123,8 +158,16 @@ fn login_follows_the_security_scheme() {
 #[test]
 fn server_on_another_machine_is_only_a_comment() {
     let mut api = notes(json!({}));
-    api["servers"] = json!([{"url": "https://api.example/{v}", "variables": {"v": {"default": "v2"}}}]);
-    assert_has(&api, &["# The description names https://api.example,", "url: http://localhost:8080 # CHECK", "\"/v2/notes\""]);
+    api["servers"] =
+        json!([{"url": "https://api.example/{v}", "variables": {"v": {"default": "v2"}}}]);
+    assert_has(
+        &api,
+        &[
+            "# The description names https://api.example,",
+            "url: http://localhost:8080 # CHECK",
+            "\"/v2/notes\"",
+        ],
+    );
 }
 
 #[test]
@@ -137,14 +180,22 @@ fn texts_of_the_description_stay_text() {
     let document = load(&[("main.yaml", notes(fields).to_string().as_bytes())]).unwrap();
     let text = ApiWorkload::new(&document, None).unwrap().external_scenario("api");
     let mut scenario = Scenario::parse("s.yaml", &text, &[]).unwrap();
-    assert!(scenario.setup.is_empty() && scenario.secrets().len() == 1 && !text.contains("{token}"), "{text}");
+    assert!(
+        scenario.setup.is_empty() && scenario.secrets().len() == 1 && !text.contains("{token}"),
+        "{text}"
+    );
 }
 
 #[test]
 fn references_lead_to_files_but_not_to_other_hosts() {
-    let api = notes(json!({"own": {"$ref": "types.yaml#/Size"}, "far": {"$ref": "http://other.example/types.yaml#/Size"}}));
-    let utf16 = Vec::from_iter("\u{feff}Size: {type: integer, example: 7}\r\n".encode_utf16().flat_map(u16::to_le_bytes));
-    let document = load(&[("main.yaml", api.to_string().as_bytes()), ("types.yaml", &utf16)]).unwrap();
+    let api = notes(
+        json!({"own": {"$ref": "types.yaml#/Size"}, "far": {"$ref": "http://other.example/types.yaml#/Size"}}),
+    );
+    let utf16 = Vec::from_iter(
+        "\u{feff}Size: {type: integer, example: 7}\r\n".encode_utf16().flat_map(u16::to_le_bytes),
+    );
+    let document =
+        load(&[("main.yaml", api.to_string().as_bytes()), ("types.yaml", &utf16)]).unwrap();
     let text = scenario_of(&document, Some("notes/"));
     assert!(text.contains("own: 7") && text.contains("far: drill # CHECK"), "{text}");
 }
@@ -160,12 +211,19 @@ fn many_circular_schemas_give_a_short_scenario() {
 
 #[test]
 fn unusable_descriptions_name_the_cause() {
-    let error = |bytes: &[u8]| load(&[("main.yaml", bytes)]).and_then(|all| ApiWorkload::new(&all, Some("/other"))).unwrap_err();
+    let error = |bytes: &[u8]| {
+        load(&[("main.yaml", bytes)])
+            .and_then(|all| ApiWorkload::new(&all, Some("/other")))
+            .unwrap_err()
+    };
     assert_eq!(error(b"<!doctype html>"), ApiError::WebPage);
     assert_eq!(error(b"services: {}"), ApiError::NotOpenApi);
     assert_eq!(error(b""), ApiError::NotOpenApi);
     assert_eq!(error(b"openapi: 3.0.0"), ApiError::NoResource);
     assert_eq!(error(&vec![b' '; document::BYTES_MAX + 1]), ApiError::TooLarge);
     assert!(error(b"{\"openapi\": \n[").to_string().contains("line 2"));
-    assert_eq!(error(notes(json!({})).to_string().as_bytes()), ApiError::UnknownResource("/other".into(), "/notes".into()));
+    assert_eq!(
+        error(notes(json!({})).to_string().as_bytes()),
+        ApiError::UnknownResource("/other".into(), "/notes".into())
+    );
 }

@@ -8,9 +8,10 @@ use super::schema::{Schema, has_word, items, words};
 /// The length that a field must allow for `{value}`.
 const VALUE_LENGTH: u64 = 26;
 /// Words in the names of texts that have a syntax or a meaning of their own.
-const NOT_FREE: &str = "id uuid url uri link email mail phone password secret token key color colour type kind \
-    status state role date time at currency country language locale code sha ref branch head base path hash version \
-    ip host zone timezone address filter pattern format";
+const NOT_FREE: &str = "\
+    id uuid url uri link email mail phone password secret token key color colour type kind \
+    status state role date time at currency country language locale code sha ref branch head \
+    base path hash version ip host zone timezone address filter pattern format";
 /// Words in the names of texts that usually must differ between objects.
 const UNIQUE: &str = "name title slug username login sku code reference key identifier";
 

@@ -278,7 +278,8 @@ fn published_proxy_with_the_name_of_a_static_site_is_the_entry() {
         env: env("BACKEND", "backend:8000"),
         ..service("frontend", "frappe/erpnext", &[8080])
     };
-    let backend = Component { env: env("DB_HOST", "db"), ..service("backend", "frappe/erpnext", &[]) };
+    let backend =
+        Component { env: env("DB_HOST", "db"), ..service("backend", "frappe/erpnext", &[]) };
     let text = draft(&[backend, service("db", "mariadb", &[]), frontend]).text;
     assert!(text.contains("ports: {client: {frontend: 8080}}"), "{text}");
 }

@@ -184,7 +184,8 @@ pub struct HttpRequest {
     /// A text that the answer must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<At<String>>,
-    /// In `prepare`, `login`, `insert` and `grant`: values of the answer, by the names of their placeholders in later requests.
+    /// In `prepare`, `login`, `insert` and `grant`: values of the answer, by the names of their placeholders in later
+    /// requests.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub capture: BTreeMap<String, At<Selector>>,
     /// In `prepare` and `cleanup`: send the request for each `key`, each `user`, or `[key, user]`. Default: once.

@@ -1,0 +1,173 @@
+//! Finds the time at which a failure arose, and the faults that the record does not rule out as its cause.
+//!
+//! Invariant: a blame never changes a verdict.
+//!
+//! May use `spec`, `times`, `scope`, `service_levels` and `data`.
+
+mod bursts;
+mod losses;
+#[cfg(test)]
+mod tests;
+
+use crate::operations::{NEVER, latest_effect};
+use crate::{Code, Finding, ScopedCheck, legend};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
+
+/// Its start and its end.
+pub type Period = [Time; 2];
+
+/// When a failure arose, and which faults may have caused it.
+#[derive(Debug, Clone, Default)]
+pub struct Blame<'a> {
+    /// What happened in the periods.
+    pub kind: Kind,
+    /// In order. Empty, if the time is not known.
+    pub periods: Vec<Period>,
+    /// The faults of those times, the most likely first. Without a time, it is the check's own fault, or else all.
+    pub faults: Vec<(&'a FaultSpan, Relation)>,
+    /// When the lost writes were acknowledged.
+    pub written: Option<Period>,
+    /// The faults during which they were made, unless writes outside them vanished as well.
+    pub written_during: Vec<&'a FaultSpan>,
+    /// Whether it also arose before the first fault.
+    pub is_before_faults: bool,
+}
+
+/// What happened in the periods of a [`Blame`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Kind {
+    /// Acknowledged writes vanished at some time within each.
+    Loss,
+    /// Operations failed throughout each.
+    Errors,
+    /// Operations were slow throughout each.
+    Delays,
+    /// Anything else happened at some time within each.
+    #[default]
+    Other,
+}
+
+/// What a fault did at the time of a failure, the most telling first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relation {
+    /// It was injected.
+    Injected,
+    /// It was healed.
+    Healed,
+    /// It was in effect.
+    Active,
+    /// It was over, but no later one had begun.
+    Earlier,
+    /// The time of the failure is not known.
+    Unknown,
+}
+
+/// Whether the operations of a finding with this code are writes that went missing at some later time.
+pub fn is_loss(code: Code) -> bool {
+    use Code::{DataLossTooHigh, LostMessage, LostWrite, NothingRestored};
+    matches!(code, LostWrite | LostMessage | DataLossTooHigh | NothingRestored)
+}
+
+impl<'a> Blame<'a> {
+    /// The blame for a failure. `check`: the one that has found it, if that judges the history.
+    pub fn of(run: &'a Run, check: Option<&ScopedCheck>, finding: &Finding) -> Blame<'a> {
+        let (record, mut blame) = (&run.record, Blame::default());
+        let own = record.faults.iter().find(|fault| Some(fault.id) == finding.fault);
+        match finding.code {
+            code if is_loss(code) => losses::add(&mut blame, run, finding),
+            Code::AvailabilityTooLow | Code::LatencyTooHigh => {
+                bursts::add(&mut blame, run, check, None);
+            }
+            Code::RecoveryTooSlow | Code::NotRecovered => bursts::add(&mut blame, run, check, own),
+            // The checks of messages know when a subscriber got each.
+            _ if run.subscriptions.is_some() && own.is_some() => {}
+            _ => {
+                blame.periods.extend(violation(record, finding));
+                blame.periods.clone().into_iter().for_each(|period| blame.add(record, period));
+            }
+        }
+        if blame.periods.is_empty() {
+            let all = injected(record).map(|(fault, _)| fault);
+            let all = all.filter(|fault| own.is_none_or(|own| own.id == fault.id));
+            blame.faults = all.map(|fault| (fault, Relation::Unknown)).collect();
+        }
+        blame.faults.sort_by_key(|(_, relation)| *relation);
+        blame
+    }
+
+    /// All faults that it names, each once, the most likely first.
+    pub fn named(&self) -> Vec<&'a FaultSpan> {
+        let mut all = Vec::from_iter(self.faults.iter().map(|(fault, _)| *fault));
+        let is_new = |fault: &&FaultSpan| self.faults.iter().all(|(one, _)| one.id != fault.id);
+        all.extend(self.written_during.iter().copied().filter(is_new));
+        all
+    }
+
+    /// Names the faults of a time. A failover can still do harm after the heal, so without one, it is the one before.
+    fn add(&mut self, record: &'a Record, period: Period) {
+        let earlier = || injected(record).filter(|(_, [from, _])| *from <= period[1]);
+        let mut active = earlier().filter(|(_, own)| overlap(*own, period)).peekable();
+        match (active.peek(), earlier().max_by_key(|(_, [_, to])| *to)) {
+            (Some(_), _) => active.for_each(|(fault, _)| self.name(fault, relation(fault, period))),
+            (None, Some((last, _))) => self.name(last, Relation::Earlier),
+            (None, None) => self.is_before_faults = injected(record).next().is_some(),
+        }
+    }
+
+    fn name(&mut self, fault: &'a FaultSpan, relation: Relation) {
+        match self.faults.iter_mut().find(|(other, _)| other.id == fault.id) {
+            Some((_, known)) => *known = relation.min(*known),
+            None => self.faults.push((fault, relation)),
+        }
+    }
+}
+
+/// Whether two periods have a common time.
+pub fn overlap([from, to]: Period, other: Period) -> bool {
+    from <= other[1] && other[0] <= to
+}
+
+/// The injected faults, each with the time from the start of its injection to the end of its heal.
+fn injected(record: &Record) -> impl Iterator<Item = (&FaultSpan, Period)> {
+    record.faults.iter().filter_map(|fault| {
+        let to = fault.healed.as_ref().map_or(NEVER, |change| change.effective);
+        Some((fault, [fault.injected.as_ref()?.issued, to]))
+    })
+}
+
+fn relation(fault: &FaultSpan, period: Period) -> Relation {
+    let changes = [(&fault.injected, Relation::Injected), (&fault.healed, Relation::Healed)];
+    let mut changes = changes.into_iter().filter_map(|(one, kind)| Some((one.as_ref()?, kind)));
+    let found = changes.find(|(change, _)| overlap([change.issued, change.effective], period));
+    found.map_or(Relation::Active, |(_, relation)| relation)
+}
+
+/// The operations of a finding, in the order of their IDs.
+fn listed<'a>(record: &'a Record, finding: &Finding) -> Vec<&'a Operation> {
+    let all = &record.operations;
+    let find = |id| all.get(all.binary_search_by_key(id, |operation| operation.id).ok()?);
+    finding.operations.iter().filter_map(find).collect()
+}
+
+/// The time in which the operations of a finding went wrong: from a repeated write to the first read that shows it, or
+/// from the last good answer about an object to the wrong one.
+fn violation(record: &Record, finding: &Finding) -> Option<Period> {
+    let all = listed(record, finding);
+    if let Some(write) = all.iter().find(|o| finding.code == Code::Duplicate && !o.call.is_read()) {
+        let is_own = |o: &&&Operation| legend::key(&o.call) == legend::key(&write.call);
+        let read = all.iter().filter(is_own).filter(|o| o.id != write.id);
+        return Some([write.invoked, read.filter_map(|o| o.returned).max()?]);
+    }
+    let wrong = all.iter().filter(|o| o.stage == Stage::Load).max_by_key(|o| o.invoked)?;
+    let end = match all.iter().find(|o| o.stage != Stage::Load) {
+        Some(final_read) => return Some([wrong.invoked, final_read.returned?]),
+        None => wrong.returned.unwrap_or(wrong.invoked),
+    };
+    let is_good = |o: &&Operation| {
+        o.outcome.is_ok()
+            && latest_effect(o) < wrong.invoked
+            && legend::key(&o.call) == legend::key(&wrong.call)
+    };
+    Some([record.operations.iter().rfind(is_good).unwrap_or(wrong).invoked, end])
+}

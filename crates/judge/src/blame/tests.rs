@@ -1,0 +1,101 @@
+//! Tests of the blames that the simulator's shop does not have. Fault 1 lasts from 2 s to 3 s, fault 2 from 6 s to 7 s.
+
+use super::*;
+use crate::fixtures::{self, add, done, kill, ms, put, value};
+use crate::{Spec, spec};
+use firedrill_record::history::{Call, Outcome, Reply};
+
+/// A drill with these operations, each at its millisecond. The last one is a final read.
+fn drill(model: &str, all: Vec<(u32, Call, Outcome)>) -> Run {
+    let mut record = fixtures::record(model);
+    record.faults = vec![kill(0, ms(2e3), ms(3e3)), kill(1, ms(6e3), ms(7e3))];
+    let count = all.len();
+    for (index, (at, call, outcome)) in all.into_iter().enumerate() {
+        let [from, to] = [at, at + 5].map(|time| ms(time.into()));
+        match index + 1 == count {
+            true => put(&mut record, 0, Stage::Final, call, from, Some(to), outcome),
+            false => add(&mut record, 0, call, from, to, outcome),
+        }
+    }
+    fixtures::whole(&mut record, 9e3);
+    record.into()
+}
+
+fn named(run: &Run, check: Spec) -> Vec<(u64, Relation)> {
+    let finding = check.build().check(&run.record);
+    assert_eq!(finding.verdict, crate::Verdict::Fail, "{finding:?}");
+    let all = Blame::of(run, None, &finding).faults.into_iter();
+    all.map(|(fault, relation)| (fault.number(), relation)).collect()
+}
+
+const LOST_WRITES: Spec = Spec::LostWrites(spec::LostWrites { max: 0 });
+
+#[test]
+fn a_sighting_rules_the_first_fault_out() {
+    let list = |all: &[i64]| Outcome::Ok(Reply::Values(all.into()));
+    let models = [
+        (
+            "register",
+            Call::Write { key: 0, value: 1 },
+            Call::Read { key: 0 },
+            value(Some(1)),
+            value(None),
+        ),
+        (
+            "counter",
+            Call::Add { key: 0, delta: 1 },
+            Call::Total { key: 0 },
+            value(Some(1)),
+            value(Some(0)),
+        ),
+        (
+            "set",
+            Call::Insert { key: 0, element: 1 },
+            Call::Elements { key: 0 },
+            list(&[1]),
+            list(&[]),
+        ),
+    ];
+    for (model, write, read, found, missed) in models {
+        let mut all =
+            vec![(1_000, write, done()), (4_000, read.clone(), found), (9_500, read, missed)];
+        assert_eq!(
+            named(&drill(model, all.clone()), LOST_WRITES),
+            [(2, Relation::Injected)],
+            "{model}"
+        );
+        all.remove(1);
+        assert_eq!(named(&drill(model, all), LOST_WRITES).len(), 2, "{model}");
+    }
+}
+
+#[test]
+fn a_write_that_nothing_has_passed_may_wait_in_a_queue_through_a_fault() {
+    let (insert, read) = (|element| Call::Insert { key: 0, element }, || Call::Elements { key: 0 });
+    let list = |all: &[i64]| Outcome::Ok(Reply::Values(all.into()));
+    let all = vec![
+        (2_500, insert(1), done()),
+        (2_800, read(), list(&[])),
+        (7_500, insert(2), done()),
+        (9_500, read(), list(&[2])),
+    ];
+    assert!(named(&drill("set", all), LOST_WRITES).contains(&(2, Relation::Injected)));
+}
+
+#[test]
+fn a_duplicate_follows_its_write() {
+    let twice = || Outcome::Ok(Reply::Values(vec![1, 1]));
+    let all = vec![
+        (2_500, Call::Insert { key: 0, element: 1 }, done()),
+        (4_000, Call::Elements { key: 0 }, twice()),
+        (9_500, Call::Elements { key: 0 }, twice()),
+    ];
+    assert_eq!(named(&drill("set", all), Spec::Set), [(1, Relation::Healed)]);
+}
+
+#[test]
+fn without_a_time_all_faults_are_named() {
+    let run = drill("set", vec![]);
+    let blame = Blame::of(&run, None, &Finding::new(Code::InvariantViolated, ""));
+    assert_eq!((blame.periods.len(), blame.named().len()), (0, 2));
+}

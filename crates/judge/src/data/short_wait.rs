@@ -1,0 +1,21 @@
+//! Judges missing writes for which the final reads have waited only briefly, because another check had failed.
+
+use super::{protection, text};
+use crate::{Code, Measurement};
+use firedrill_record::history::run::Run;
+
+/// Only the writes that a read had shown before are then certainly lost. The others may still be in a queue.
+pub(crate) fn qualify(run: &Run, allowed: u64, mut measured: Measurement) -> Measurement {
+    let Some(failed) = run.short_wait.as_ref().filter(|_| measured.evaluation == Code::LostWrite)
+    else {
+        return measured;
+    };
+    let (missing, _) = protection::lost_writes(run, None);
+    let certain = missing.iter().filter(|write| write.vanished[0] > write.acknowledged_at).count();
+    if certain as u64 > allowed {
+        return measured;
+    }
+    let count = measured.figures.insert("lost_writes".into(), certain as f64).unwrap_or_default();
+    let summary = text::short_wait(count as usize, failed);
+    Measurement { figures: measured.figures, ..Measurement::new(Code::QueueNotDrained, summary) }
+}

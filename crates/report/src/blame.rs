@@ -1,0 +1,195 @@
+//! Words when a failure arose, and what happened then: faults, heals, steps and new leaders.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use firedrill_consistency::describe;
+use firedrill_judge::blame::{Blame, Kind, Period, Relation, overlap};
+use firedrill_record::history::run::Run;
+use firedrill_record::history::traffic::Party;
+use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Stage, Time};
+use firedrill_record::inventory::NodeId;
+use firedrill_record::shorten;
+
+/// How many faults, steps, leaders or paths a line names.
+const NAMED_MAX: usize = 3;
+
+/// When a failure arose, and which faults may have caused it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BlameReport {
+    /// The numbers of the faults that the record does not rule out, from 1, the most likely first.
+    pub faults: Vec<u32>,
+    /// The start and the end of each time in which it arose, in seconds. Empty: that is not known.
+    pub times_s: Vec<[f64; 2]>,
+    /// The nodes of those faults, the other members of their groups, and the nodes that call them.
+    pub nodes: BTreeSet<String>,
+    /// The same in sentences, each with a label.
+    pub lines: Vec<(String, String)>,
+}
+
+impl BlameReport {
+    pub(crate) fn new(run: &Run, blame: &Blame) -> BlameReport {
+        let named = blame.named();
+        let victims = BTreeSet::from_iter(named.iter().flat_map(|fault| &fault.nodes));
+        let groups =
+            run.groups.iter().filter(|group| group.nodes.iter().any(|n| victims.contains(n)));
+        let paths = hidden_paths(run, blame, &victims);
+        let callers = paths.iter().flat_map(|(nodes, _)| nodes.iter().copied());
+        let nodes =
+            groups.flat_map(|group| &group.nodes).chain(victims.iter().copied()).chain(callers);
+        let lines = [written(blame), arisen(run, blame), calls(&paths)].into_iter().flatten();
+        BlameReport {
+            faults: named.iter().map(|fault| fault.id + 1).collect(),
+            times_s: blame.periods.iter().map(|period| period.map(Time::as_secs_f64)).collect(),
+            nodes: nodes.map(ToString::to_string).collect(),
+            lines: lines.map(|(label, text)| (label.into(), text)).collect(),
+        }
+    }
+
+    /// Its lines, each with its label in front.
+    pub fn sentences(&self) -> impl Iterator<Item = String> {
+        self.lines.iter().map(|(label, text)| format!("{label}: {text}"))
+    }
+}
+
+type Line = Option<(&'static str, String)>;
+
+/// `from 5.0 s to 8.9 s` with these two words, or `at 5.0 s`.
+fn span(period: Period, [first, second]: [&str; 2]) -> String {
+    match period.map(|time| LoadClock::text(time.as_secs_f64(), 1)) {
+        [from, to] if from == to => format!("at {from}"),
+        [from, to] => format!("{first} {from} {second} {to}"),
+    }
+}
+
+fn fault(fault: &FaultSpan) -> String {
+    let line = Some(fault.line).filter(|line| *line > 0).map(|line| format!(" (line {line})"));
+    shorten::text(&describe::fault(fault), 90) + &line.unwrap_or_default()
+}
+
+fn written(blame: &Blame) -> Line {
+    let during = blame.written_during.iter().map(|one| format!(", during {}", fault(one)));
+    Some((
+        "written",
+        span(blame.written?, ["from", "to"]) + &String::from_iter(during.take(NAMED_MAX)),
+    ))
+}
+
+fn arisen(run: &Run, blame: &Blame) -> Line {
+    let (Some([from, _]), Some([_, to])) = (blame.periods.first(), blame.periods.last()) else {
+        let all = Vec::from_iter(blame.faults.iter().map(|(one, _)| fault(one)));
+        let doubt = if all.len() > 1 { "not known; any of " } else { "" };
+        let text = format!("{doubt}{}", describe::joined(all.into_iter()));
+        return blame.faults.first().map(|_| ("cause", text));
+    };
+    let (label, words) = match blame.kind {
+        Kind::Loss => ("vanished", ["between", "and"]),
+        Kind::Errors => ("errors", ["from", "to"]),
+        Kind::Delays => ("slow", ["from", "to"]),
+        Kind::Other => ("arose", ["between", "and"]),
+    };
+    let is_lasting = matches!(blame.kind, Kind::Errors | Kind::Delays);
+    let faults = blame.faults.iter().map(|(one, relation)| {
+        let is_known = blame.written_during.iter().any(|other| other.id == one.id);
+        let name = if is_known { format!("fault {}", one.number()) } else { fault(one) };
+        match relation {
+            Relation::Injected | Relation::Unknown => format!("with {name}"),
+            Relation::Healed => format!("with the heal of {name}"),
+            Relation::Active => format!("during {name}"),
+            Relation::Earlier => format!("after the heal of {name}"),
+        }
+    });
+    let mut parts = Vec::from_iter(blame.is_before_faults.then(|| "before any fault".to_string()));
+    parts.extend(blame.faults.first().map(|_| describe::joined(faults)));
+    let events = events(run, &blame.periods);
+    let then = if is_lasting { "meanwhile" } else { "in that time" };
+    parts.extend(events.first().map(|_| format!("{then} {}", shorten::list(&events, NAMED_MAX))));
+    let times = match blame.periods.len() {
+        1 => span([*from, *to], words),
+        count => format!("{count} times {}", span([*from, *to], ["between", "and"])),
+    };
+    Some((label, if parts.is_empty() { times } else { format!("{times}, {}", parts.join("; ")) }))
+}
+
+/// The steps of runbooks and the changes of leaders in these times, in order.
+fn events(run: &Run, periods: &[Period]) -> Vec<String> {
+    let steps = run.runbooks.steps.iter().filter_map(|step| {
+        let time = [step.from?, step.to.unwrap_or(Time(u64::MAX))];
+        let took = step.to.map(|to| crate::layout::millis(to.since(time[0]).as_secs_f64() * 1e3));
+        let name = shorten::text(&step.name, 30);
+        Some((
+            time,
+            took.map_or(format!("step `{name}` began"), |took| {
+                format!("step `{name}` took {took}")
+            }),
+        ))
+    });
+    let members = run.groups.iter().flat_map(|group| &group.events).chain(&run.record.nodes);
+    let leaders = members.filter(|event| event.kind == NodeEventKind::Leads);
+    let leaders = leaders.map(|event| ([event.at; 2], format!("{} became the leader", event.node)));
+    let mut all = Vec::from_iter(leaders.chain(steps));
+    // A poll sees a new leader a little later than the clients do.
+    let is_inside =
+        |time, [from, to]: Period| overlap(time, [from, to + std::time::Duration::from_secs(1)]);
+    all.retain(|(time, _)| periods.iter().any(|period| is_inside(*time, *period)));
+    // Of many steps, the longest ones explain a time.
+    all.sort_by_key(|([from, to], _)| (from != to, std::cmp::Reverse(to.since(*from))));
+    all.dedup_by(|a, b| a.1 == b.1);
+    let rest = all.split_off(all.len().min(NAMED_MAX));
+    all.sort();
+    all.into_iter().chain(rest).map(|(_, text)| text).collect()
+}
+
+/// The nodes from one with errors to a victim, and the port of that.
+type Path<'a> = (Vec<&'a NodeId>, u16);
+
+/// The shortest chains of calls to the victims, from the nodes without a fault at which operations went wrong.
+fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) -> Vec<Path<'a>> {
+    let period =
+        blame.periods.first().filter(|_| matches!(blame.kind, Kind::Errors | Kind::Delays));
+    let Some(period) = period else { return vec![] };
+    let routes = Vec::from_iter(run.traffic.around(Time::ZERO, period[0]).flows().into_keys());
+    let bad = run.record.operations.iter().filter(|o| {
+        let is_bad = blame.kind == Kind::Delays || !o.outcome.is_ok();
+        is_bad && o.stage == Stage::Load && overlap([o.invoked; 2], *period)
+    });
+    let mut starts = BTreeSet::from_iter(bad.filter_map(|o| o.node.as_ref()));
+    if starts.is_empty() {
+        let entries = routes.iter().filter(|route| route.caller == Party::Clients);
+        starts.extend(entries.filter_map(|route| route.server.node()));
+    }
+    // The members of a group depend on each other, which is no secret.
+    let is_peer = |node: &NodeId| {
+        let mut own = run.groups.iter().filter(|group| group.nodes.contains(node));
+        run.groups.is_empty()
+            || own.any(|group| {
+                group.client.is_some() && group.nodes.iter().any(|n| victims.contains(n))
+            })
+    };
+    starts.retain(|node| !victims.contains(node) && !is_peer(node));
+    let (mut open, mut found) =
+        (VecDeque::from_iter(starts.iter().map(|node| vec![*node])), vec![]);
+    while let Some(path) = open.pop_front() {
+        let own = routes.iter().filter(|route| route.caller.node() == path.last().copied());
+        for (server, port) in own.filter_map(|route| Some((route.server.node()?, route.port))) {
+            let longer = [&path[..], &[server]].concat();
+            match (starts.insert(server), victims.contains(server)) {
+                (true, true) => found.push((longer, port)),
+                (true, false) => open.push_back(longer),
+                (false, _) => {}
+            }
+        }
+    }
+    found
+}
+
+fn calls(paths: &[Path]) -> Line {
+    let describe = |(nodes, port): &Path| {
+        format!("{}:{port}", Vec::from_iter(nodes.iter().map(|node| node.as_str())).join(" -> "))
+    };
+    let first = paths.first()?.0.first()?;
+    let all = shorten::list(paths.iter().map(describe), NAMED_MAX - 1);
+    Some(("calls", format!("{first} had no fault, but depends on a node that had: {all}")))
+}

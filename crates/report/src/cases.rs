@@ -1,0 +1,152 @@
+//! Cases as text. A failure has labelled lines that lead to its cause, and as much evidence as there is room for.
+
+use std::collections::BTreeSet;
+
+use anstyle::Style;
+
+use crate::layout::{self, BAD, COLUMNS, Colour, DIM, GOOD, WARNING, wrap};
+use crate::plain::{one_line, plain};
+use crate::{CaseReport, RunReport, Status};
+use firedrill_judge::Code;
+use firedrill_judge::blame::is_loss;
+use firedrill_record::shorten;
+
+const INDENT: &str = "      ";
+/// The lines that a summary, a labelled text and a line of a log may have on a short screen.
+const SUMMARY_LINES: usize = 6;
+const LABELLED_LINES: usize = 4;
+const LOG_LINES: usize = 2;
+/// The room of each failure, if there are too many for one screen.
+const ROOM_MIN: usize = 14;
+
+pub(super) fn mark(status: Status) -> (&'static str, Style) {
+    match status {
+        Status::Pass => ("ok", GOOD),
+        Status::Fail => ("FAIL", BAD),
+        Status::Inconclusive => ("??", WARNING),
+        Status::Skipped => ("skip", DIM),
+    }
+}
+
+/// `room`: the lines for all failures. `None`: they have all their evidence.
+pub(super) fn render(
+    run: &RunReport,
+    cases: Vec<&CaseReport>,
+    room: Option<usize>,
+    colour: Colour,
+) -> Vec<String> {
+    let failures = cases.iter().filter(|case| case.status == Status::Fail).count();
+    let room = room.map(|room| if failures > 1 { ROOM_MIN.max(room / failures) } else { room });
+    let (mut logs, mut told, mut out) = (&run.log_lines[..], BTreeSet::new(), vec![]);
+    for case in cases {
+        let is_failed = case.status == Status::Fail;
+        let room = room.filter(|_| is_failed);
+        let limit = |lines: usize| room.map_or(usize::MAX, |_| lines);
+        let head = head(case, limit(SUMMARY_LINES), colour);
+        let hint = run.explanation(case).map(|entry| entry.hint(INDENT)).unwrap_or_default();
+        let blame = case.blame.iter().flat_map(|blame| &blame.lines).filter(|(label, text)| {
+            let is_in_summary = label == "cause"
+                && case.summary.contains(text.split(" (line").next().unwrap_or(text));
+            !is_in_summary && told.insert((label, text))
+        });
+        let blame = blame.map(|(label, text)| labelled(label, text, limit(LABELLED_LINES)));
+        let logs = if is_failed { std::mem::take(&mut logs) } else { &[] };
+        let logs = logs.iter().zip(labels("logs"));
+        let logs = logs.map(|(line, label)| labelled(label, line, limit(LOG_LINES)));
+        let parts = [
+            blame.collect(),
+            example(case, room.is_some()),
+            evidence(case, room.is_some()),
+            logs.collect(),
+        ];
+        let room = room.map_or(usize::MAX, |room| room.saturating_sub(head.len() + hint.len()));
+        out.extend([head, fit(parts, room), hint].concat());
+    }
+    out
+}
+
+/// Texts of one or more lines each.
+type Part = Vec<Vec<String>>;
+
+/// Takes as many whole texts as fit. Evidence and logs take turns, because either may have the cause.
+fn fit(parts: [Part; 4], room: usize) -> Vec<String> {
+    let total: usize = parts.iter().flatten().map(Vec::len).sum();
+    let (mut left, mut counts) = (if total > room { room.saturating_sub(1) } else { room }, [0; 4]);
+    let order =
+        [(0, usize::MAX), (1, 2), (2, 2), (3, usize::MAX), (1, usize::MAX), (2, usize::MAX)];
+    for (part, most) in order {
+        while let Some(text) = parts[part].get(counts[part]).filter(|_| counts[part] < most) {
+            let Some(rest) = left.checked_sub(text.len()) else { break };
+            (left, counts[part]) = (rest, counts[part] + 1);
+        }
+    }
+    let taken =
+        parts.into_iter().zip(counts).flat_map(|(part, count)| part.into_iter().take(count));
+    taken.flatten().chain((total > room).then(|| format!("{INDENT}  ... (-v shows all)"))).collect()
+}
+
+fn head(case: &CaseReport, limit: usize, colour: Colour) -> Vec<String> {
+    let (mark, style) = mark(case.status);
+    let line = case.line.filter(|_| matches!(case.status, Status::Fail | Status::Inconclusive));
+    let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
+    let text = format!("{}: {}{line}", one_line(&case.name), one_line(&case.summary));
+    let mut lines = cut(wrap(INDENT, &text), limit);
+    // Add the mark after wrapping, so that colour codes do not count towards the width.
+    if let Some(first) = lines.first_mut() {
+        *first = format!("{}  {}", colour.paint(style, &format!("{mark:<4}")), first.trim_start());
+    }
+    lines
+}
+
+/// The label of the first text of a part, and then none.
+fn labels(first: &str) -> impl Iterator<Item = &str> {
+    [first].into_iter().chain(std::iter::repeat(""))
+}
+
+fn labelled(label: &str, text: &str, limit: usize) -> Vec<String> {
+    cut(wrap(&format!("{INDENT}{label:<10}"), &one_line(text)), limit)
+}
+
+fn cut(mut lines: Vec<String>, limit: usize) -> Vec<String> {
+    if lines.len() > limit {
+        lines.truncate(limit);
+        let last =
+            lines.pop().map(|line| line.chars().take(COLUMNS - 4).collect::<String>() + " ...");
+        lines.extend(last);
+    }
+    lines
+}
+
+/// The request takes one line, and its answer two. The link of a trace stays whole.
+fn example(case: &CaseReport, is_short: bool) -> Part {
+    let width = COLUMNS - INDENT.len() - 13;
+    let texts = case.example.iter().filter(|_| is_short).zip(labels("example"));
+    let lines = texts.map(|(text, label)| match text.starts_with("http") {
+        true => labelled(label, text, 1),
+        false => {
+            let lines = if label.is_empty() && !is_loss(case.code) { 2 } else { 1 };
+            let text = Vec::from_iter(shorten::text(&one_line(text), width * lines).chars());
+            let rows = text.chunks(width + 3).zip(labels(label));
+            rows.map(|(row, label)| format!("{INDENT}{label:<10}{}", String::from_iter(row)))
+                .collect()
+        }
+    });
+    lines.collect()
+}
+
+/// A short screen leaves out what the labelled lines have said: lost operations, and the times of other faults.
+fn evidence(case: &CaseReport, is_short: bool) -> Part {
+    let has_time = is_short && case.blame.as_ref().is_some_and(|blame| !blame.times_s.is_empty());
+    let is_told = |line: &str| match case.code {
+        Code::RecoveryTooSlow | Code::NotRecovered => line.starts_with("fault "),
+        code => is_loss(code) && (line.contains("  process ") || line.starts_with("... and ")),
+    };
+    let is_new = |line: &&String| **line != case.summary && !(has_time && is_told(line));
+    let all = case.evidence.iter().filter(is_new).chain(case.facts.iter().filter(|_| !is_short));
+    let all = all.filter(|_| matches!(case.status, Status::Fail | Status::Inconclusive));
+    let lines = all.flat_map(|line| {
+        let line = plain(line).replace('\t', "  ");
+        Vec::from_iter(line.lines().map(|line| layout::evidence("        ", line)))
+    });
+    lines.collect()
+}
