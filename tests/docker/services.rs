@@ -177,6 +177,19 @@ fn partition_survives_force_recreate() {
     output.expect(3, &["a died", "b -> a: 3 of 3"]);
 }
 
+#[test]
+fn invariant_in_a_container_fails_with_its_output() {
+    if !engine() {
+        return;
+    }
+    let project = Project::up("  a: {WEB(8000 0 0)}\n");
+    project.scenario("ports: {client: 8000}", "  []\n");
+    let check = "invariant: {in: a, run: [sh, -c, 'mkdir /tmp/once'], within: 1s}";
+    let scenario = project.home.read("s.yaml").replace("availability: {at_least: 0%}", check);
+    project.home.write("s.yaml", &(scenario + "duration: 2s\n"));
+    project.home.run("run s.yaml").expect(1, &["invariant sh", "exit code 1", "File exists"]);
+}
+
 mod long {
     use super::*;
 

@@ -348,3 +348,14 @@ mod long {
         first.interrupt().expect(3, &["healed, NOT PROVEN", "had scaled web from 2 to 3 replicas"]);
     }
 }
+
+#[test]
+fn invariant_in_a_pod_fails_with_its_output() {
+    let Some(cluster) = cluster() else { return };
+    let members = cluster.members();
+    members.scenario("  []\n");
+    let check = "{invariant: {in: etcd-0, run: [sh, -c, 'mkdir /tmp/once'], within: 1s}}";
+    let scenario = members.home.read("s.yaml").replace("linearizable", check);
+    members.home.write("s.yaml", &(scenario + "duration: 2s\n"));
+    members.run("run s.yaml").expect(1, &["invariant sh", "exit code 1", "File exists"]);
+}

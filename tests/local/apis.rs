@@ -101,3 +101,17 @@ fn invariant_must_hold_before_the_load_and_decides_after_it() {
     assert_eq!(home.read("runs"), runs);
     home.run("try s.yaml").expect(3, &["NOT READY", "too many orders"]);
 }
+
+#[test]
+fn scenario_from_a_description_alone_has_a_plan_and_does_not_run() {
+    let home = Home::new();
+    let note = "{content: {application/json: {schema: {type: object, properties: {id: {type: integer, readOnly: true}, text: {type: string}}}}}}";
+    let paths = format!(
+        "/notes: {{post: {{requestBody: {note}, responses: {{'201': {note}}}}}}}, '/notes/{{id}}': {{get: {{responses: {{'200': {note}}}}}}}"
+    );
+    home.write("api.yaml", &format!("openapi: 3.0.0\npaths: {{{paths}}}\n"));
+    home.run("new --api api.yaml s.yaml").expect(0, &["POST /notes"]);
+    home.run("plan s.yaml").expect(0, &["switchover"]);
+    home.run("run s.yaml --yes")
+        .expect(2, &["./start-failover", "replace it with your own command"]);
+}

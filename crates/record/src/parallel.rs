@@ -6,8 +6,6 @@ use std::thread;
 
 use rayon::iter::{IntoParallelIterator, ParallelIterator};
 
-use crate::history::time::LoadClock;
-
 /// Returns the number of parallel workers: the processors available to this process.
 pub fn worker_count() -> usize {
     // Cached, because the system reads several files for each query.
@@ -26,14 +24,7 @@ pub fn at_a_time() -> usize {
 pub fn each<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync + Send) -> Vec<R> {
     match items.len() {
         0 | 1 => items.into_iter().map(work).collect(),
-        _ => {
-            let origin = LoadClock::origin();
-            let work = |item| {
-                let _clock = LoadClock::set(origin);
-                work(item)
-            };
-            items.into_par_iter().map(work).collect()
-        }
+        _ => items.into_par_iter().map(work).collect(),
     }
 }
 

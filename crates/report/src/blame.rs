@@ -65,7 +65,8 @@ fn span(period: Period, [first, second]: [&str; 2]) -> String {
 }
 
 fn fault(fault: &FaultSpan) -> String {
-    let line = Some(fault.line).filter(|line| *line > 0).map(|line| format!(" (line {line})"));
+    // A fault from an override has the first line of that.
+    let line = Some(fault.line).filter(|line| *line > 1).map(|line| format!(" (line {line})"));
     shorten::text(&describe::fault(fault), 90) + &line.unwrap_or_default()
 }
 
@@ -113,7 +114,7 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     Some((label, if parts.is_empty() { times } else { format!("{times}, {}", parts.join("; ")) }))
 }
 
-/// The steps of runbooks and the changes of leaders in these times, in order.
+/// The steps of runbooks, the changes of leaders and the deaths of nodes in these times, in order.
 fn events(run: &Run, periods: &[Period]) -> Vec<String> {
     let steps = run.runbooks.steps.iter().filter_map(|step| {
         let time = [step.from?, step.to.unwrap_or(Time(u64::MAX))];
@@ -127,9 +128,12 @@ fn events(run: &Run, periods: &[Period]) -> Vec<String> {
         ))
     });
     let members = run.groups.iter().flat_map(|group| &group.events).chain(&run.record.nodes);
-    let leaders = members.filter(|event| event.kind == NodeEventKind::Leads);
-    let leaders = leaders.map(|event| ([event.at; 2], format!("{} became the leader", event.node)));
-    let mut all = Vec::from_iter(leaders.chain(steps));
+    let changes = members.filter_map(|event| match event.kind {
+        NodeEventKind::Leads => Some(([event.at; 2], format!("{} became the leader", event.node))),
+        NodeEventKind::Died(_) => Some(([event.at; 2], format!("{} died by itself", event.node))),
+        _ => None,
+    });
+    let mut all = Vec::from_iter(changes.chain(steps));
     // A poll sees a new leader a little later than the clients do.
     let is_inside =
         |time, [from, to]: Period| overlap(time, [from, to + std::time::Duration::from_secs(1)]);

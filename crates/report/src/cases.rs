@@ -31,15 +31,23 @@ pub(super) fn mark(status: Status) -> (&'static str, Style) {
 /// `room`: the lines for all failures. `None`: they have all their evidence.
 pub(super) fn render(
     run: &RunReport,
-    cases: Vec<&CaseReport>,
+    mut cases: Vec<&CaseReport>,
     room: Option<usize>,
     colour: Colour,
 ) -> Vec<String> {
-    let failures = cases.iter().filter(|case| case.status == Status::Fail).count();
-    let room = room.map(|room| if failures > 1 { ROOM_MIN.max(room / failures) } else { room });
+    let is_failed = |case: &&CaseReport| case.status == Status::Fail;
     let (mut logs, mut told, mut out) = (&run.log_lines[..], BTreeSet::new(), vec![]);
+    let (failures, mut examples) =
+        (cases.iter().filter(|case| is_failed(case)).count(), BTreeSet::new());
+    // Next to a failure, the cases without a verdict matter little.
+    if room.is_some() && failures > 0 {
+        out.extend(
+            cases.extract_if(.., |case| !is_failed(case)).flat_map(|case| head(case, 2, colour)),
+        );
+    }
+    let room = room.map(|room| ROOM_MIN.max(room.saturating_sub(out.len()) / failures.max(1)));
     for case in cases {
-        let is_failed = case.status == Status::Fail;
+        let is_failed = is_failed(&case);
         let room = room.filter(|_| is_failed);
         let limit = |lines: usize| room.map_or(usize::MAX, |_| lines);
         let head = head(case, limit(SUMMARY_LINES), colour);
@@ -55,7 +63,7 @@ pub(super) fn render(
         let logs = logs.map(|(line, label)| labelled(label, line, limit(LOG_LINES)));
         let parts = [
             blame.collect(),
-            example(case, room.is_some()),
+            if room.is_some() && examples.insert(&case.example) { example(case) } else { vec![] },
             evidence(case, room.is_some()),
             logs.collect(),
         ];
@@ -117,18 +125,19 @@ fn cut(mut lines: Vec<String>, limit: usize) -> Vec<String> {
     lines
 }
 
-/// The request takes one line, and its answer two. The link of a trace stays whole.
-fn example(case: &CaseReport, is_short: bool) -> Part {
-    let width = COLUMNS - INDENT.len() - 13;
-    let texts = case.example.iter().filter(|_| is_short).zip(labels("example"));
-    let lines = texts.map(|(text, label)| match text.starts_with("http") {
-        true => labelled(label, text, 1),
-        false => {
-            let lines = if label.is_empty() && !is_loss(case.code) { 2 } else { 1 };
-            let text = Vec::from_iter(shorten::text(&one_line(text), width * lines).chars());
-            let rows = text.chunks(width + 3).zip(labels(label));
-            rows.map(|(row, label)| format!("{INDENT}{label:<10}{}", String::from_iter(row)))
-                .collect()
+/// Cuts long words, too. The link of a trace stays whole.
+fn example(case: &CaseReport) -> Part {
+    let lines = case.example.iter().zip(labels("example")).map(|(text, label)| {
+        let width = COLUMNS - INDENT.len() - 13;
+        match (text.starts_with("http"), case.code) {
+            (true, _) => labelled(label, text, 1),
+            (_, code) if is_loss(code) => {
+                labelled(label, &shorten::text(&one_line(text), width), 1)
+            }
+            _ => {
+                let words = text.split_whitespace().map(|word| shorten::text(word, width));
+                labelled(label, &Vec::from_iter(words).join(" "), 2)
+            }
         }
     });
     lines.collect()

@@ -146,6 +146,17 @@ fn leaders(run: &Run, at: Time) -> String {
     Vec::from_iter(BTreeSet::from_iter(all.filter_map(|events| last(events)))).join(", ")
 }
 
+/// The words of an answer that is a page, or else the answer.
+fn without_tags(answer: &str) -> String {
+    match answer.contains("<html") {
+        true => Vec::from_iter(answer.split('<').enumerate().filter_map(|(at, part)| {
+            if at == 0 { Some(part) } else { Some(part.split_once('>')?.1) }
+        }))
+        .join(" "),
+        false => answer.into(),
+    }
+}
+
 impl Diagnosis {
     /// What to look for in the logs: the texts of the operations that show the failures, and the times of these.
     pub fn search(&self, report: &RunReport, run: &Run) -> Search {
@@ -236,13 +247,15 @@ impl Diagnosis {
             Outcome::Ok(_) => String::new(),
         };
         let call = describe::call(&operation.call, &Names::default());
-        let call = Some(call).filter(|_| is_loss(case.code) || !error.is_empty());
+        // The error of an HTTP request names it.
+        let call =
+            Some(call).filter(|_| is_loss(case.code) || !error.is_empty() && !error.contains(" /"));
         let sent = [request, value].into_iter().chain(call).find(|text| !text.is_empty());
         let to = operation.node.as_ref().map(|node| format!("{node}: ")).unwrap_or_default();
         let got = if answer.is_empty() || operation.outcome.is_ok() && !error.is_empty() {
             error
         } else {
-            answer
+            without_tags(&answer)
         };
         let all = [sent.map(|text| to + &text), Some(got), self.trace_link(operation)];
         all.into_iter().flatten().filter(|text| !text.is_empty()).collect()

@@ -312,3 +312,33 @@ fn availability(report: &RunReport, figures: &KeyFigures, judged: &[Judged]) -> 
         served_percent: None,
     }
 }
+
+#[cfg(test)]
+mod outage_tests {
+    use super::*;
+    use crate::fixtures;
+    use firedrill_record::history::{LoadSpan, Operation, Outcome, Stage, Time};
+
+    #[test]
+    fn errors_during_a_slow_stop_are_an_outage() {
+        let (mut record, ms) = (fixtures::record(), |ms: u64| Time(ms * 1_000_000));
+        let first = record.operations.iter().find(|o| o.outcome.is_ok()).unwrap().clone();
+        let operation = |id: u64| {
+            let (at, is_down) = (ms(2_000 + id * 20), (400..450).contains(&id));
+            let outcome = if is_down { Outcome::Fail("no".into()) } else { first.outcome.clone() };
+            let (returned, stage) = (Some(ms(2_001 + id * 20)), Stage::Load);
+            Operation { id, intended: at, invoked: at, returned, stage, outcome, ..first.clone() }
+        };
+        (record.operations, record.dropped) = ((0..1_500).map(operation).collect(), vec![]);
+        record.header.workload.rate = "50/s".parse().unwrap();
+        record.load = Some(LoadSpan { began: ms(2_000), ended: Some(ms(32_000)) });
+        let stop = record.faults[0].injected.as_mut().unwrap();
+        (stop.issued, stop.effective, stop.measured) = (ms(10_000), ms(11_100), ms(11_100));
+        let report = RunReport::judged(&record.into(), &[], &[], None, || Judgement::of(vec![]));
+        let Headline { value, note, .. } = &report.headlines[0];
+        assert!(
+            value.starts_with('1') && value.ends_with(" s") && note.contains("injection"),
+            "{value}: {note}"
+        );
+    }
+}

@@ -390,7 +390,7 @@ mod tests {
             .map(|detail| render(&[run.clone()], detail, Colour::No));
         assert!(short.lines().count() <= SCREEN && short.contains("vanished"), "{short}");
         assert!(short.lines().all(|line| line.chars().count() <= 80), "{short}");
-        assert!(full.lines().count() > 400, "{full}");
+        assert!(full.matches("many").count() > 40 * 90, "{full}");
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub struct Overrides {
     pub config: Option<PathBuf>,
     /// The scenario's text, if it is not in a file.
     pub source: Option<String>,
+    /// Whether the drill is only shown, so that the commands which `new` has left to fill in may be missing.
+    pub is_preview: bool,
 }
 
 impl Runner {
@@ -42,7 +44,7 @@ impl Runner {
     ) -> Result<Prepared, InvalidScenario> {
         let prepared = self.plan(file, overrides, programs)?;
         secrets::warn(&prepared.scenario);
-        accept(prepared, file, true)
+        accept(prepared, file, true, overrides.is_preview)
     }
 
     /// Like [`Runner::prepare`], for a repetition with another seed. Omits what the first call has reported.
@@ -54,7 +56,7 @@ impl Runner {
         seed: u64,
     ) -> Result<Prepared, InvalidScenario> {
         let overrides = Overrides { seed: Some(seed), ..overrides.clone() };
-        accept(self.plan(file, &overrides, programs)?, file, false)
+        accept(self.plan(file, &overrides, programs)?, file, false, false)
     }
 
     /// Like [`Runner::prepare`], for a new version of a scenario whose system is `running`.
@@ -67,7 +69,7 @@ impl Runner {
     ) -> Result<Prepared, InvalidScenario> {
         let prepared = self.plan(file, overrides, programs)?;
         prepared.platform.continue_from(running.platform.as_ref());
-        accept(prepared, file, true)
+        accept(prepared, file, true, overrides.is_preview)
     }
 
     /// Like [`Runner::prepare`], but without checking permissions or reading secrets.
@@ -135,10 +137,11 @@ fn accept(
     mut prepared: Prepared,
     file: &Path,
     is_first: bool,
+    is_preview: bool,
 ) -> Result<Prepared, InvalidScenario> {
     secrets::resolve(&mut prepared.scenario, file)?;
     if missing_program(&prepared).is_none() {
-        check_programs(&mut prepared.scenario)
+        check_programs(&mut prepared.scenario, is_preview)
             .map_err(|all| InvalidScenario::from_diagnostics(file, &all))?;
     }
     let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
@@ -338,19 +341,27 @@ fn find_programs(scenario: &mut Scenario, file: &Path) {
     }
 }
 
+/// The commands of the switchover that `new --api` writes.
+const PLACEHOLDER_PROGRAMS: [&str; 2] = ["./start-failover", "./failover-has-ended"];
+
 /// Refuses a program of one of these that does not exist, unless `setup` may create it. Otherwise the drill would fail
 /// only after its fault.
-fn check_programs(scenario: &mut Scenario) -> Result<(), Vec<Diagnostic>> {
+fn check_programs(scenario: &mut Scenario, is_preview: bool) -> Result<(), Vec<Diagnostic>> {
     let (sources, has_setup) = (scenario.sources.clone(), !scenario.setup.is_empty());
     let commands = scenario.local_recovery_commands().into_iter().filter(|_| !has_setup);
     let missing = commands.filter(|argv| !argv[0].contains('{') && !is_installed(&argv[0]));
-    let help = "paths are relative to the current folder, or else to that of the scenario";
+    let is_unfilled = |program: &str| PLACEHOLDER_PROGRAMS.contains(&program);
+    let missing = missing.filter(|argv| !(is_preview && is_unfilled(&argv[0])));
+    let help = |is_unfilled| match is_unfilled {
+        true => "replace it with your own command",
+        false => "paths are relative to the current folder, or else to that of the scenario",
+    };
     let errors: Vec<_> = missing
         .map(|argv| {
             sources.diagnose(
                 argv.place,
                 format!("cannot find the program `{}`", argv[0]),
-                Some(help.into()),
+                Some(help(is_unfilled(&argv[0])).into()),
             )
         })
         .collect();

@@ -272,7 +272,14 @@ impl Variation {
     /// The same for the runner.
     pub fn overrides(&self) -> Overrides {
         let Variation { target, seed, set, config } = self.clone();
-        Overrides { target: target.map(Into::into), seed, set, config, source: None }
+        Overrides {
+            target: target.map(Into::into),
+            seed,
+            set,
+            config,
+            source: None,
+            is_preview: false,
+        }
     }
 }
 

@@ -7,13 +7,14 @@ use crate::cli::terminal;
 use crate::cli::{CliError, runner};
 use firedrill_report::plan_text::{self, Head, Row};
 use firedrill_runner::consent::Programs;
-use firedrill_runner::{InvalidScenario, Prepared, traffic};
+use firedrill_runner::{InvalidScenario, Overrides, Prepared, traffic};
 use firedrill_scenario::plan::PlannedFault;
 
 pub fn plan(args: PlanArgs) -> Result<Exit, CliError> {
     let programs = Programs::allowed(args.allow_commands);
     let file = &args.scenario;
-    let prepared = runner().prepare(file, &args.variation.overrides(), &programs);
+    let overrides = Overrides { is_preview: true, ..args.variation.overrides() };
+    let prepared = runner().prepare(file, &overrides, &programs);
     let prepared =
         prepared.and_then(|mut prepared| match prepared.platform.clone().dry_run(&mut prepared) {
             Ok(()) => Ok(prepared),

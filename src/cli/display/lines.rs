@@ -107,19 +107,19 @@ mod tests {
         events.push(injected(14_000, 1, "pause n5", Some("n5 still answers")));
         events.push(at(15_000, EventKind::Aborting("interrupted".into())));
         insta::assert_snapshot!(printed(&events), @r#"
-             0.000 s  r1: local of 5 nodes in 3 zones, 2 faults in 1:00, seed 42
-             0.900 s  5 nodes are ready
-             0.950 s  n1 leads
-             1.000 s  load begins
-            11.000 s  fault 1: injecting: kill n1, n2 (dc1)
-            11.015 s  fault 1: injected in 12 ms: kill n1, n2 (dc1)
-            11.016 s  n1 ended as intended: signal 9
-            11.016 s  n2 ended as intended: signal 9
-            12.000 s  0:11 of load: 40/s, 8.0% ok, p50 2.10 ms, p99 35 ms, 4 in flight, 7 dropped
-            12.400 s  n3 leads
-            12.900 s  ! n5 DIED unexpectedly: signal 6
-            14.000 s  ! fault 2: injected, NOT PROVEN: pause n5: n5 still answers
-            15.000 s  ! ABORTING: interrupted
+         start  r1: local of 5 nodes in 3 zones, 2 faults in 1:00, seed 42
+         start  5 nodes are ready
+         start  n1 leads
+         0.0 s  load begins
+        10.0 s  fault 1: injecting: kill n1, n2 (dc1)
+        10.0 s  fault 1: injected in 12 ms: kill n1, n2 (dc1)
+        10.0 s  n1 ended as intended: signal 9
+        10.0 s  n2 ended as intended: signal 9
+        11.0 s  0:11 of load: 40/s, 8.0% ok, p50 2.10 ms, p99 35 ms, 4 in flight, 7 dropped
+        11.4 s  n3 leads
+        11.9 s  ! n5 DIED unexpectedly: signal 6
+        13.0 s  ! fault 2: injected, NOT PROVEN: pause n5: n5 still answers
+        14.0 s  ! ABORTING: interrupted
         "#);
     }
 
@@ -144,12 +144,12 @@ mod tests {
             at(7_000, EventKind::LoadEnded(LOAD)),
         ];
         insta::assert_snapshot!(printed(&events), @r#"
-             0.000 s  r1: local of 5 nodes in 3 zones, 2 faults in 1:00, seed 42
-             1.000 s  observation begins
-             2.000 s  no steady state yet: probe login: status 503; the faults wait for it, at most 30s
-             3.000 s  steady state holds: the probes meet their limits
-             6.000 s  0:05 of observation: login FAILS: status 503, replicas 3
-             7.000 s  observation ends
+        start  r1: local of 5 nodes in 3 zones, 2 faults in 1:00, seed 42
+        0.0 s  observation begins
+        1.0 s  no steady state yet: probe login: status 503; the faults wait for it, at most 30s
+        2.0 s  steady state holds: the probes meet their limits
+        5.0 s  0:05 of observation: login FAILS: status 503, replicas 3
+        6.0 s  observation ends
         "#);
     }
 

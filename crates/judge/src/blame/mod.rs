@@ -14,6 +14,9 @@ use crate::{Code, Finding, ScopedCheck, legend};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{FaultSpan, Operation, Record, Stage, Time};
 
+/// An answer from before a change can arrive this long after it.
+const TRANSIT: std::time::Duration = std::time::Duration::from_millis(250);
+
 /// Its start and its end.
 pub type Period = [Time; 2];
 
@@ -139,7 +142,8 @@ fn injected(record: &Record) -> impl Iterator<Item = (&FaultSpan, Period)> {
 fn relation(fault: &FaultSpan, period: Period) -> Relation {
     let changes = [(&fault.injected, Relation::Injected), (&fault.healed, Relation::Healed)];
     let mut changes = changes.into_iter().filter_map(|(one, kind)| Some((one.as_ref()?, kind)));
-    let found = changes.find(|(change, _)| overlap([change.issued, change.effective], period));
+    let found =
+        changes.find(|(change, _)| overlap([change.issued, change.effective + TRANSIT], period));
     found.map_or(Relation::Active, |(_, relation)| relation)
 }
 

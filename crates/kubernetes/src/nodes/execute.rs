@@ -38,7 +38,7 @@ pub(crate) async fn execute(
     let output = Output::of([&output[0].lock(), &output[1].lock()]);
     let causes =
         result.iter().filter_map(|status| status.details.as_ref()?.causes.as_ref()).flatten();
-    let exit = causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).last();
+    let exit = causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).next_back();
     let code = exit.and_then(|cause| cause.message.as_ref()?.parse().ok());
     let cause = match result {
         Ok(status) if status.status.as_deref() == Some("Success") => return Ok(output),

@@ -31,7 +31,7 @@ pub mod runbook;
 mod sample;
 pub mod scaling;
 pub mod spared;
-pub(crate) mod time;
+mod time;
 pub mod traffic;
 pub mod transactions;
 

@@ -78,7 +78,13 @@ impl Session<'_> {
         (self.scenario, self.system, self.exit) =
             (self.scenario.now(), self.system.now(), Exit::Invalid);
         let prepared = block_in_place(|| {
-            run::prepare(file, &variation.overrides(), &self.programs, permit, *yes)
+            run::prepare(
+                file,
+                &firedrill_runner::Overrides { is_preview: true, ..variation.overrides() },
+                &self.programs,
+                permit,
+                *yes,
+            )
         });
         let Ok(prepared) = prepared.inspect_err(output::print_errors) else {
             return Ok(if file.exists() { Next::WaitForChange } else { Next::End });
