@@ -1,5 +1,5 @@
-//! Gives the build its commit, and the text of `--version`. A build outside a Git repository has no commit. Nor has a
-//! debug build, because each commit would then rebuild this package and all its tests.
+//! Gives the build its commit, and the text of `--version --verbose`. A build outside a Git repository has no
+//! commit. Nor has a debug build, because each commit would then rebuild this package and all its tests.
 #![allow(clippy::print_stdout)]
 
 use std::path::Path;
@@ -21,7 +21,7 @@ fn main() {
         println!("cargo::rerun-if-changed={log}");
     }
     let commit = git(&["rev-parse", "--short=10", "HEAD"]).unwrap_or_default();
-    let suffix = if commit.is_empty() { String::new() } else { format!(" ({commit})") };
+    let shown = if commit.is_empty() { "no commit" } else { &commit };
     println!("cargo::rustc-env=FIREDRILL_COMMIT={commit}");
-    println!("cargo::rustc-env=FIREDRILL_VERSION={}{suffix}", env!("CARGO_PKG_VERSION"));
+    println!("cargo::rustc-env=FIREDRILL_VERSION={} ({shown})", env!("CARGO_PKG_VERSION"));
 }

@@ -34,7 +34,12 @@ use firedrill_target::TargetError;
 pub fn main() -> ExitCode {
     firedrill_agent::open_files::raise();
     firedrill_runner::operator::set_commit(env!("FIREDRILL_COMMIT"));
-    let matches = args::help::with_groups(Cli::command()).get_matches();
+    let mut command = args::help::with_groups(Cli::command());
+    // The installer of 0.1.0 compares the whole line of a plain `--version`.
+    if std::env::args_os().any(|argument| argument == "--verbose" || argument == "-v") {
+        command = command.version(env!("FIREDRILL_VERSION"));
+    }
+    let matches = command.get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let logs = logs::init(cli.verbosity);
     match dispatch(cli, &logs) {

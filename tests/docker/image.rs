@@ -28,7 +28,7 @@ fn docker_pulls_the_pushed_image() {
         .expect(0, &["for amd64, arm64"]);
     // From a multi-platform index, the engine pulls the image for its own platform and verifies each digest.
     containers::docker(&format!("pull --quiet {reference}"));
-    let version = format!("firedrill {}", env!("FIREDRILL_VERSION"));
+    let version = format!("firedrill {}", env!("CARGO_PKG_VERSION"));
     assert_eq!(version_in_docker(&reference), version);
 }
 
@@ -42,7 +42,7 @@ mod long {
         }
         let home = Home::new();
         let (binary, version) =
-            (stripped_binary(&home), format!("firedrill {}", env!("FIREDRILL_VERSION")));
+            (stripped_binary(&home), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
         let other = for_arm64(&home, &binary);
         for more in [String::new(), format!(" --binary {}", other.display())] {
             let (binary, name) = (format!("--binary {}{more}", binary.display()), name("filed"));

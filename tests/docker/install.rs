@@ -21,6 +21,13 @@ fn installer_needs_only_busybox() {
     }
 }
 
+#[test]
+fn installers_of_earlier_releases_accept_this_one() {
+    if containers::engine() {
+        assert_script_passes("released");
+    }
+}
+
 mod long {
     use super::*;
 

@@ -83,6 +83,6 @@ mod long {
         nodes.home.run(&image).expect(0, &["loaded into the Docker engine"]);
         let version = docker(&format!("run --rm --network none {name} --version"));
         docker(&format!("image rm {name}"));
-        assert_eq!(version, format!("firedrill {}", env!("FIREDRILL_VERSION")));
+        assert_eq!(version, format!("firedrill {}", env!("CARGO_PKG_VERSION")));
     }
 }

@@ -37,6 +37,6 @@ mod long {
         cluster.kubectl(&format!("delete pod {pod} --wait=false"));
         assert!(ended.status.success(), "{pods}");
         let output = String::from_utf8_lossy(&output.stdout);
-        assert_eq!(output.trim(), format!("firedrill {}", env!("FIREDRILL_VERSION")));
+        assert_eq!(output.trim(), format!("firedrill {}", env!("CARGO_PKG_VERSION")));
     }
 }

@@ -20,7 +20,7 @@ use internal::Passed;
 
 /// Run failover drills: inject faults into a replicated system while clients use it, then check what the clients saw
 #[derive(Debug, Parser)]
-#[command(name = "firedrill", version = env!("FIREDRILL_VERSION"), propagate_version = true)]
+#[command(name = "firedrill", version, propagate_version = true)]
 #[command(arg_required_else_help = true)]
 #[command(
     after_help = "Exit codes: 0 every check passed, 1 a check failed, 2 the scenario or the \
