@@ -1,6 +1,7 @@
 //! Runs the reference drills of `tests/reference.yaml`, and scores firedrill's verdicts. `make reference` starts it.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::print_stdout, clippy::print_stderr)]
 
+mod attempts;
 mod busy;
 mod list;
 mod run;
@@ -13,7 +14,11 @@ use std::time::Instant;
 
 use clap::Parser;
 use firedrill_testkit::parallel::map_parallel;
+use firedrill_testkit::repository;
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
 
+use attempts::Attempt;
 use list::{Drill, Place};
 use score::{Grade, Outcome};
 
@@ -31,6 +36,15 @@ struct Options {
     /// Add busy and sleeping processes, and pause firedrill now and then
     #[arg(long)]
     busy: bool,
+    /// Take a third of the drills, chosen by this seed
+    #[arg(long, value_name = "SEED")]
+    third: Option<u64>,
+    /// Also run the drills that this commit has already tried
+    #[arg(long)]
+    again: bool,
+    /// Print the score of this commit, and run nothing
+    #[arg(long, value_name = "COMMIT")]
+    score: Option<String>,
     /// Run this many drills at once; some need two cores
     #[arg(long, default_value = "1")]
     jobs: NonZero<usize>,
@@ -47,21 +61,61 @@ fn main() -> ExitCode {
         eprintln!("no drill matches; --list alone shows all of them");
         return ExitCode::from(2);
     }
+    if let Some(seed) = options.third {
+        drills.shuffle(&mut rand::rngs::StdRng::seed_from_u64(seed));
+        drills.truncate(drills.len().div_ceil(3));
+    }
     if options.list {
         drills.iter().for_each(|drill| println!("{drill}"));
         return ExitCode::SUCCESS;
     }
-    let _processes = options.busy.then(busy::Processes::start);
+    let log = repository().join(run::RESULTS).join("attempts.jsonl");
+    let (commit, earlier) =
+        (options.score.clone().unwrap_or_else(attempts::commit), attempts::read(&log));
+    // Changed files may have changed again, so their attempts say nothing.
+    let skipped = if commit.ends_with(attempts::CHANGED) && options.score.is_none() {
+        earlier.len()
+    } else {
+        0
+    };
+    let is_open = |drill: &&Drill| {
+        let tried = attempts::since(&earlier[skipped..], &commit, options.busy, &drill.to_string());
+        options.score.is_none() && (options.again || tried.is_empty())
+    };
+    let mut open = Vec::from_iter(drills.iter().filter(is_open));
+    println!("commit {commit}: {} of {} drills to run", open.len(), drills.len());
+    let _processes = (options.busy && !open.is_empty()).then(busy::Processes::start);
     // Drills of the cluster take turns, because some drain its nodes. They take the longest, so they start first.
     let in_cluster = |drill: &Drill| drill.place == Place::Kubernetes;
-    drills.sort_by_key(|drill| !in_cluster(drill));
-    let series: Vec<_> = drills.chunk_by(|a, b| in_cluster(a) && in_cluster(b)).collect();
-    let grades = map_parallel(options.jobs.get(), &series, |drills| {
-        Vec::from_iter(drills.iter().map(|drill| (drill.place, grade(drill, options.busy))))
-    })
-    .concat();
+    open.sort_by_key(|drill| !in_cluster(drill));
+    let series: Vec<_> = open.chunk_by(|a, b| in_cluster(a) && in_cluster(b)).collect();
+    map_parallel(options.jobs.get(), &series, |drills| {
+        drills.iter().for_each(|drill| attempt(drill, &commit, options.busy).save(&log));
+    });
+    print_score(&drills, &attempts::read(&log)[skipped..], &commit, options.busy)
+}
+
+/// Prints the table of first attempts, and what became of those that were not right. Succeeds if all were.
+fn print_score(drills: &[Drill], all: &[Attempt], commit: &str, is_busy: bool) -> ExitCode {
+    let (mut grades, mut others) = (vec![], String::new());
+    for drill in drills {
+        let own = attempts::since(all, commit, is_busy, &drill.to_string());
+        grades.push((drill.place, own.first().map_or(Grade::NotRun, |first| first.grade)));
+        if let Some((first, later)) =
+            own.split_first().filter(|(first, _)| first.grade != Grade::Right)
+        {
+            let later =
+                later.iter().map(|one| format!("; then {} with {}", one.grade.name(), one.commit));
+            others += &format!(
+                "{drill}: {} ({}){}\n",
+                first.grade.name(),
+                first.reason,
+                String::from_iter(later)
+            );
+        }
+    }
     println!(
-        "\n{}\nThe output and the run of each drill are in {}.",
+        "\nFirst attempts:\n\n{}\n{others}The output and the run of each are in {}.",
         score::table(&grades),
         run::RESULTS
     );
@@ -69,7 +123,7 @@ fn main() -> ExitCode {
 }
 
 /// Runs a drill, and prints its line.
-fn grade(drill: &Drill, is_busy: bool) -> Grade {
+fn attempt(drill: &Drill, commit: &str, is_busy: bool) -> Attempt {
     let started_at = Instant::now();
     // The test kit panics if it cannot deploy a system, and reserves the cluster until the thread ends.
     let result = thread::scope(|scope| scope.spawn(|| run::run(drill, is_busy)).join());
@@ -78,5 +132,5 @@ fn grade(drill: &Drill, is_busy: bool) -> Grade {
         .unwrap_or_else(|reason| Outcome { grade: Grade::NotRun, reason });
     let seconds = started_at.elapsed().as_secs();
     println!("{}", format!("{:<13} {seconds:>4} s  {drill}  {reason}", grade.name()).trim_end());
-    grade
+    Attempt { commit: commit.into(), is_busy, drill: drill.to_string(), grade, reason }
 }

@@ -12,7 +12,7 @@ use crate::busy::Pauses;
 use crate::list::{Drill, Place};
 use crate::score::{self, Grade, Outcome};
 
-/// The folder of the repository that keeps the latest result of each drill.
+/// The folder of the repository that keeps the result of each attempt.
 pub const RESULTS: &str = "target/reference";
 
 /// Twice as long as the longest shipped scenario.
@@ -122,8 +122,12 @@ fn observe(
     is_busy: bool,
     agents: impl Fn() -> Vec<String>,
 ) -> Outcome {
-    let results = repository().join(RESULTS).join(drill.to_string().replace([':', '/'], "_"));
-    execute(Command::new("rm").args(["-rf", "--one-file-system"]).arg(&results)).unwrap();
+    let name = drill.to_string().replace([':', '/'], "_") + if is_busy { "_busy" } else { "" };
+    let folder = repository().join(RESULTS).join(crate::attempts::commit()).join(name);
+    let results = (1..)
+        .map(|number: u32| folder.join(number.to_string()))
+        .find(|path| !path.exists())
+        .unwrap();
     fs::create_dir_all(&results).unwrap();
     let report = results.join("report.json");
     command.arg("--out").arg(&results).arg("--json").arg(&report);
