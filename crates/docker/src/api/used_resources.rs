@@ -20,6 +20,9 @@ use firedrill_target::restore_docker::PROJECT;
 /// files counts as written to.
 const FILES_MAX: usize = 20_000;
 
+/// The kernel gives files the time of its last tick, so they can look this much older than they are.
+const FILE_CLOCK_STEP: std::time::Duration = std::time::Duration::from_millis(20);
+
 /// Resources in use at an engine.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct UsedResources {
@@ -165,7 +168,9 @@ fn is_modified(path: &Path, started_at: SystemTime) -> bool {
     while let Some(path) = pending.pop() {
         visited += 1;
         let Ok(found) = fs::symlink_metadata(&path) else { return true };
-        if visited > FILES_MAX || found.modified().is_ok_and(|modified| modified >= started_at) {
+        if visited > FILES_MAX
+            || found.modified().is_ok_and(|modified| modified + FILE_CLOCK_STEP >= started_at)
+        {
             return true;
         }
         if found.is_dir() {
@@ -179,6 +184,14 @@ fn is_modified(path: &Path, started_at: SystemTime) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn file_that_is_written_right_after_the_start_counts() {
+        let (folder, started_at) = (tempfile::tempdir().unwrap(), SystemTime::now());
+        fs::write(folder.path().join("data"), "1").unwrap();
+        assert!(is_modified(&folder.path().join("data"), started_at));
+        assert!(!is_modified(folder.path(), SystemTime::now() + 2 * FILE_CLOCK_STEP));
+    }
 
     #[test]
     fn image_without_a_tag_is_latest() {
