@@ -6,6 +6,9 @@ use firedrill_record::history::run::Run;
 
 use crate::run::EventReport;
 
+/// What marks the events with the times of a response, which are known only after the drill.
+pub(crate) const RESPONSE: &str = ": time to ";
+
 /// Describes an action in one line, without its time.
 pub fn describe(action: &Action) -> String {
     let by = action.by.as_deref().unwrap_or("firedrill");
@@ -58,7 +61,7 @@ pub(crate) fn events(run: &Run) -> Vec<EventReport> {
             [("detect", times.time_to_detect), ("mitigate", times.time_to_mitigate)].map(
                 |(verb, time)| {
                     let what = format!(
-                        "fault {}: time to {verb} {:.1} s",
+                        "fault {}{RESPONSE}{verb} {:.1} s",
                         fault.number(),
                         time?.as_secs_f64()
                     );

@@ -106,7 +106,7 @@ fn arisen(run: &Run, blame: &Blame) -> Line {
     parts.extend(blame.faults.first().map(|_| describe::joined(faults)));
     let events = events(run, &blame.periods);
     let then = if is_lasting { "meanwhile" } else { "in that time" };
-    parts.extend(events.first().map(|_| format!("{then} {}", shorten::list(&events, NAMED_MAX))));
+    parts.extend(events.first().map(|_| format!("{then} {}", events.join(", "))));
     let times = match blame.periods.len() {
         1 => span([*from, *to], words),
         count => format!("{count} times {}", span([*from, *to], ["between", "and"])),
@@ -141,9 +141,9 @@ fn events(run: &Run, periods: &[Period]) -> Vec<String> {
     // Of many steps, the longest ones explain a time.
     all.sort_by_key(|([from, to], _)| (from != to, std::cmp::Reverse(to.since(*from))));
     all.dedup_by(|a, b| a.1 == b.1);
-    let rest = all.split_off(all.len().min(NAMED_MAX));
+    all.truncate(NAMED_MAX);
     all.sort();
-    all.into_iter().chain(rest).map(|(_, text)| text).collect()
+    all.into_iter().map(|(_, text)| text).collect()
 }
 
 /// The nodes from one with errors to a victim, and the port of that.

@@ -97,7 +97,16 @@ fn head(case: &CaseReport, limit: usize, colour: Colour) -> Vec<String> {
     let (mark, style) = mark(case.status);
     let line = case.line.filter(|_| matches!(case.status, Status::Fail | Status::Inconclusive));
     let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
-    let text = format!("{}: {}{line}", one_line(&case.name), one_line(&case.summary));
+    // The age of a loss mostly measures the final wait, and the labelled lines have its times.
+    let has_times =
+        limit < usize::MAX && case.blame.as_ref().is_some_and(|all| !all.times_s.is_empty());
+    let clauses =
+        case.summary.split("; ").filter(|one| !(has_times && one.starts_with("the oldest ")));
+    let text = format!(
+        "{}: {}{line}",
+        one_line(&case.name),
+        one_line(&Vec::from_iter(clauses).join("; "))
+    );
     let mut lines = cut(wrap(INDENT, &text), limit);
     // Add the mark after wrapping, so that colour codes do not count towards the width.
     if let Some(first) = lines.first_mut() {

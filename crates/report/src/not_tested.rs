@@ -8,7 +8,7 @@ impl NotTestedReport {
     /// A few words and the code, if nearly each drill of its kind has this entry.
     pub(crate) fn brief(&self) -> Option<String> {
         let summary = match self.code.as_str() {
-            "unsynced-writes" if self.summary.contains("page cache") => {
+            "unsynced-writes" if self.summary.starts_with("a loss of power: `") => {
                 "a loss of power, which `power-loss` tests"
             }
             "no-list" => "duplicates, which only a list shows",

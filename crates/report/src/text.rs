@@ -184,7 +184,8 @@ fn timeline_with(run: &RunReport, detail: Detail) -> String {
     }
     if detail == Detail::AfterEvents {
         let omitted = run.faults.iter().filter(|fault| fault.injected.is_none());
-        rows = omitted.flat_map(|fault| fault_rows(fault, false)).collect();
+        rows.retain(|(_, what, _)| what.contains(crate::actions::RESPONSE));
+        rows.extend(omitted.flat_map(|fault| fault_rows(fault, false)));
     }
     rows.sort_by(|a, b| a.0.total_cmp(&b.0));
     let mut out = String::new();

@@ -36,6 +36,7 @@ pub struct Case {
     pub object: String,
     /// The number of operations that show it.
     pub operations: usize,
+    /// With the lines of its blame.
     pub summary: String,
     pub evidence: Vec<String>,
 }
@@ -107,7 +108,7 @@ impl DrillResult {
             code: text(case, "code"),
             object: text(case, "object"),
             operations: case["operations"].as_array().map_or(0, Vec::len),
-            summary: text(case, "summary"),
+            summary: format!("{} {}", text(case, "summary"), case["blame"]["lines"]),
             evidence: lines(case),
         };
         cases.map(case).collect()
