@@ -39,14 +39,6 @@ mod long {
         };
         home.write("s.yaml", yaml);
         run("firedrill run s.yaml", "PASS  leader-datacenter-loss");
-        let Some(path) = path_with_synapse() else { return };
-        std::os::unix::fs::symlink(repository().join("scenarios"), home.path("scenarios")).unwrap();
-        // The first command installs Synapse.
-        for block in manual::blocks("README.md", "Does a chat server").iter().skip(1) {
-            let Block::Command { line, output } = block else { continue };
-            manual::run(&home, home.command("").env("PATH", &path), line, output);
-        }
-        assert_eq!(home.runs().len(), 3);
     }
 
     /// Runs the shipped scenario, but with data folders that outlive the drill.

@@ -68,8 +68,8 @@ impl Surroundings {
         serde_yaml::from_str(&text).unwrap()
     }
 
-    /// The errors of a scenario.
-    fn plan(&self, text: &str, overrides: &[(String, String)]) -> Vec<String> {
+    /// The errors of a scenario. `is_timed`: its warnings count too, because its faults and checks belong together.
+    fn plan(&self, text: &str, overrides: &[(String, String)], is_timed: bool) -> Vec<String> {
         let planned = Scenario::parse("example", text, overrides).and_then(|scenario| {
             let node = |(at, id): (usize, &NodeId)| Node {
                 id: id.clone(),
@@ -87,9 +87,14 @@ impl Surroundings {
                     (Inventory::new(nodes), self.members.clone())
                 }
             };
-            firedrill::plan::build(&scenario.with_members(members), &inventory, 1, &|_, _| None)
+            let scenario = scenario.with_members(members);
+            let plan = firedrill::plan::build(&scenario, &inventory, 1, &|_, _| None)?;
+            Ok(scenario::forecast::warnings(&scenario, &plan))
         });
-        planned.err().into_iter().flatten().map(|error| error.render()).collect()
+        match planned {
+            Ok(all) => all.into_iter().filter(|_| is_timed).map(|one| one.message).collect(),
+            Err(all) => all.into_iter().map(|error| error.render()).collect(),
+        }
     }
 
     /// The errors of an example in the surroundings that suit it best. It may be only a fault, a check or a client.
@@ -121,7 +126,9 @@ impl Surroundings {
                         _ => whole[name] = value.clone(),
                     }
                 }
-                let errors = self.plan(&serde_json::to_string_pretty(&whole).unwrap(), &[]);
+                let is_timed = ["faults", "checks"].iter().all(|name| fields.contains_key(*name));
+                let errors =
+                    self.plan(&serde_json::to_string_pretty(&whole).unwrap(), &[], is_timed);
                 if errors.is_empty() {
                     return errors;
                 }
@@ -170,7 +177,7 @@ fn check_command(surroundings: &Surroundings, line: &str, is_whole: bool) -> Opt
     let shipped =
         files.iter().filter(|file| file.starts_with("scenarios") && file.extension().is_some());
     let errors = shipped.flat_map(|file| match fs::read_to_string(repository().join(file)) {
-        Ok(text) if text.contains("local:") => surroundings.plan(&text, &variation.set),
+        Ok(text) if text.contains("local:") => surroundings.plan(&text, &variation.set, false),
         Ok(text) => {
             let errors = Scenario::parse("example", &text, &variation.set).err();
             errors.into_iter().flatten().map(|error| error.render()).collect()
