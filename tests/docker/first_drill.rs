@@ -17,7 +17,13 @@ fn page_gives_the_verdicts_that_it_shows() {
     for block in manual::blocks("docs/first-drill.md", "Drill a Compose project") {
         match block {
             Block::Command { line, output } => {
-                let code = run(&line, &output).code;
+                let result = run(&line, &output);
+                assert!(
+                    !result.out.contains("unused-node"),
+                    "a standby needs no load: {}",
+                    result.out
+                );
+                let code = result.code;
                 verdicts.extend(code.filter(|_| line.contains("firedrill run")));
             }
             Block::Yaml(shown) if shown.starts_with("target:") => {

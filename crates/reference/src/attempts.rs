@@ -13,7 +13,7 @@ use crate::score::Grade;
 /// The end of the name of a commit whose files have changed since.
 pub const CHANGED: &str = "-dirty";
 
-/// One run of one drill that has come to its end.
+/// One run of one drill that has ended.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Attempt {
     pub commit: String,
@@ -48,7 +48,7 @@ impl Attempt {
     }
 }
 
-/// The first attempt of a drill with a commit, and all later ones with any. One that could not run is no attempt.
+/// The first attempt of a drill with a commit, and all later ones with any. One that could not run does not count.
 pub fn since<'a>(all: &'a [Attempt], commit: &str, is_busy: bool, drill: &str) -> Vec<&'a Attempt> {
     let own = all.iter().filter(|one| one.drill == drill && one.is_busy == is_busy);
     own.filter(|one| one.grade != Grade::NotRun).skip_while(|one| one.commit != commit).collect()

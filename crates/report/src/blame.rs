@@ -164,7 +164,7 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
         let entries = routes.iter().filter(|route| route.caller == Party::Clients);
         starts.extend(entries.filter_map(|route| route.server.node()));
     }
-    // The members of a group depend on each other, which is no secret.
+    // The members of a group are known to depend on each other.
     let is_peer = |node: &NodeId| {
         let mut own = run.groups.iter().filter(|group| group.nodes.contains(node));
         run.groups.is_empty()

@@ -303,7 +303,7 @@ impl Logs {
             .find(|new| new.weight > 1 && new.in_focus.is_some() && !new.is_from_start);
         // A harmless line would only mislead.
         let is_telling = move |new: &NewPattern| {
-            // One line tells of a new leader, and the warnings around that are routine.
+            // One line is enough for a new leader, and the warnings around that are routine.
             let is_notable = match leader {
                 Some(first) if new.weight > 0 => first == new || first.first.node != new.first.node,
                 Some(_) => new.first.severity == Some(Severity::Error),

@@ -22,7 +22,7 @@ impl From<&str> for Wanted {
 }
 
 impl Wanted {
-    /// Whether its text is meant, if it stands between these parts of a line. `v0-14` is not in `v0-140`.
+    /// Whether its text is meant, if it is between these parts of a line. `v0-14` is not in `v0-140`.
     pub(super) fn is_between(&self, before: &[u8], after: &[u8]) -> bool {
         let Some(noun) = &self.noun else { return !after.first().is_some_and(u8::is_ascii_digit) };
         let mut words = before.rsplit(|byte| !byte.is_ascii_alphanumeric());

@@ -122,10 +122,11 @@ fn unused_nodes(run: &Run) -> Option<String> {
 /// Whether another member of its group has replaced a node as the leader. It is then meant to be a standby.
 fn is_former_leader(run: &Run, node: &NodeId) -> bool {
     run.groups.iter().any(|group| {
-        let mut leaders =
-            group.events.iter().rev().filter(|event| event.kind == NodeEventKind::Leads);
-        leaders.next().is_some_and(|last| last.node != *node)
-            && leaders.any(|one| one.node == *node)
+        let events = run.record.nodes.iter().chain(&group.events);
+        let leaders = events
+            .filter(|one| one.kind == NodeEventKind::Leads && group.nodes.contains(&one.node));
+        leaders.clone().any(|one| one.node == *node)
+            && leaders.max_by_key(|one| one.at).is_some_and(|last| last.node != *node)
     })
 }
 
