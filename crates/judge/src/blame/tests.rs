@@ -83,6 +83,28 @@ fn a_write_that_nothing_has_passed_may_wait_in_a_queue_through_a_fault() {
 }
 
 #[test]
+fn a_write_is_gone_when_its_id_is_given_again() {
+    let all = vec![
+        (1_000, Call::Insert { key: 1, element: 1 }, done()),
+        (4_000, Call::Insert { key: 2, element: 2 }, done()),
+        (9_500, Call::Elements { key: 1 }, Outcome::Ok(Reply::Values(vec![-2]))),
+    ];
+    let mut run = drill("set", all);
+    let last = Outcome::Ok(Reply::Values(vec![2]));
+    put(
+        &mut run.record,
+        0,
+        Stage::Final,
+        Call::Elements { key: 2 },
+        ms(9.6e3),
+        Some(ms(9.7e3)),
+        last,
+    );
+    run.requests = vec!["insert".into(), "lookup".into()];
+    assert_eq!(named(&run, LOST_WRITES), [(1, Relation::Injected)]);
+}
+
+#[test]
 fn a_duplicate_follows_its_write() {
     let twice = || Outcome::Ok(Reply::Values(vec![1, 1]));
     let all = vec![

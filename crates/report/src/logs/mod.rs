@@ -39,7 +39,7 @@ const LINE_KEPT: usize = 300;
 /// How many lines of a stack trace are kept.
 const TRACE_MAX: usize = 40;
 
-/// The seconds before and after the time of a failure in which a line may be about it.
+/// The seconds before and after the time of a failure in which a line may be about it, unless another fault is in effect.
 const MARGINS: [f64; 2] = [0.5, 2.0];
 
 /// A line of a log, without its line break.
@@ -115,6 +115,8 @@ pub struct Search {
     texts: Vec<Wanted>,
     /// The times of the failures, in seconds. Empty: any time.
     focus: Vec<[f64; 2]>,
+    /// The numbers and the times of the faults that none of them blames.
+    harmless: Vec<(u32, [f64; 2])>,
     /// The nodes that they are about.
     concerned: BTreeSet<String>,
     searcher: Option<AhoCorasick>,
@@ -139,6 +141,10 @@ enum Seen {
 impl Search {
     /// A search for these texts, and for new patterns at any time.
     pub fn new(run: &Run, mut texts: Vec<Wanted>) -> Search {
+        let active = |fault: &history::FaultSpan| {
+            let to = fault.healed.as_ref().map_or(Time(u64::MAX), |change| change.effective);
+            Some((fault.id + 1, [fault.injected.as_ref()?.issued, to].map(Time::as_secs_f64)))
+        };
         texts.sort();
         texts.dedup_by(|a, b| a.text == b.text);
         let record = &run.record;
@@ -159,6 +165,7 @@ impl Search {
             searcher: searcher.ok().filter(|_| !texts.is_empty()),
             texts,
             focus: vec![],
+            harmless: record.faults.iter().filter_map(active).collect(),
             concerned: BTreeSet::new(),
             sample_max: SAMPLE_MAX / record.header.inventory.nodes().len().max(1),
         }
@@ -168,17 +175,20 @@ impl Search {
     #[must_use]
     pub fn focused_on<'a>(mut self, blames: impl Iterator<Item = &'a BlameReport>) -> Search {
         for blame in blames {
-            self.focus.extend(
-                blame.times_s.iter().map(|[from, to]| [from - MARGINS[0], to + MARGINS[1]]),
-            );
+            self.focus.extend(&blame.times_s);
+            self.harmless.retain(|(number, _)| !blame.faults.contains(number));
             self.concerned.extend(blame.nodes.iter().cloned());
         }
         self
     }
 
     fn is_in_focus(&self, at: Time) -> bool {
-        self.focus.is_empty()
-            || self.focus.iter().any(|[from, to]| (*from..=*to).contains(&at.as_secs_f64()))
+        let is_near = |[from, to]: [f64; 2], [before, after]: [f64; 2]| {
+            (from - before..=to + after).contains(&at.as_secs_f64())
+        };
+        let is_of_other = self.harmless.iter().any(|(_, time)| is_near(*time, [0.0, MARGINS[0]]));
+        let margins = if is_of_other { [0.0; 2] } else { MARGINS };
+        self.focus.is_empty() || self.focus.iter().any(|time| is_near(*time, margins))
     }
 
     /// The searched texts in a line.
@@ -308,7 +318,7 @@ impl Logs {
                 Some(first) if new.weight > 0 => first == new || first.first.node != new.first.node,
                 Some(_) => new.first.severity == Some(Severity::Error),
                 None => new.weight > 0 || new.first.severity > Some(Severity::Info),
-            } && !new.title.starts_with("During handling of the above");
+            } && !new.title.contains("he above exception");
             let is_in_time = new.in_focus.is_some() || self.has_coarse_times;
             new.has_value || is_in_time && is_notable && !new.is_from_start
         };

@@ -123,7 +123,7 @@ fn an_id_of_the_answer_counts_after_a_word_for_its_kind() {
 
 #[test]
 fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
-    let blame = BlameReport { times_s: vec![[20.0, 25.0]], ..Default::default() };
+    let blame = BlameReport { times_s: vec![[20.0, 23.0]], faults: vec![1], ..Default::default() };
     let search = Search::new(&fixtures::record().into(), vec![]).focused_on([&blame].into_iter());
     let all = [
         (11, "WARNING api2 is DOWN"),

@@ -184,7 +184,7 @@ impl Converter<'_> {
             "read" | "total" | "elements" | "read-log" | "history" => {
                 (Purpose::Read, &source.not_found, &[204, 404])
             }
-            "lookup" => (Purpose::Read, &source.not_found, &[204, 404, 410]),
+            "lookup" => (Purpose::Read, &source.not_found, &[202, 204, 404, 410]),
             "dequeue" => (Purpose::Write, &source.not_found, &[204, 404]),
             // It follows no redirect, which would lead to a login page.
             "use" => (Purpose::Write, &source.denied, &[302, 303, 307, 401, 403]),

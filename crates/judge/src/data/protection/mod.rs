@@ -202,8 +202,12 @@ pub(crate) struct LostWrite {
 /// The writes that a set, a log or a list has lost, and when those were acknowledged that it has kept. With `fault`,
 /// only that one's losses count. Otherwise those of disasters count only if there are no others.
 pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec<Time>) {
-    let writes::Writes { surviving, mut missing, mut newest, .. } =
+    let writes::Writes { surviving, mut missing, mut newest, replaced, .. } =
         writes::follow(run, &injected(&run.record), None);
+    let all = surviving.iter().chain(missing.iter().map(|one| &one.write));
+    let acknowledged = std::collections::HashMap::<_, _>::from_iter(
+        all.map(|write| (write.key, write.acknowledged_at)),
+    );
     let counts = |one: &writes::Missing| match (fault, one.faults) {
         (Some(id), all) => all.is_some_and(|all| all.iter().any(|one| one.span.id == id)),
         (None, all) => all.is_none_or(|[first, _]| !first.is_disaster()),
@@ -218,7 +222,11 @@ pub(crate) fn lost_writes(run: &Run, fault: Option<u32>) -> (Vec<LostWrite>, Vec
         let acknowledged_at = write.acknowledged_at;
         let passed = newest.get(newest.partition_point(|(_, written)| *written <= acknowledged_at));
         let passed = passed.filter(|_| *from == acknowledged_at).map(|(at, _)| *at);
-        LostWrite { acknowledged_at, vanished: [*from, passed.unwrap_or_default().max(*to)] }
+        let to = passed.unwrap_or_default().max(*to);
+        // It was gone when another write got its id.
+        let reused = replaced.get(&write.key).and_then(|other| acknowledged.get(other));
+        let to = reused.filter(|at| *at > from).map_or(to, |at| to.min(*at));
+        LostWrite { acknowledged_at, vanished: [*from, to] }
     });
     (lost.collect(), surviving.iter().map(|write| write.acknowledged_at).collect())
 }

@@ -38,6 +38,8 @@ pub(super) struct Writes<'a> {
     pub missing: Vec<Missing<'a>>,
     /// The end of each read, with the start of the newest write that it has.
     pub newest: Vec<(Time, Time)>,
+    /// For each key whose id has shown the value of another write, the key of that.
+    pub replaced: HashMap<Key, Key>,
     /// The keys without a last read.
     pub unread: Vec<Key>,
 }
@@ -153,6 +155,12 @@ pub(super) fn follow<'a>(
             all.unread.push(key);
             continue;
         };
+        let mut others = reads.iter().flat_map(|read| &read.items).filter(|_| run.reads_by_id());
+        all.replaced.extend(
+            others.find_map(|item| {
+                Some((key, Key::try_from(-item).ok().filter(|other| *other > 0)?))
+            }),
+        );
         // A write is missing if any node answers without it.
         let answers =
             reads.iter().filter(|read| read.is_last).map(|read| read.items.iter().collect());

@@ -210,7 +210,7 @@ pub struct HttpRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interval: Option<Span>,
     /// In reads and `dequeue`: the status codes that mean that there is no value. Default: 204 and 404, and in
-    /// `lookup` also 410.
+    /// `lookup` also 202 and 410.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_found: Option<StatusCodes>,
     /// In `cas`: the status codes that mean that the register has another value. Default: 409 and 412.
