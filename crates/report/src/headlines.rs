@@ -132,7 +132,7 @@ fn outage(
     // A recovery counts from the end of an injection, but a slow stop can fail requests before that.
     if let Some((figure, ms)) = figure.as_mut().zip(during_injection(record))
         && !figure.at_least
-        && ms > figure.value + figure.resolution
+        && ms > figure.value + OUTAGE_MIN.as_secs_f64() * 1e3
     {
         (figure.value, note) = (ms, "without a success, from before the end of the injection");
     }

@@ -361,15 +361,13 @@ mod tests {
         let runs = [fixtures::passed(), fixtures::failed()];
         insta::assert_snapshot!(render(&runs, Detail::Problems, Colour::No), @r"
         PASS  leader-datacenter-loss: all of 4 cases passed
+        ??    latency: 2 operations after it, 100 needed (line 32)
         FAIL  recovery: outage 41.2 s, allowed 30 s (line 31)
                 fault 1 kill n1, n2 (dc1), confirmed at 10.012 s
                 no write was acknowledged from 10.012 s to 51.2 s; clients heard `no
                     leader` 9,120 times
               = The service comes back, but users wait longer than allowed.
                 more: firedrill explain recovery-too-slow
-        ??    latency: 2 operations after it, 100 needed (line 32)
-              = The drill did not watch for long enough to decide.
-                more: firedrill explain too-short
         FAIL  leader-datacenter-loss #2: 1 of 7 failed (recovery); 1 of 7 inconclusive
               (latency); 1 of 7 skipped (fault 3 clock-skew)
           record  reports/r1
@@ -385,7 +383,7 @@ mod tests {
         let lines = ["written", "vanished"].map(|label| (label.into(), long.clone())).into();
         run.cases[0].blame = Some(crate::BlameReport { lines, ..Default::default() });
         (run.cases[0].evidence, run.cases[0].example) =
-            (vec![long.clone(); 40], vec![long.clone(); 2]);
+            (vec![format!("{long}."); 40], vec![long.clone(); 2]);
         (run.log_lines, run.cases[0].summary) = (vec![long.clone(); 3], long);
         let [short, full] = [Detail::Problems, Detail::Figures]
             .map(|detail| render(&[run.clone()], detail, Colour::No));

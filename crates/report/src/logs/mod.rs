@@ -39,7 +39,8 @@ const LINE_KEPT: usize = 300;
 /// How many lines of a stack trace are kept.
 const TRACE_MAX: usize = 40;
 
-/// The seconds before and after the time of a failure in which a line may be about it, unless another fault is in effect.
+/// The seconds before and after the time of a failure in which a line may be about it, unless another fault is
+/// in effect.
 const MARGINS: [f64; 2] = [0.5, 2.0];
 
 /// A line of a log, without its line break.
