@@ -204,10 +204,12 @@ impl Drop for Sites {
 
 fn drill_all(kinds: [&'static str; 2]) {
     let Some(sites) = Sites::start(kinds) else { return };
-    sites.survive_the_runner_and_a_lost_site();
     sites.pass_with_the_runbook();
     steer("chat", "");
     sites.fail_if_both_sides_write();
+    steer("chat", "");
+    // This comes last: after a stop of its API server, a kubelet may start no agent for a minute.
+    sites.survive_the_runner_and_a_lost_site();
 }
 
 #[test]

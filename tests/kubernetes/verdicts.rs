@@ -351,11 +351,12 @@ mod long {
 
 #[test]
 fn invariant_in_a_pod_fails_with_its_output() {
-    let Some(cluster) = cluster() else { return };
-    let members = cluster.members();
-    members.scenario("  []\n");
-    let check = "{invariant: {in: etcd-0, run: [sh, -c, 'mkdir /tmp/once'], within: 1s}}";
-    let scenario = members.home.read("s.yaml").replace("linearizable", check);
-    members.home.write("s.yaml", &(scenario + "duration: 2s\n"));
-    members.run("run s.yaml").expect(1, &["invariant sh", "exit code 1", "File exists"]);
+    let Some(cluster) = lab() else { return };
+    let members = cluster.system(WEB, "deployments/web");
+    scenario(&members, "  []\n");
+    let check = "{invariant: {in: web-1, run: [/busybox, mkdir, /once], within: 1s}}";
+    change(&members, "{availability: {at_least: 1%}}", check);
+    members
+        .run("run s.yaml --set duration=2s")
+        .expect(1, &["invariant busybox", "exit code 1", "File exists"]);
 }
