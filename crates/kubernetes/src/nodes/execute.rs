@@ -36,9 +36,9 @@ pub(crate) async fn execute(
     };
     let result = timeout(limit, run).await.unwrap_or(Err(ExecError::Timeout(limit)));
     let output = Output::of([&output[0].lock(), &output[1].lock()]);
-    let causes =
+    let mut causes =
         result.iter().filter_map(|status| status.details.as_ref()?.causes.as_ref()).flatten();
-    let exit = causes.filter(|cause| cause.reason.as_deref() == Some("ExitCode")).next_back();
+    let exit = causes.rfind(|cause| cause.reason.as_deref() == Some("ExitCode"));
     let code = exit.and_then(|cause| cause.message.as_ref()?.parse().ok());
     let cause = match result {
         Ok(status) if status.status.as_deref() == Some("Success") => return Ok(output),
