@@ -317,7 +317,9 @@ impl Logs {
             // One line is enough for a new leader, and the warnings around that are routine.
             let is_notable = match leader {
                 Some(first) if new.weight > 0 => first == new || first.first.node != new.first.node,
-                Some(_) => new.first.severity == Some(Severity::Error),
+                Some(_) => {
+                    new.first.severity == Some(Severity::Error) && !new.title.contains("WARN")
+                }
                 None => new.weight > 0 || new.first.severity > Some(Severity::Info),
             } && !new.title.contains("he above exception");
             let is_in_time = new.in_focus.is_some() || self.has_coarse_times;

@@ -129,6 +129,7 @@ fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
         (11, "WARNING api2 is DOWN"),
         (12, "ERROR no route to pg1"),
         (21, "ERROR no route to pg3"),
+        (22, "WARNING: failed to resolve host: [Errno -2]"),
         (24, "2027-01-01 06:00:24,120 INFO: promoted self to leader"),
     ];
     let lines = all.map(|(at, text)| Line { at: Time(at * 1_000_000_000), text: text.as_bytes() });
