@@ -50,8 +50,8 @@ fn pods_have_events_and_report_has_reactions() {
         "  - {at: 1s, for: 5s, inject: {pause: {nodes: etcd-0}}}\n  - {at: 8s, for: 3s, inject: {kill: {nodes: etcd-1}}}\n",
     );
     let victim = members.pod("etcd-1").0;
-    let expected = ["left the endpoints of ready", "PASS  pods"];
-    members.run("run s.yaml --json report.json").expect(0, &expected);
+    let expected = ["detected by the cluster", "left the endpoints of ready", "PASS  pods"];
+    members.run("run s.yaml -v --json report.json").expect(0, &expected);
     let faults = reactions(&members);
     // The pause is longer than the readiness probe allows, which runs every second and fails after three attempts.
     let paused = &faults[0];

@@ -41,7 +41,7 @@ pub enum ApiError {
          back; write the two requests yourself (docs/http.md)"
     )]
     NoResource,
-    #[error("--resource {0} is no request that can be drilled; these are: {1}")]
+    #[error("--resource {0} cannot be drilled; choose one of these: {1}")]
     UnknownResource(String, String),
 }
 
