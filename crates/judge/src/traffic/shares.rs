@@ -93,6 +93,17 @@ impl<'a> Share<'a> {
         })
     }
 
+    /// Whether its load before this time came in a few bursts. A standby gets those while its callers fill their
+    /// pools, because each new connection looks for the primary.
+    pub(crate) fn had_only_bursts(&self, first_fault: Time) -> bool {
+        let earlier = self.load.0.iter().take_while(|sample| sample.to <= first_fault).count();
+        let periods = self.load.0[..earlier].chunks_exact(self.samples());
+        let is_quiet = |samples: &&[_]| {
+            self.messages_per_second(Period(samples)) - self.idle < SHARE_MIN * self.added
+        };
+        periods.clone().filter(is_quiet).count() * 4 > periods.len()
+    }
+
     /// Whether the latest period began after this time, and shows the node with its load.
     pub fn is_back_since(&self, at: Time) -> bool {
         self.states()

@@ -251,6 +251,21 @@ fn server_that_drops_out_of_the_balancer_is_not_tested() {
 }
 
 #[test]
+fn standby_that_was_only_asked_for_the_primary_needs_no_load() {
+    assert_eq!(outcome(&balanced(1..20)), "");
+}
+
+#[test]
+fn link_is_not_idle_if_operations_failed_during_its_fault() {
+    let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
+    assert_outcome(&run, "idle-link", "");
+    let during =
+        run.record.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
+    during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
+    assert_eq!(outcome(&run), "");
+}
+
+#[test]
 fn group_without_a_client_is_complete_when_each_node_carries_load() {
     let code = |without_n3| {
         let check = Spec::Redundancy(spec::Redundancy { within: Span::secs(5) });

@@ -107,7 +107,7 @@ fn unused_nodes(run: &Run) -> Option<String> {
             {
                 let is_busy = busy_at_times(run, later);
                 let is_unused = is_balanced && has_answered
-                    || serves(&was_busy) && !serves(&is_busy)
+                    || serves(&was_busy) && !serves(&is_busy) && !had_only_bursts(run, node)
                     || talks(&was_busy) && !talks(&is_busy);
                 after.extend(
                     (is_unused && !has_rejoined(run, node, healed)).then_some(node.as_str()),
@@ -130,19 +130,28 @@ fn is_former_leader(run: &Run, node: &NodeId) -> bool {
     })
 }
 
-/// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
-fn has_rejoined(run: &Run, node: &NodeId, healed: Time) -> bool {
+/// Whether a node had a share of the load before the first fault, and that has this property.
+fn has_share(run: &Run, node: &NodeId, is_selected: impl Fn(&Share) -> bool) -> bool {
     let times = first_injection(&run.record).zip(run.record.load.and_then(|load| load.ended));
     let curve = run.record.planned_rate();
     let share = times.and_then(|times| Share::of(node, &run.traffic, curve.as_ref(), times.into()));
-    share.is_some_and(|share| share.is_back_since(healed))
+    share.is_some_and(|share| is_selected(&share))
+}
+
+/// Whether a node had its share of the load at the end. `redundancy` ends the load as soon as that is so.
+fn has_rejoined(run: &Run, node: &NodeId, healed: Time) -> bool {
+    has_share(run, node, |share| share.is_back_since(healed))
+}
+
+fn had_only_bursts(run: &Run, node: &NodeId) -> bool {
+    let first = first_injection(&run.record);
+    first.is_some_and(|first| has_share(run, node, |share| share.had_only_bursts(first)))
 }
 
 /// The nodes that served the load before the first fault, but not after the last heal, although no fault stopped them.
 fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
     let healed = Window::all(&run.record).map(|window| window.end()).max()?;
     let ended = run.record.load?.ended.filter(|at| at.since(healed) > RECENT)?;
-    let (first, curve) = (first_injection(&run.record)?, run.record.planned_rate());
     // A leader that has been replaced, and a node that an autoscaler has removed, are meant to get no load.
     let is_exempt = |node: &NodeId| {
         let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
@@ -153,9 +162,9 @@ fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
                 .any(|window| stopped(run, window.fault).any(|other| other == node))
     };
     let has_none = |node: &NodeId| {
-        let share = Share::of(node, &run.traffic, curve.as_ref(), [first, ended]);
         // The share includes the calls of other nodes, which may still be waiting to repeat them.
-        share.is_some_and(|share| share.is_absent_since(healed))
+        has_share(run, node, |share| share.is_absent_since(healed))
+            && !had_only_bursts(run, node)
             && !answered(run, node, ended - RECENT..ended)
     };
     let servers =
