@@ -19,7 +19,7 @@ use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
 use firedrill_record::history::invariant::InvariantResult;
 use firedrill_record::history::protection::Observation;
-use firedrill_record::history::run::{GroupOperation, GroupRecord, Stage, Step};
+use firedrill_record::history::run::{GroupOperation, GroupRecord, ShortWait, Stage, Step};
 use firedrill_record::history::runbook::RunbookFact;
 use firedrill_record::history::scaling::SizeSample;
 use firedrill_record::history::spared::Spared;
@@ -214,8 +214,8 @@ pub enum EventKind {
     Spared(Spared),
     /// The command of an invariant has its result.
     Invariant(InvariantResult),
-    /// The final reads wait only briefly for missing writes, because this check has failed.
-    ShortWait(String),
+    /// The final reads wait only briefly for missing writes.
+    ShortWait(ShortWait),
     /// The longest stall of the runner that the user accepts in a pass.
     ToleratedStall(Duration),
     /// The size of a group.

@@ -73,7 +73,7 @@ impl Recorder {
             EventKind::Geography(fact) => self.append(Entry::Geography(fact)),
             EventKind::Calls(observation) => self.append(Entry::Calls(observation)),
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
-            EventKind::ShortWait(check) => self.append(Entry::ShortWait(check)),
+            EventKind::ShortWait(reason) => self.append(Entry::ShortWait(reason)),
             EventKind::Invariant(result) => self.append(Entry::Invariant(result)),
             EventKind::Spared(spared) => self.append(Entry::Spared(spared)),
             EventKind::ToleratedStall(length) => self.append(Entry::ToleratedStall(Span(length))),

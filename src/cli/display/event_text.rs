@@ -7,7 +7,7 @@ use firedrill_core::event::{EventKind, Start};
 use firedrill_core::secret::scrub;
 use firedrill_record::history::Time;
 use firedrill_record::history::protection::Observation;
-use firedrill_record::history::run::Stage;
+use firedrill_record::history::run::{ShortWait, Stage};
 use firedrill_record::history::runbook::{RunbookFact, StepState};
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
@@ -159,7 +159,7 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::FinalReads { reads } => {
             (Severity::Plain, format!("all faults healed; {} at the end", plural(*reads, "read")))
         }
-        EventKind::ShortWait(check) => (
+        EventKind::ShortWait(ShortWait::Failed(check)) => (
             Severity::Plain,
             format!("writes are missing; the wait is short, because {check} has failed"),
         ),

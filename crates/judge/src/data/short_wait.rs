@@ -1,4 +1,4 @@
-//! Judges missing writes for which the final reads have waited only briefly, because another check had failed.
+//! Judges missing writes for which the final reads have waited only briefly.
 
 use super::{protection, text};
 use crate::{Code, Measurement};
@@ -6,7 +6,7 @@ use firedrill_record::history::run::Run;
 
 /// Only the writes that a read had shown before are then certainly lost. The others may still be in a queue.
 pub(crate) fn qualify(run: &Run, allowed: u64, mut measured: Measurement) -> Measurement {
-    let Some(failed) = run.short_wait.as_ref().filter(|_| measured.evaluation == Code::LostWrite)
+    let Some(reason) = run.short_wait.as_ref().filter(|_| measured.evaluation == Code::LostWrite)
     else {
         return measured;
     };
@@ -16,6 +16,6 @@ pub(crate) fn qualify(run: &Run, allowed: u64, mut measured: Measurement) -> Mea
         return measured;
     }
     let count = measured.figures.insert("lost_writes".into(), certain as f64).unwrap_or_default();
-    let summary = text::short_wait(count as usize, failed);
+    let summary = text::short_wait(count as usize, reason);
     Measurement { figures: measured.figures, ..Measurement::new(Code::QueueNotDrained, summary) }
 }

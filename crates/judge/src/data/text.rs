@@ -1,6 +1,7 @@
 //! The sentences about writes that are read by id, and about a short wait for missing ones.
 
 use crate::describe::count;
+use firedrill_record::history::run::ShortWait;
 
 pub fn unread(writes: usize) -> String {
     format!("{} never read back by id", count(writes, "acknowledged write"))
@@ -16,10 +17,13 @@ pub fn other_values(reused: usize, changed: usize) -> String {
     found.map(|(ids, what)| format!("; {} {what}", count(ids, "id"))).collect()
 }
 
-pub fn short_wait(missing: usize, failed: &str) -> String {
+pub fn short_wait(missing: usize, reason: &ShortWait) -> String {
+    let reason = match reason {
+        ShortWait::Failed(check) => format!("{check} has failed"),
+        _ => "the drill was stopped".into(),
+    };
     format!(
-        "{} missing, maybe only in a queue; the wait for that was short, because {failed} has \
-         failed",
+        "{} missing, maybe only in a queue; the wait for that was short, because {reason}",
         count(missing, "acknowledged write")
     )
 }

@@ -87,8 +87,19 @@ pub struct Run {
     pub geography: Geography,
     /// The results of the checks `invariant` after the load.
     pub invariants: Vec<InvariantResult>,
-    /// The check because of whose failure the final reads have waited only briefly for missing writes.
-    pub short_wait: Option<String>,
+    /// Why the final reads have waited only briefly for missing writes.
+    pub short_wait: Option<ShortWait>,
+}
+
+/// Why the final reads have waited only briefly for missing writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ShortWait {
+    /// This check had failed.
+    Failed(String),
+    /// The drill was stopped.
+    Stopped,
 }
 
 /// What a fault changed on one node.
@@ -301,7 +312,7 @@ pub enum Entry {
     /// The result of an invariant.
     Invariant(InvariantResult),
     /// See [`Run::short_wait`].
-    ShortWait(String),
+    ShortWait(ShortWait),
 }
 
 impl From<Record> for Run {
@@ -391,7 +402,7 @@ impl Run {
             Entry::Runbook(fact) => self.runbooks.add(fact),
             Entry::Geography(fact) => self.geography.add(fact),
             Entry::Invariant(result) => self.invariants.push(result),
-            Entry::ShortWait(check) => self.short_wait = Some(check),
+            Entry::ShortWait(reason) => self.short_wait = Some(reason),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -16,7 +16,7 @@ use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
 use firedrill_judge::{Budget, Case, CaseKind, Code, RunCheck, Verdict, judge_all};
-use firedrill_record::history::run::{Run, Stage};
+use firedrill_record::history::run::{Run, ShortWait, Stage};
 use firedrill_record::history::{Membership, Time, WorkloadFacts};
 use firedrill_workload::{Sink, engine, final_reads};
 
@@ -123,7 +123,13 @@ impl FinalReads<'_> {
             flaw
         };
         let read = wait::announce("the final reads".into(), read);
-        self.context.unless_stopped(read).await?.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
+        let flaw = self.context.unless_stopped(read).await.inspect_err(|_| {
+            let wait = self.options.late_writes.as_ref().map(|(wait, _)| *wait);
+            if wait.is_some_and(|wait| self.context.now() < healed + wait) {
+                self.context.emit(EventKind::ShortWait(ShortWait::Stopped));
+            }
+        })?;
+        flaw.map_or(Ok(()), |flaw| Err(Abort::failed(flaw)))
     }
 
     /// How many writes are missing, if a check of lost writes fails on the record so far.
@@ -147,7 +153,7 @@ impl FinalReads<'_> {
         let failed = cases.into_iter().find(is_failed)?;
         let end = Some(self.context.now() + SHORT_WAIT).filter(|end| *end < until)?;
         is_short.store(true, Ordering::Relaxed);
-        self.context.emit(EventKind::ShortWait(failed.name));
+        self.context.emit(EventKind::ShortWait(ShortWait::Failed(failed.name)));
         Some(end)
     }
 
