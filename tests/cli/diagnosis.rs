@@ -76,7 +76,7 @@ fn traces_need_a_web_page_and_an_http_client() {
 fn writes_are_not_called_lost_if_the_wait_for_them_is_interrupted() {
     let home = Home::new();
     home.write("s.yaml", &lossy_api(&home).replace("wait: 1s", "wait: 5m"));
-    let mut drill = home.start("run s.yaml");
+    let mut drill = home.start("run s.yaml -v");
     drill.wait_for("are left for late ones");
     let text = drill.interrupt().out;
     assert!(text.contains("queue-not-drained") && !text.contains("FAIL"), "{text}");
