@@ -99,12 +99,14 @@ fn of_host(host: &str, is_host: bool, own: &Site) -> Vec<ServiceName> {
     let service =
         |name: &str, site: Site, is_likely| ServiceName { site, name: name.into(), is_likely };
     let is_domain = |ending: &str| ending.len() <= 2 || DOMAINS.split(' ').any(|one| one == ending);
+    // The pods of a StatefulSet end with their numbers, as in `etcd-0.etcd`.
+    let is_pod = |name: &str| name.rsplit_once('-').is_some_and(|(_, n)| n.parse::<u32>().is_ok());
     let all = match labels[..end.unwrap_or(labels.len())] {
         [.., name, namespace] if end.is_some() => vec![service(name, Site::new(namespace), true)],
         [name] => vec![service(name, own.clone(), false)],
         [first, last] => vec![
             service(last, own.clone(), false),
-            service(first, Site::new(last), is_host && !is_domain(last)),
+            service(first, Site::new(last), is_host && !is_domain(last) && !is_pod(first)),
         ],
         [_, name, namespace] => vec![service(name, Site::new(namespace), false)],
         _ => vec![],
@@ -135,6 +137,7 @@ mod tests {
             ("DB", "http://db.zone-data", "chat/zone-data zone-data/db!"),
             ("DB", "postgres://john.doe:1x@pg-rw:5432/users", "chat/pg-rw"),
             ("DB_HOST", "pg-0.pg.db.svc.cluster.local", "db/pg!"),
+            ("", "--peer=http://etcd-0.etcd:2380", "chat/etcd etcd/etcd-0"),
             ("SENTRY_URL", "https://sentry.io/a.json", "chat/io io/sentry"),
             ("MODE", "redis", ""),
             ("REDIS_HOST", "redis", "chat/redis"),
