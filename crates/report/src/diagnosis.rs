@@ -146,15 +146,21 @@ fn leaders(run: &Run, at: Time) -> String {
     Vec::from_iter(BTreeSet::from_iter(all.filter_map(|events| last(events)))).join(", ")
 }
 
-/// The words of an answer that is a page, or else the answer.
+/// The words of an answer that is a page, or else the answer. A title and a heading often repeat the status.
 fn without_tags(answer: &str) -> String {
-    match answer.contains("<html") {
-        true => Vec::from_iter(answer.split('<').enumerate().filter_map(|(at, part)| {
-            if at == 0 { Some(part) } else { Some(part.split_once('>')?.1) }
-        }))
-        .join(" "),
-        false => answer.into(),
+    if !answer.contains("<html") {
+        return answer.into();
     }
+    let mut parts = answer.split('<');
+    let mut text = String::from(parts.next().unwrap_or_default());
+    for (_, part) in parts.filter_map(|part| part.split_once('>')) {
+        if !text.trim_end().ends_with(part.trim()) {
+            text = format!("{text} {part}");
+        }
+    }
+    let mut words = Vec::from_iter(text.split_whitespace());
+    words.dedup();
+    words.join(" ")
 }
 
 impl Diagnosis {
@@ -302,5 +308,17 @@ impl RunReport {
     pub fn without_diagnosis(mut self) -> RunReport {
         self.cases.iter_mut().for_each(|case| (case.facts, case.example) = (vec![], vec![]));
         RunReport { log_lines: vec![], ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_page_says_its_status_once() {
+        let answer = "status 502 <html><head><title>502 Bad Gateway</title></head>\n\
+                      <body><h1>502 Bad Gateway</h1><hr><center>nginx</center></bo";
+        assert_eq!(without_tags(answer), "status 502 Bad Gateway nginx");
     }
 }
