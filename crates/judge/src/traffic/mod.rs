@@ -110,10 +110,17 @@ impl<'a> NetworkFault<'a> {
         let arrivals = subscribers.flat_map(|one| &one.deliveries).map(|delivery| delivery.at);
         let length = to.since(from).min(LEAD);
         let has_fallen = |times: Vec<Time>| {
-            let [before, after] = [from - length..from, from..from + length]
-                .map(|time| times.iter().filter(|at| time.contains(at)).count() as f64);
+            let count = |start: Time| {
+                times.iter().filter(|at| (start..start + length).contains(at)).count() as f64
+            };
+            let before = count(from - length);
             // Chance explains a few times the square root of a count.
-            before - after > 2.0 * before.sqrt()
+            let is_fewer = |after: f64| before - after > 2.0 * before.sqrt();
+            // A leader that is cut off from its lock goes on until that expires. Of many periods, only a deep fall
+            // counts.
+            let periods = to.since(from).as_millis() / LEAD.as_millis();
+            let mut later = (1..periods as u32).map(|n| count(from + LEAD * n));
+            is_fewer(count(from)) || later.any(|after| is_fewer(after) && after < before / 2.0)
         };
         Window::all(&self.run.record).filter(overlaps).count() == 1
             && (has_fallen(done.filter_map(|o| o.returned).collect())

@@ -259,10 +259,15 @@ fn standby_that_was_only_asked_for_the_primary_needs_no_load() {
 fn link_is_not_idle_if_operations_failed_during_its_fault() {
     let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
     assert_outcome(&run, "idle-link", "");
-    let during =
-        run.record.operations.iter_mut().filter(|o| (ms(3000.0)..ms(4500.0)).contains(&o.invoked));
-    during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
-    assert_eq!(outcome(&run), "");
+    run.record.faults[0].healed.iter_mut().for_each(|heal| {
+        (heal.issued, heal.effective) = (ms(8000.0), ms(8001.0));
+    });
+    for time in [ms(3000.0)..ms(4500.0), ms(5500.0)..ms(7000.0)] {
+        let mut run = run.clone();
+        let during = run.record.operations.iter_mut().filter(|o| time.contains(&o.invoked));
+        during.for_each(|operation| operation.outcome = Outcome::Fail("refused".into()));
+        assert_eq!(outcome(&run), "", "{time:?}");
+    }
 }
 
 #[test]
