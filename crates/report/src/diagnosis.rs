@@ -33,6 +33,16 @@ const SLOWEST_MAX: usize = 3;
 const LOG_LINES_MAX: usize = 3;
 /// How many lines of a command's output count as facts of a failure.
 const OUTPUT_LINES_MAX: usize = 2;
+/// The escapes that error pages use. `&amp;` is last, so that no text is decoded twice.
+const ENTITIES: [(&str, &str); 7] = [
+    ("&nbsp;", " "),
+    ("&#39;", "'"),
+    ("&#x27;", "'"),
+    ("&quot;", "\""),
+    ("&lt;", "<"),
+    ("&gt;", ">"),
+    ("&amp;", "&"),
+];
 
 /// What the system has answered and logged.
 #[derive(Debug, Clone, Default)]
@@ -158,6 +168,7 @@ fn without_tags(answer: &str) -> String {
             text = format!("{text} {part}");
         }
     }
+    let text = ENTITIES.iter().fold(text, |text, (entity, plain)| text.replace(entity, plain));
     let mut words = Vec::from_iter(text.split_whitespace());
     words.dedup();
     words.join(" ")
@@ -318,7 +329,7 @@ mod tests {
     #[test]
     fn error_page_says_its_status_once() {
         let answer = "status 502 <html><head><title>502 Bad Gateway</title></head>\n\
-                      <body><h1>502 Bad Gateway</h1><hr><center>nginx</center></bo";
-        assert_eq!(without_tags(answer), "status 502 Bad Gateway nginx");
+                      <body><h1>502 Bad Gateway</h1><hr><p>&nbsp;can&#39;t write</p></bo";
+        assert_eq!(without_tags(answer), "status 502 Bad Gateway can't write");
     }
 }
