@@ -17,7 +17,9 @@ const SURVIVORS: usize = 10;
 
 pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, finding: &Finding) {
     let record = &run.record;
-    let own = finding.fault.filter(|_| finding.code == Code::DataLossTooHigh);
+    let own = finding
+        .fault
+        .filter(|_| matches!(finding.code, Code::DataLossTooHigh | Code::LostInFailback));
     let (mut lost, mut surviving) = protection::lost_writes(run, own);
     if lost.is_empty() && run.subscriptions.is_none() {
         lost = listed(record, finding).into_iter().filter_map(|o| follow(record, o)).collect();

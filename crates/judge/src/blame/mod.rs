@@ -68,8 +68,8 @@ pub enum Relation {
 
 /// Whether the operations of a finding with this code are writes that went missing at some later time.
 pub fn is_loss(code: Code) -> bool {
-    use Code::{DataLossTooHigh, LostMessage, LostWrite, NothingRestored};
-    matches!(code, LostWrite | LostMessage | DataLossTooHigh | NothingRestored)
+    use Code::{DataLossTooHigh, LostInFailback, LostMessage, LostWrite, NothingRestored};
+    matches!(code, LostWrite | LostMessage | DataLossTooHigh | LostInFailback | NothingRestored)
 }
 
 impl<'a> Blame<'a> {
