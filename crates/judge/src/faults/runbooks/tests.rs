@@ -72,6 +72,16 @@ fn findings_are_described() {
 }
 
 #[test]
+fn loss_in_the_failback_has_arisen_after_its_writes() {
+    let mut run = drill(2.0, |_| false, |element| (12_000..14_000).contains(&element));
+    run.runbooks.out_of_reach = [0].into();
+    let finding = judge(&run, r#"{"data-loss": {"at_most": "5s"}}"#);
+    let blame = crate::blame::Blame::of(&run, None, &finding);
+    assert_eq!((finding.code, blame.periods.len()), (Code::LostInFailback, 1));
+    assert!(blame.periods[0][0] > ms(13_900.0), "{:?}", blame.periods);
+}
+
+#[test]
 fn limit_covers_the_writes_of_an_old_primary_until_its_fence() {
     fn fence(run: &mut Run, at: f64) {
         let mut step = step(Phase::Failover, StepState::Done, [at; 2]);
