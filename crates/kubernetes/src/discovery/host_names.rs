@@ -137,7 +137,7 @@ mod tests {
             ("DB", "http://db.zone-data", "chat/zone-data zone-data/db!"),
             ("DB", "postgres://john.doe:1x@pg-rw:5432/users", "chat/pg-rw"),
             ("DB_HOST", "pg-0.pg.db.svc.cluster.local", "db/pg!"),
-            ("", "--peer=http://etcd-0.etcd:2380", "chat/etcd etcd/etcd-0"),
+            ("", "http://etcd-0.etcd:2380", "chat/etcd etcd/etcd-0"),
             ("SENTRY_URL", "https://sentry.io/a.json", "chat/io io/sentry"),
             ("MODE", "redis", ""),
             ("REDIS_HOST", "redis", "chat/redis"),
