@@ -101,7 +101,7 @@ fn unused_nodes(run: &Run) -> Option<String> {
                 before.insert(node.as_str());
             } else if later.length() > RETURN_TIME
                 && !run.refusing_nodes().contains(&node)
-                && !is_former_leader(run, node)
+                && !may_be_standby(run, node)
                 && later.measures(node)
                 && !answered(run, node, healed..next)
             {
@@ -119,14 +119,11 @@ fn unused_nodes(run: &Run) -> Option<String> {
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
 }
 
-/// Whether another member of its group has replaced a node as the leader. It is then meant to be a standby.
-fn is_former_leader(run: &Run, node: &NodeId) -> bool {
-    run.groups.iter().any(|group| {
-        let events = run.record.nodes.iter().chain(&group.events);
-        let leaders = events
-            .filter(|one| one.kind == NodeEventKind::Leads && group.nodes.contains(&one.node));
-        leaders.clone().any(|one| one.node == *node)
-            && leaders.max_by_key(|one| one.at).is_some_and(|last| last.node != *node)
+/// Whether its group has a leader. The traffic then does not tell a standby from a replica that has lost its readers.
+fn may_be_standby(run: &Run, node: &NodeId) -> bool {
+    run.groups.iter().filter(|group| group.nodes.contains(node)).any(|group| {
+        let mut events = run.record.nodes.iter().chain(&group.events);
+        events.any(|one| one.kind == NodeEventKind::Leads && group.nodes.contains(&one.node))
     })
 }
 
@@ -157,7 +154,7 @@ fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
         let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
         events.any(|event| {
             matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
-        }) || is_former_leader(run, node)
+        }) || may_be_standby(run, node)
             || Window::all(&run.record)
                 .any(|window| stopped(run, window.fault).any(|other| other == node))
     };
