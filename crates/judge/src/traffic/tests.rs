@@ -256,6 +256,18 @@ fn standby_that_was_only_asked_for_the_primary_needs_no_load() {
 }
 
 #[test]
+fn member_of_a_group_with_a_leader_needs_no_load_after_a_fault() {
+    let with_leader = |node: &str| {
+        let mut run = balanced(3..20);
+        let event = NodeEvent { at: ms(0.0), node: node.into(), kind: NodeEventKind::Leads };
+        run.groups[usize::from(node != "n1")].events.push(event);
+        run
+    };
+    assert_eq!(outcome(&with_leader("n2")), "");
+    assert_outcome(&with_leader("n1"), "unused-node", "n3 got little or none");
+}
+
+#[test]
 fn link_is_not_idle_if_operations_failed_during_its_fault() {
     let mut run = run(&["n3"], &[(route("clients", "n1"), 200), (route("n1", "n2"), 50)]);
     assert_outcome(&run, "idle-link", "");
