@@ -147,7 +147,7 @@ async fn every_model_works_with_a_real_etcd() {
 
     assert_eq!(ok(&mut c, Call::Transfer { from: 0, to: 4, amount: 30 }).await, Reply::Done);
     let overdraft = c.invoke(&Call::Transfer { from: 0, to: 1, amount: 71 }).await;
-    assert!(matches!(overdraft, Outcome::Fail(_)), "{overdraft:?}");
+    assert_eq!(overdraft, Outcome::Ok(Reply::Swapped(false)));
     let balances =
         Reply::Balances(Box::new([(0, 70), (1, 100), (2, 100), (3, 100), (4, 130)].into()));
     assert_eq!(ok(&mut c, Call::Balances).await, balances);

@@ -49,9 +49,11 @@ async fn every_model_works_with_a_real_postgresql() {
 
     assert_eq!(ok(&mut c, Call::Transfer { from: 0, to: 4, amount: 30 }).await, Reply::Done);
     let overdraft = c.invoke(&Call::Transfer { from: 0, to: 1, amount: 71 }).await;
-    assert!(matches!(overdraft, Outcome::Fail(_)), "{overdraft:?}");
-    let nobody = c.invoke(&Call::Transfer { from: 1, to: 9, amount: 1 }).await;
-    assert!(matches!(nobody, Outcome::Fail(_)), "{nobody:?}");
+    assert_eq!(overdraft, Outcome::Ok(Reply::Swapped(false)));
+    for (from, to) in [(1, 9), (9, 1)] {
+        let nobody = c.invoke(&Call::Transfer { from, to, amount: 1 }).await;
+        assert_eq!(nobody, Outcome::Fail("account 9 does not exist".into()));
+    }
     let balances =
         Reply::Balances(Box::new([(0, 70), (1, 100), (2, 100), (3, 100), (4, 130)].into()));
     assert_eq!(ok(&mut c, Call::Balances).await, balances);

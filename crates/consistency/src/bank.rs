@@ -142,6 +142,7 @@ fn concurrent_transfers<'a>(
     let (start, end) = (read.invoked, latest_effect(read));
     client_operations(record)
         .filter(|o| matches!(o.call, Call::Transfer { .. }) && may_take_effect(o))
+        .filter(|o| reply(o) != Some(&Reply::Swapped(false)))
         .filter(move |o| o.invoked <= end && latest_effect(o) >= start)
 }
 

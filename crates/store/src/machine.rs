@@ -109,7 +109,7 @@ mod tests {
         machine.apply(&command(1, 0, Op::Open { accounts: 2, balance: 10 }));
         let transfer = Op::Call(Call::Transfer { from: 0, to: 1, amount: 11 });
         let refused = machine.apply(&command(2, 0, transfer.clone()));
-        assert_eq!(refused, Answer::Refused("account 0 has 10, less than 11".into()));
+        assert_eq!(refused, Answer::Ok(Reply::Swapped(false)));
         machine.apply(&Command { drill: 0, from: None, op: Op::Deposit { account: 0, amount: 5 } });
         assert_eq!(machine.apply(&command(2, 0, transfer)), refused);
     }

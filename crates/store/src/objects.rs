@@ -115,6 +115,7 @@ impl Objects {
         let moved = self.withdraw(from, amount).and_then(|()| self.deposit(to, amount));
         match moved {
             Ok(()) => Answer::Ok(Reply::Done),
+            Err(Refusal::InsufficientFunds { .. }) => Answer::Ok(Reply::Swapped(false)),
             Err(refusal) => refusal.into(),
         }
     }

@@ -139,7 +139,9 @@ async fn every_model_works(product: Product) {
     assert_eq!(ok(&mut c, Call::Elements { key: 1 }).await, Reply::Values((0..300).collect()));
 
     ok(&mut c, Call::Transfer { from: 0, to: 4, amount: 30 }).await;
-    fails(&mut c, Call::Transfer { from: 0, to: 1, amount: 71 }, "has less than 71").await;
+    let overdraft = ok(&mut c, Call::Transfer { from: 0, to: 1, amount: 71 }).await;
+    assert_eq!(overdraft, Reply::Swapped(false));
+    fails(&mut c, Call::Transfer { from: 8, to: 1, amount: 1 }, "account 8 does not exist").await;
     fails(&mut c, Call::Transfer { from: 1, to: 9, amount: 1 }, "account 9 does not exist").await;
     driver.prepare().await.expect("preparing twice changes nothing");
     let balances = [(0, 70), (1, 100), (2, 100), (3, 100), (4, 130)];

@@ -53,7 +53,8 @@ pub enum Call {
     Append { key: Key, message: Message },
     /// Log: read all messages from an offset to the end. Reply: [`Reply::Messages`].
     ReadLog { key: Key, from: u64 },
-    /// Bank: transfer money between accounts. Fails if it would overdraw an account. Reply: [`Reply::Done`].
+    /// Bank: transfer money between accounts. Reply: [`Reply::Done`], or [`Reply::Swapped`] with `false` if the account
+    /// has too little. That is a right answer, but earlier releases and other tools record it as a failure.
     Transfer { from: Key, to: Key, amount: i64 },
     /// Bank: read the balances of all accounts at one instant. Reply: [`Reply::Balances`].
     Balances,
@@ -124,7 +125,7 @@ pub enum Reply {
     Value(Option<i64>),
     /// The elements of a set, or a list.
     Values(Vec<i64>),
-    /// Whether a compare-and-set found the expected value and replaced it.
+    /// Whether a compare-and-set found the expected value and replaced it. Also see [`Call::Transfer`].
     Swapped(bool),
     /// The position of the message in the log, from 0.
     Offset(u64),

@@ -23,8 +23,6 @@ pub enum SqlError {
     SearchTimeout,
     #[error("the search for a primary ended unexpectedly: {0}")]
     SearchAborted(String),
-    #[error("account {account} does not exist, or has less than {amount}")]
-    InsufficientFunds { account: Key, amount: i64 },
     #[error("account {0} does not exist")]
     NoSuchAccount(Key),
 }

@@ -99,8 +99,7 @@ impl Data {
             }
             Call::Transfer { from, to, amount } => {
                 if OPENING_BALANCE + self.values(from, is_applied).iter().sum::<i64>() < amount {
-                    // Skips the transfer, because a refusal would count against the availability.
-                    return Outcome::Ok(Reply::Done);
+                    return Outcome::Ok(Reply::Swapped(false));
                 }
                 self.write(from, -amount, access);
                 self.write(to, amount, access);

@@ -317,9 +317,9 @@ fn transfer(
     amount: i64,
 ) -> Decision {
     match (payer_balance, payee_balance) {
-        (Some(payer_balance), Some(_)) if payer_balance < amount => Decision::Refuse(format!(
-            "the account holds {payer_balance}, {amount} would overdraw it"
-        )),
+        (Some(payer_balance), Some(_)) if payer_balance < amount => {
+            Decision::Return(Reply::Swapped(false))
+        }
         (Some(payer_balance), Some(payee_balance)) if payer != payee => {
             let puts = vec![
                 (payer, (payer_balance - amount).to_string()),

@@ -149,10 +149,7 @@ impl Objects {
             if may_commit && !is_rolled_back(&error, session.is_galera) {
                 return (Outcome::Unknown(error.into()), None);
             }
-            let is_refusal = matches!(
-                error,
-                Error::Sql(SqlError::InsufficientFunds { .. } | SqlError::NoSuchAccount(_))
-            );
+            let is_refusal = matches!(error, Error::Sql(SqlError::NoSuchAccount(_)));
             let is_usable = (is_refusal || is_conflict(&error))
                 && matches!(
                     timeout_at(deadline, session.query("ROLLBACK AND NO CHAIN")).await,
@@ -273,14 +270,17 @@ impl Attempt<'_> {
     async fn transfer(&mut self, from: Key, to: Key, amount: i64) -> Result<Reply, Error> {
         self.begin().await?;
         let pay = self.objects.update("accounts", from, &format!("balance = balance - {amount}"));
-        if self.session.query(&format!("{pay} AND balance >= {amount}")).await?.found_rows != 1 {
-            return Err(SqlError::InsufficientFunds { account: from, amount }.into());
-        }
+        let paid = self.session.query(&format!("{pay} AND balance >= {amount}")).await?;
+        // Adding nothing tells an account with too little money from one that does not exist.
+        let (to, amount, reply) = match paid.found_rows {
+            1 => (to, amount, Reply::Done),
+            _ => (from, 0, Reply::Swapped(false)),
+        };
         let receive = self.objects.update("accounts", to, &format!("balance = balance + {amount}"));
         if self.session.query(&receive).await?.found_rows != 1 {
             return Err(SqlError::NoSuchAccount(to).into());
         }
-        self.commit("COMMIT AND NO CHAIN").await.map(|_| Reply::Done)
+        self.commit("COMMIT AND NO CHAIN").await.map(|_| reply)
     }
 
     async fn steps(&mut self, steps: &[Step]) -> Result<Reply, Error> {

@@ -300,7 +300,7 @@ impl Objects {
         }
     }
 
-    /// The inner error: an account does not exist, or has too little money.
+    /// The inner error: an account does not exist.
     async fn transfer(
         &self,
         session: &Session,
@@ -308,13 +308,16 @@ impl Objects {
         to: Key,
         amount: i64,
     ) -> Result<Result<Reply, Error>, StatementError> {
-        if self.execute(session, PAY, &[i64::from(from), amount]).await? != 1 {
-            return Ok(Err(SqlError::InsufficientFunds { account: from, amount }.into()));
-        }
+        let paid = self.execute(session, PAY, &[i64::from(from), amount]).await?;
+        // Adding nothing tells an account with too little money from one that does not exist.
+        let (to, amount, reply) = match paid {
+            1 => (to, amount, Reply::Done),
+            _ => (from, 0, Reply::Swapped(false)),
+        };
         if self.execute(session, RECEIVE, &[i64::from(to), amount]).await? != 1 {
             return Ok(Err(SqlError::NoSuchAccount(to).into()));
         }
-        Ok(Ok(Reply::Done))
+        Ok(Ok(reply))
     }
 
     async fn steps(&self, session: &Session, steps: &[Step]) -> Result<Reply, StatementError> {
