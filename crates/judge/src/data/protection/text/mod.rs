@@ -176,9 +176,9 @@ pub(super) fn backup_of(run: &Run, fault: Injected) -> Vec<String> {
     backup.into_iter().chain(archive).collect()
 }
 
-/// What the backups and the earlier faults say about a loss.
+/// What the backups and the earlier faults say about a loss. Conclusions come first, because a summary has few lines.
 pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
-    let mut lines = backup_of(run, loss.fault);
+    let mut lines = vec![];
     if let Some(backup) = facts::latest_backup(run, loss.fault.span) {
         let older = loss.missing.partition_point(|write| write.acknowledged_at < backup.from);
         lines.extend((older > 0).then(|| {
@@ -207,6 +207,7 @@ pub(super) fn causes(run: &Run, loss: &Loss) -> Vec<String> {
     } else if oldest.is_some() && archived_at > oldest.max(backup_end) {
         lines.push(ARCHIVE_GAP.into());
     }
+    lines.extend(backup_of(run, loss.fault));
     lines
 }
 
