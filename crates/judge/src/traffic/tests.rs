@@ -23,6 +23,10 @@ fn route(caller: &str, server: &str) -> Route {
     Route::new(party(caller), party(server), 80)
 }
 
+fn leads(node: &str) -> NodeEvent {
+    NodeEvent { at: ms(0.0), node: node.into(), kind: NodeEventKind::Leads }
+}
+
 /// A sample in which each route has this many messages.
 fn sample(second: u32, flows: &[(Route, u64)]) -> TrafficSample {
     let mut reading = Reading::default();
@@ -259,12 +263,16 @@ fn standby_that_was_only_asked_for_the_primary_needs_no_load() {
 fn member_of_a_group_with_a_leader_needs_no_load_after_a_fault() {
     let with_leader = |node: &str| {
         let mut run = balanced(3..20);
-        let event = NodeEvent { at: ms(0.0), node: node.into(), kind: NodeEventKind::Leads };
-        run.groups[usize::from(node != "n1")].events.push(event);
+        run.groups[usize::from(node != "n1")].events.push(leads(node));
         run
     };
     assert_eq!(outcome(&with_leader("n2")), "");
     assert_outcome(&with_leader("n1"), "unused-node", "n3 got little or none");
+    let mut direct = balanced(3..20);
+    direct.record.nodes.push(leads("n1"));
+    assert_outcome(&direct, "unused-node", "n3 got little or none");
+    direct.record.header.workload.client = "postgres".into();
+    assert_eq!(outcome(&direct), "");
 }
 
 #[test]
@@ -298,7 +306,7 @@ fn group_without_a_client_is_complete_when_each_node_carries_load() {
 
 #[test]
 fn reads_during_the_loss_of_a_whole_group_may_come_from_a_cache() {
-    let entries = |reads_go_on: bool| {
+    let entries = |reads_go_on: bool, leader: Option<NodeEvent>| {
         let mut run = run(&[], &[(route("clients", "n2"), 200), (route("n2", "n1"), 200)]);
         run.changes[0].state = Some(NodeState::Down);
         let during = run
@@ -308,10 +316,12 @@ fn reads_during_the_loss_of_a_whole_group_may_come_from_a_cache() {
             .filter(|o| (ms(3000.0)..ms(5000.0)).contains(&o.invoked));
         let failed = during.filter(|operation| !(reads_go_on && operation.call.is_read()));
         failed.for_each(|operation| operation.outcome = Outcome::Fail("status 503".into()));
+        run.record.nodes.extend(leader);
         not_tested::caches::cached_reads(&run)
     };
-    assert!(entries(true).unwrap().ends_with("add a `restart` of b after that fault"));
-    assert_eq!(entries(false), None);
+    assert!(entries(true, None).unwrap().ends_with("add a `restart` of b after that fault"));
+    assert_eq!(entries(false, None), None);
+    assert_eq!(entries(true, Some(leads("n1"))), None, "a client of the database has no cache");
 }
 
 /// One finding of each kind.

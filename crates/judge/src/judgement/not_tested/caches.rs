@@ -1,6 +1,7 @@
 //! Finds reads that cannot have come from the group that stores the writes.
 
 use super::text;
+use super::traffic::follows_leader;
 use crate::times::load::{Load, Point};
 use crate::times::service::Rule;
 use crate::times::window::Window;
@@ -34,6 +35,9 @@ fn spares_reads(load: &Load, window: &Window) -> bool {
 
 /// Names a group without which only writes failed, and the groups in use that have kept their memory since.
 pub(crate) fn cached_reads(run: &Run) -> Option<String> {
+    if follows_leader(run) {
+        return None;
+    }
     let (groups, load) = (whole_groups(run), Load::from_record(&run.record)?);
     Window::all(&run.record).find_map(|window| {
         let down = groups.iter().find(|group| end_group(run, &[window.fault.id], group));

@@ -150,9 +150,9 @@ pub fn unread_entries<'a>(
     separate: &[String],
 ) -> Option<String> {
     let silent = silent.map(|entry| format!("{} did not serve the final reads", entry.name));
-    let separate = separate
-        .iter()
-        .map(|name| format!("{name} did not show the others' writes before the first fault"));
+    let names = Some(separate.join(", ")).filter(|names| !names.is_empty());
+    let separate = names
+        .map(|names| format!("{names} did not show the others' writes before the first fault"));
     Some(
         silent.chain(separate).reduce(|a, b| format!("{a}, and {b}"))?
             + ", so writes may be missing there",

@@ -119,6 +119,12 @@ fn unused_nodes(run: &Run) -> Option<String> {
     (before.len() + after.len() > 0).then(|| text::unused_nodes(before, after))
 }
 
+/// Whether the workload's client talks to a database itself, and sends its load to the leader.
+pub(super) fn follows_leader(run: &Run) -> bool {
+    matches!(&*run.record.header.workload.client, "etcd" | "mysql" | "postgres" | "redis" | "store")
+        && run.record.nodes.iter().any(|event| event.kind == NodeEventKind::Leads)
+}
+
 /// Whether its group has a leader. The traffic then does not tell a standby from a replica that has lost its readers.
 fn may_be_standby(run: &Run, node: &NodeId) -> bool {
     run.groups.iter().filter(|group| group.nodes.contains(node)).any(|group| {
@@ -149,12 +155,13 @@ fn had_only_bursts(run: &Run, node: &NodeId) -> bool {
 fn dropped_out(run: &Run) -> Option<Vec<&NodeId>> {
     let healed = Window::all(&run.record).map(|window| window.end()).max()?;
     let ended = run.record.load?.ended.filter(|at| at.since(healed) > RECENT)?;
-    // A leader that has been replaced, and a node that an autoscaler has removed, are meant to get no load.
+    // A standby, and a node that an autoscaler has removed, are meant to get no load.
     let is_exempt = |node: &NodeId| {
         let mut events = run.record.nodes.iter().filter(|event| event.node == *node);
         events.any(|event| {
             matches!(event.kind, NodeEventKind::Leads | NodeEventKind::Ended(_)) && event.at < ended
-        }) || may_be_standby(run, node)
+        }) || follows_leader(run)
+            || may_be_standby(run, node)
             || Window::all(&run.record)
                 .any(|window| stopped(run, window.fault).any(|other| other == node))
     };
