@@ -63,10 +63,13 @@ fn load(record: &Record) -> impl Iterator<Item = &Operation> {
 
 /// For each kind of error from this time, its first operation and its count. The most frequent kind is first.
 pub(crate) fn errors(record: &Record, from: Time) -> Vec<(&str, &Operation, u64)> {
-    let mut kinds = BTreeMap::new();
+    // Operations share the texts of their errors, so each text is generalized only once.
+    let (mut kinds, mut known) = (BTreeMap::new(), BTreeMap::new());
     for operation in load(record).filter(|o| o.returned.is_some_and(|at| at >= from)) {
         if let Outcome::Fail(error) | Outcome::Unknown(error) = &operation.outcome {
-            kinds.entry(generalize_reason(record, error)).or_insert((operation, 0)).1 += 1;
+            let kind =
+                known.entry(error.as_ptr()).or_insert_with(|| generalize_reason(record, error));
+            kinds.entry(*kind).or_insert((operation, 0)).1 += 1;
         }
     }
     let mut kinds = Vec::from_iter(kinds.into_iter().map(|(kind, (o, count))| (kind, o, count)));
