@@ -52,7 +52,7 @@ async fn every_model_works_with_a_real_postgresql() {
     assert_eq!(overdraft, Outcome::Ok(Reply::Swapped(false)));
     for (from, to) in [(1, 9), (9, 1)] {
         let nobody = c.invoke(&Call::Transfer { from, to, amount: 1 }).await;
-        assert_eq!(nobody, Outcome::Fail("account 9 does not exist".into()));
+        assert_eq!(nobody, Outcome::Fail("n1: account 9 does not exist".into()));
     }
     let balances =
         Reply::Balances(Box::new([(0, 70), (1, 100), (2, 100), (3, 100), (4, 130)].into()));
