@@ -12,7 +12,7 @@ Connection = AsyncMongoClient[Json]
 
 
 async def finish(work: Awaitable[Json]) -> Json:
-    """Lets the driver end its work by its own time-out. If a waiting call is cancelled, the driver can hang for good."""
+    """Lets a call end by the driver's own time-out. If a waiting call is cancelled, the driver can hang for good."""
     with timeout(1):
         return await asyncio.shield(work)
 
