@@ -94,7 +94,7 @@ async fn target(run: &str, names: &[String], folder: &Path) -> Outcome<(Docker, 
         ready_timeout: Duration::from_secs(60),
         stop_timeout: Some(Duration::from_secs(2)),
         lease: Duration::from_secs(10),
-        binary: env!("CARGO_BIN_EXE_firedrill").into(),
+        binary: firedrill_testkit::binary().into(),
     });
     let started_at = Instant::now();
     docker.start().await?;
@@ -202,7 +202,7 @@ fn sites(folder: &Path) -> Outcome<()> {
         let faults = Vec::from_iter((1..=ROUNDS / 2).map(fault));
         let scenario = json!({"name": "bench", "target": target, "faults": faults, "recover": "1s", "probes": [probe]});
         std::fs::write(folder.join("s.yaml"), scenario.to_string())?;
-        let mut drill = Command::new(env!("CARGO_BIN_EXE_firedrill"));
+        let mut drill = Command::new(firedrill_testkit::binary());
         drill.args(["run", "s.yaml", "--json", "r.json"]).current_dir(folder).output()?;
         let report: Value = serde_json::from_slice(&std::fs::read(folder.join("r.json"))?)?;
         let [cut, heal] = ["injected", "healed"].map(|change| {

@@ -37,7 +37,7 @@ fn scenario() -> String {
 fn drill(folder: &Path) -> Result<Record, Box<dyn Error>> {
     let (file, report) = (folder.join("bench.yaml"), folder.join("report.json"));
     std::fs::write(&file, scenario())?;
-    let mut run = Command::new(env!("CARGO_BIN_EXE_firedrill"));
+    let mut run = Command::new(firedrill_testkit::binary());
     run.arg("run").arg(&file).args(["--quiet", "--seed", "1"]);
     run.arg("--out").arg(folder.join("runs")).arg("--json").arg(&report);
     // The verdict on the system does not matter here, as long as there is one.

@@ -1,6 +1,6 @@
 //! Measures what one runner can take from its generators. This process is the generator, and its clients answer at
 //! once, so the runner gets nothing but batches. `cargo bench --bench generators` prints the runner's processor time
-//! for an operation, and its memory at the end. `FIREDRILL_BENCH_BINARY` names another build to measure.
+//! for an operation, and its memory at the end.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
@@ -54,7 +54,7 @@ fn usage(pid: u32) -> Option<(f64, f64)> {
     Some((ticks.sum::<f64>() * TICK, peak * 1024.0))
 }
 
-fn measure(firedrill: &str, rate: u32) -> Result<(), Box<dyn Error>> {
+fn measure(rate: u32) -> Result<(), Box<dyn Error>> {
     let (folder, runtime) = (tempfile::tempdir()?, tokio::runtime::Runtime::new()?);
     let scenario = format!(
         "name: batches\nduration: {SECONDS}s\n\
@@ -65,7 +65,7 @@ fn measure(firedrill: &str, rate: u32) -> Result<(), Box<dyn Error>> {
     );
     fs::write(folder.path().join("s.yaml"), scenario)?;
     let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let mut command = Command::new(firedrill);
+    let mut command = Command::new(firedrill_testkit::binary());
     command.args([
         "run",
         "-q",
@@ -102,7 +102,5 @@ fn measure(firedrill: &str, rate: u32) -> Result<(), Box<dyn Error>> {
 }
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let firedrill = std::env::var("FIREDRILL_BENCH_BINARY");
-    let firedrill = firedrill.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill"));
-    [10_000, 50_000, 100_000].into_iter().try_for_each(|rate| measure(firedrill, rate))
+    [10_000, 50_000, 100_000].into_iter().try_for_each(measure)
 }

@@ -1,5 +1,5 @@
 //! Compares the processor time that firedrill and k6 take for a request to nginx, at 3,000 requests/s over kept
-//! connections. `cargo bench --bench http` prints both. `FIREDRILL_BENCH_BINARY` names another build to measure.
+//! connections. `cargo bench --bench http` prints both.
 //!
 //! The time is that of the whole command with its children: for firedrill, also the record, the checks and the report.
 #![allow(clippy::print_stdout)]
@@ -68,12 +68,12 @@ fn children_time() -> Result<f64> {
 
 /// Runs a command that writes `result.json` with its number of requests at `pointer`. Returns the time for one.
 /// `None`: it did not keep the rate.
-fn measure(folder: &Path, program: &str, arguments: &str, pointer: &str) -> Result<Option<f64>> {
+fn measure(folder: &Path, program: &Path, arguments: &str, pointer: &str) -> Result<Option<f64>> {
     let before = children_time()?;
     let mut command = Command::new(program);
     let output = command.args(arguments.split(' ')).current_dir(folder).output()?;
     let time = children_time()? - before;
-    let failed = || format!("{program}: {}", String::from_utf8_lossy(&output.stderr));
+    let failed = || format!("{}: {}", program.display(), String::from_utf8_lossy(&output.stderr));
     let result = fs::read(folder.join("result.json")).map_err(|_| failed())?;
     fs::remove_file(folder.join("result.json"))?;
     let result: Value = serde_json::from_slice(&result)?;
@@ -90,8 +90,6 @@ fn main() -> Result<()> {
         println!("skipped: the comparison with k6 needs {program} (conda-forge has it)");
         return Ok(());
     }
-    let firedrill = std::env::var("FIREDRILL_BENCH_BINARY");
-    let firedrill = firedrill.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill"));
     let rate = rate();
     let folder = tempfile::tempdir()?;
     let (folder, port) = (folder.path(), TcpListener::bind("127.0.0.1:0")?.local_addr()?.port());
@@ -116,9 +114,9 @@ fn main() -> Result<()> {
     fs::write(folder.join("s.js"), script)?;
     for _ in 0..ROUNDS {
         let own = "run s.yaml --json result.json";
-        let own = measure(folder, firedrill, own, "/runs/0/operations/ok")?;
+        let own = measure(folder, firedrill_testkit::binary(), own, "/runs/0/operations/ok")?;
         let k6 = "run --quiet --no-usage-report --address= s.js";
-        let k6 = measure(folder, "k6", k6, "/metrics/http_reqs/values/count")?;
+        let k6 = measure(folder, Path::new("k6"), k6, "/metrics/http_reqs/values/count")?;
         let Some((own, k6)) = own.zip(k6) else {
             println!("no figure: the machine is too busy for {rate} requests/s");
             continue;

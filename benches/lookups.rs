@@ -33,7 +33,7 @@ async fn read(State(notes): Notes, Id(id): Id<usize>) -> String {
 
 /// Runs the drill, and returns the most memory that it had, in kB.
 fn drill(folder: &Path) -> Result<u64> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_firedrill"));
+    let mut command = Command::new(firedrill_testkit::binary());
     command.args(["run", "s.yaml", "--yes", "-q"]).current_dir(folder);
     let (mut child, mut peak) = (command.stdout(Stdio::null()).spawn()?, 0);
     while child.try_wait()?.is_none() {

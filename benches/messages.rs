@@ -1,6 +1,5 @@
 //! Measures the model `messages` at scale: a drill with 10,000 subscribers on WebSockets whose server is killed, and
 //! the time and memory to judge millions of deliveries. `cargo bench --bench messages` prints both.
-//! `FIREDRILL_BENCH_BINARY` names another build to measure.
 //!
 //! With the arguments `serve ADDRESS ADDRESS`, this program is the server.
 #![allow(clippy::print_stdout)]
@@ -61,8 +60,7 @@ async fn serve(ready: &str, address: &str) -> Result<()> {
 
 /// Runs firedrill. Returns its report's cases, its processor time in seconds, and its highest memory in MB.
 fn measure(folder: &Path, arguments: &str) -> Result<(Vec<Value>, f64, f64)> {
-    let binary = std::env::var("FIREDRILL_BENCH_BINARY");
-    let mut command = Command::new(binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill")));
+    let mut command = Command::new(firedrill_testkit::binary());
     command.args(arguments.split(' ')).args(["--json", "result.json"]).current_dir(folder);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     let (mut seconds, mut memory, id) = (0.0, 0.0_f64, child.id());

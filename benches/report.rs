@@ -1,5 +1,5 @@
 //! Measures the page of a run with a million operations, that of a run with large logs, and the history of 5,000 runs.
-//! `cargo bench --bench report` prints the median of five times for each. `FIREDRILL_BENCH_BINARY` names another build.
+//! `cargo bench --bench report` prints the median of five times for each.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
@@ -21,8 +21,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 /// Prints the median time of a command, and its highest memory. `stale` is removed before each time.
 fn measure(what: &str, folder: &Path, arguments: &str, stale: &str) -> Result<()> {
-    let binary = std::env::var("FIREDRILL_BENCH_BINARY");
-    let mut command = Command::new(binary.as_deref().unwrap_or(env!("CARGO_BIN_EXE_firedrill")));
+    let mut command = Command::new(firedrill_testkit::binary());
     command.args(arguments.split(' ')).current_dir(folder).stdout(Stdio::null());
     let (mut seconds, mut kilobytes) = (vec![], 0_u64);
     for _ in 0..5 {

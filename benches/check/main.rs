@@ -111,7 +111,7 @@ fn median(mut once: impl FnMut()) {
 
 /// Checks these files with the firedrill binary.
 fn program(model: &str, files: &[PathBuf]) -> Option<i32> {
-    let mut check = Command::new(env!("CARGO_BIN_EXE_firedrill"));
+    let mut check = Command::new(firedrill_testkit::binary());
     check.args(["check", "--model", model]).args(files).output().unwrap().status.code()
 }
 
