@@ -359,7 +359,12 @@ kubernetes/zone-lost-with-machines: *pods
 
 exec/client-in-python: {}
 explore/store: {tested_in: tests/accuracy/explore.rs}
-flapping-link: {}
+flapping-link:
+  drills:
+    healthy: {}
+    strict-limits:          # about 2% of the calls would overdraw an account, and their refusal is no error
+      set: ["faults=[{at: 5s, for: 20s, inject: {kill: {nodes: follower}}}]",
+            "checks=[bank, {recovery: {within: 3s}}, {availability: {at_least: 99%}}]"]
 follower-paused: {}
 game-day/game-day: {tested_in: tests/local/steering/page.rs}
 kubernetes/store-leader-lost: {place: kubernetes, manifests: [kubernetes/manifests/store]}

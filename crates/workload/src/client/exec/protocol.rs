@@ -504,6 +504,17 @@ mod tests {
     }
 
     #[test]
+    fn transfer_is_done_or_refused() {
+        let request = Request::Call { call: &Call::Transfer { from: 0, to: 1, amount: 5 } };
+        for (reply, fits) in
+            [(r#""done""#, true), (r#"{"swapped":false}"#, true), (r#"{"swapped":true}"#, false)]
+        {
+            let line = format!(r#"{{"id":1,"ok":{reply}}}"#);
+            assert_eq!(Response::parse(&line, 1, &request).is_ok(), fits, "{reply}");
+        }
+    }
+
+    #[test]
     fn transaction_reply_must_match_its_steps() {
         let steps = [Step::Append { key: 1, value: 2 }, Step::Read { key: 1 }];
         let call = Call::Txn { steps: steps.into() };
