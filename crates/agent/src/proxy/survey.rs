@@ -4,6 +4,7 @@
 //! node is seen, and further listings try to catch its caller with an open one. A short connection to another host is
 //! missed.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::net::SocketAddr;
@@ -178,17 +179,19 @@ impl Survey {
         };
         let mut wanted: Vec<_> = self.listeners.values_mut().filter(is_wanted).collect();
         wanted.iter_mut().for_each(|listener| listener.catches += 1);
-        let started_at = Instant::now();
+        let (started_at, mut seen) = (Instant::now(), HashSet::new());
         while !wanted.is_empty() && started_at.elapsed() < CATCH_TIME {
-            for socket in sockets::open_connections()? {
-                let listener = wanted.iter_mut().find(|l| l.socket.accepts(socket.remote));
-                let is_other = !self.meter.is_own(&[socket.local, socket.remote]);
-                if let Some(listener) =
-                    listener.filter(|_| is_other && socket.remote.ip().is_loopback())
+            // Finding an owner reads all descriptors, so all new sockets of a listing share that work.
+            let of_nodes = LazyCell::new(|| owners(members));
+            let of_clients = LazyCell::new(|| own_sockets().collect::<HashMap<_, _>>());
+            for Socket { local, remote, inode, .. } in sockets::open_connections()? {
+                if let Some(listener) = wanted.iter_mut().find(|l| l.socket.accepts(remote))
+                    && remote.ip().is_loopback()
+                    && !self.meter.is_own(&[local, remote])
+                    && seen.insert(inode)
                 {
-                    let owner = owners(members).remove(&socket.inode);
-                    let is_own = || own_sockets().find(|(inode, _)| *inode == socket.inode);
-                    listener.callers.extend(owner.or_else(|| Some(is_own()?.1)));
+                    let owner = of_nodes.get(&inode).or_else(|| of_clients.get(&inode));
+                    listener.callers.extend(owner.cloned());
                 }
             }
             std::thread::sleep(Duration::from_millis(1));
