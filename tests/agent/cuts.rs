@@ -67,6 +67,21 @@ fn cut_affects_only_the_listed_addresses() {
 }
 
 #[test]
+fn cut_from_hundreds_of_peers_applies_and_heals() {
+    let Some(lab) = Lab::new() else { return };
+    let mut agent = lab.agent();
+    let (near, far) = lab.udp_pair(0);
+    let others = (1..250).flat_map(|host| {
+        let peer = format!("10.200.0.{host}");
+        [Direction::In, Direction::Out].map(|way| link(&[&peer], way, Link::CUT))
+    });
+    agent.hold(&Vec::from_iter(others.chain(cut())));
+    assert!(!passes(&near, &far) && !passes(&far, &near));
+    agent.hold(&[]);
+    wait_until_passes(&near, &far);
+}
+
+#[test]
 fn cut_of_a_gateway_stalls_only_the_connections_to_its_range_and_port() {
     let Some(lab) = Lab::new() else { return };
     let mut agent = lab.agent();

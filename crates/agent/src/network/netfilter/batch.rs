@@ -1,6 +1,6 @@
 //! An nf_tables transaction: the kernel applies all of it or none.
 
-use crate::network::netlink::{ACK, APPEND, CREATE, EXCLUSIVE, Messages, REQUEST};
+use crate::network::netlink::{APPEND, CREATE, EXCLUSIVE, Messages, REQUEST};
 
 use super::expression::Expressions;
 
@@ -100,8 +100,7 @@ impl Batch {
     }
 
     fn message(&mut self, message_type: u16, flags: u16, table: Table) -> &mut Messages {
-        // Request an acknowledgement for each message: the last one confirms the whole transaction.
-        self.messages.message(kind(message_type), REQUEST | ACK | flags, &header(Some(table)));
+        self.messages.message(kind(message_type), REQUEST | flags, &header(Some(table)));
         &mut self.messages
     }
 
@@ -184,6 +183,8 @@ impl Batch {
     }
 
     pub(super) fn end(mut self) -> Messages {
+        // The kernel reports errors in any case. Some hundred acknowledgements would overflow the socket's buffer.
+        self.messages.request_acknowledgement();
         self.messages.message(END, REQUEST, &header(None));
         self.messages
     }

@@ -5,6 +5,8 @@ use super::{ACK, DUMP};
 /// Flag of an attribute that contains other attributes.
 const NESTED: u16 = 0x8000;
 const HEADER: usize = 16;
+/// Offset of the flags in the header.
+const FLAGS: usize = 6;
 
 /// One or more messages with consecutive sequence numbers.
 #[derive(Debug)]
@@ -37,6 +39,14 @@ impl Messages {
         self.bytes.extend(0u32.to_ne_bytes());
         self.bytes.extend(body);
         self.pad();
+    }
+
+    /// Adds the flag [`ACK`] to the message under construction.
+    pub(in crate::network) fn request_acknowledgement(&mut self) {
+        let Some(at) = self.message.map(|at| at + FLAGS) else { return };
+        let flags = self.bytes.get(at..).and_then(|rest| rest.first_chunk().copied());
+        self.put(at, &(flags.map_or(0, u16::from_ne_bytes) | ACK).to_ne_bytes());
+        self.last_answered = self.sequence;
     }
 
     pub(in crate::network) fn attribute(&mut self, kind: u16, value: &[u8]) {

@@ -11,7 +11,9 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rustix::net::netlink::{self, SocketAddrNetlink};
-use rustix::net::sockopt::{Timeout, set_socket_send_buffer_size, set_socket_timeout};
+use rustix::net::sockopt::{
+    Timeout, set_socket_send_buffer_size, set_socket_send_buffer_size_force, set_socket_timeout,
+};
 use rustix::net::{
     AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, SocketType, bind, recv, send,
     socket_with,
@@ -40,7 +42,7 @@ const DONE: u16 = 3;
 
 /// Timeout of a dump, which the kernel answers from memory.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Send buffer size for the longest transaction; the kernel caps it at its own limit.
+/// Send buffer size for the longest transaction. In a user namespace, the kernel caps it at its own limit.
 const SEND_BUFFER: usize = 4 << 20;
 const RECEIVE_BUFFER: usize = 64 << 10;
 
@@ -73,7 +75,8 @@ impl Netlink {
         let socket = socket_with(AddressFamily::NETLINK, raw, flags, family.protocol())?;
         bind(&socket, &SocketAddrNetlink::new(0, 0))?;
         set_socket_timeout(&socket, Timeout::Recv, Some(RECEIVE_TIMEOUT))?;
-        set_socket_send_buffer_size(&socket, SEND_BUFFER)?;
+        set_socket_send_buffer_size_force(&socket, SEND_BUFFER)
+            .or_else(|_| set_socket_send_buffer_size(&socket, SEND_BUFFER))?;
         Ok(Netlink { socket, sequence: 1 })
     }
 
