@@ -85,7 +85,8 @@ fn drill(folder: &Path) -> Result<()> {
         "name: subscribers\ntarget: {{local: {{nodes: {{a: dc1}}, \
          command: [{server:?}, serve, '{{listen.client}}', '{address}']}}}}\n\
          faults: [{{at: 10s, for: 1s, inject: {{kill: {{nodes: a}}}}}}]\nrecover: 20s\n\
-         checks: [{{delivery: {{guarantee: at-most-once}}}}, {{reconnect: {{within: 20s}}}}]\n\
+         checks: [{{delivery: {{guarantee: at-most-once}}}}, \
+         {{reconnect: {{within: 20s, from: heal}}}}]\n\
          workload: {{model: messages, rate: {RATE}/s, keys: {KEYS}, subscribers: {EACH}, \
          client: {{websocket: {{url: 'ws://{address}/', send: ['{{key}}'], \
          publish: {{frame: '{{value}}', ack: {{equals: ok}}}}}}}}}}\n"
