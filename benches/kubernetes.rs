@@ -265,9 +265,10 @@ async fn plan(cluster: &'static Cluster) -> Outcome<()> {
         took.as_secs_f64() * 1e3,
     );
     let scenario = format!(
-        "name: many\ntarget: {{kubernetes: {{namespace: {}, selector: app=many, agent_image: x}}}}\nworkload: \
-         {{client: etcd, model: register, rate: 1/s}}\nfaults: [{{at: 10s, for: 5s, inject: {{pause: {{nodes: \
-         one}}}}}}]\nchecks: [linearizable]\n",
+        "name: many\ntarget: {{kubernetes: {{namespace: {}, selector: app=many, agent_image: x, \
+         ports: {{client: 2379}}}}}}\nworkload: {{client: etcd, model: register, rate: 1/s}}\n\
+         faults: [{{at: 10s, for: 5s, inject: {{pause: {{nodes: one}}}}}}]\n\
+         checks: [linearizable]\n",
         namespace.name
     );
     namespace.home.write("many.yaml", &scenario);
