@@ -225,6 +225,7 @@ fn requests(cluster: &Cluster, pods: usize) -> Outcome<()> {
 
 /// Pods on fake nodes: they never run, but the API server lists them.
 fn many() -> (serde_json::Value, serde_json::Value) {
+    let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let kube_node = |n: usize| {
         json!({
             "apiVersion": "v1", "kind": "Node",
@@ -232,6 +233,12 @@ fn many() -> (serde_json::Value, serde_json::Value) {
                 "firedrill-bench": "true", "topology.kubernetes.io/zone": format!("dc{}", n % 3 + 1),
             }},
             "spec": {"unschedulable": true},
+            // Otherwise `plan` waits for a pod that tests the kernel.
+            "status": {"nodeInfo": {
+                "architecture": architecture, "kernelVersion": "6.1.0", "operatingSystem": "linux",
+                "machineID": "", "systemUUID": "", "bootID": "", "osImage": "",
+                "containerRuntimeVersion": "", "kubeletVersion": "", "kubeProxyVersion": "",
+            }},
         })
     };
     let pod = |n: usize| {
