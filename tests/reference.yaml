@@ -362,7 +362,7 @@ explore/store: {tested_in: tests/accuracy/explore.rs}
 flapping-link:
   drills:
     healthy: {}
-    strict-limits:          # about 2% of the calls would overdraw an account, and their refusal is no error
+    strict-limits:          # about 2% of the calls would overdraw an account, and their refusal is not an error
       set: ["faults=[{at: 5s, for: 20s, inject: {kill: {nodes: follower}}}]",
             "checks=[bank, {recovery: {within: 3s}}, {availability: {at_least: 99%}}]"]
 follower-paused: {}
