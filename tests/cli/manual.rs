@@ -43,11 +43,11 @@ pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
     Some((commands.collect(), parts.next()?))
 }
 
-/// The words of a text, without numbers, names that have a number, and units of time.
+/// The words of a text, without numbers, names that have a number, and what a measurement adds to a time.
 fn words(text: &str) -> String {
     let is_stable = |word: &&str| {
         !word.contains(|letter: char| letter.is_ascii_digit())
-            && !["µs", "ms", "s"].contains(&word.trim_end_matches([':', ',']))
+            && !["µs", "ms", "s", "degraded"].contains(&word.trim_end_matches([':', ',']))
     };
     text.split_whitespace().filter(is_stable).collect::<Vec<_>>().join(" ")
 }
