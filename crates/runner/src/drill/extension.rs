@@ -32,7 +32,8 @@ impl Extension<'_> {
 
     /// Whether the system has not recovered yet, or the subscribers are not back.
     fn waits_for_recovery(&mut self, timeline: &Timeline) -> bool {
-        let left = self.readiness.time_to_recover(&timeline.spans_to_recover(), self.context.now());
+        let (faults, now) = (timeline.spans_to_recover(), self.context.now());
+        let left = self.readiness.time_to_recover(&faults, Some(timeline.end()), now);
         let left =
             left.max(timeline.last_heal().and_then(|at| self.audience.time_to_reconnect(at)));
         let left = left.filter(|_| timeline.end_of_plan().is_none());

@@ -172,10 +172,16 @@ impl Readiness<'_> {
     }
 
     /// Returns how much longer a `recovery` check allows, if the system has not recovered from these faults.
-    pub fn time_to_recover(&self, faults: &[&FaultSpan], now: Time) -> Option<Duration> {
+    /// `end`: the planned end of the load, once it has come.
+    pub fn time_to_recover(
+        &self,
+        faults: &[&FaultSpan],
+        end: Option<Time>,
+        now: Time,
+    ) -> Option<Duration> {
         let Options { recovery: checks, steady, .. } = self.options;
         let rate = |to, window| self.rate.planned(to, window);
-        recovery::remaining(checks, self.monitor, steady, &rate, faults, now)
+        recovery::remaining(checks, self.monitor, steady, &rate, faults, end, now)
     }
 
     /// For how long no operation has succeeded, if that is more than a usual pause. `None`: there are no clients.

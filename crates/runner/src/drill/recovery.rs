@@ -1,10 +1,11 @@
 //! Decides whether the load has to continue after the plan, because the system has not recovered yet and its `recovery`
-//! checks still allow it time. Otherwise such a check could not be decided.
+//! checks still allow it time. Otherwise such a check could not be decided. An outage that begins just before the end
+//! gets the whole limit, like any other after a heal.
 
 use std::time::Duration;
 
 use super::SteadyState;
-use super::monitor::Monitor;
+use super::monitor::{Monitor, WINDOW_MAX};
 use firedrill_judge::spec;
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::quantity::{Ratio, Span};
@@ -15,21 +16,30 @@ const MARGIN: Duration = Duration::from_millis(500);
 const OPERATIONS: f64 = 10.0;
 
 /// Returns how much longer the load may have to continue. `None`: service is back, or too late for each check. `rate`:
-/// the offered operations per second in a window before a time.
+/// the offered operations per second in a window before a time. `end`: the planned end of the load, once it has come.
 pub(super) fn remaining(
     checks: &[spec::Recovery],
     monitor: &Monitor,
     steady: &SteadyState,
     rate: &dyn Fn(Time, Duration) -> f64,
     spans: &[&FaultSpan],
+    end: Option<Time>,
     now: Time,
 ) -> Option<Duration> {
     let open = checks.iter().filter_map(|check| {
         let deadline = deadline(check.from, check.within, spans)?;
-        let (origin, left) = (deadline - check.within.0 - MARGIN, deadline.since(now));
-        let has_recovered = has_recovered(check, monitor, steady, rate, now)
-            && monitor.has_each_kind_recovered(origin, now - check.window.0);
-        (!left.is_zero() && !has_recovered).then_some(left)
+        let (window, limit) = (check.window.0, check.within.0 + MARGIN);
+        let (origin, step) = (deadline - limit, window.max(MARGIN));
+        let is_back = |at: &Time| has_recovered(check, monitor, steady, rate, *at);
+        let deadline = if is_back(&now) {
+            (!monitor.has_each_kind_recovered(origin, now - window)).then_some(deadline)?
+        } else {
+            let earliest = (origin + window).max(now - (limit + step).min(WINDOW_MAX));
+            let earlier = std::iter::successors(end, |at| Some(*at - step));
+            let last_back = earlier.take_while(|at| *at > earliest).find(is_back);
+            last_back.map_or(deadline, |at| at + step + limit)
+        };
+        Some(deadline.since(now)).filter(|left| !left.is_zero())
     });
     open.max()
 }

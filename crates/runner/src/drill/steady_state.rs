@@ -45,7 +45,7 @@ impl SteadyGate<'_> {
         if timeline.waited() >= self.readiness.longest_wait()
             && self
                 .readiness
-                .time_to_recover(&timeline.spans_to_recover(), self.context.now())
+                .time_to_recover(&timeline.spans_to_recover(), None, self.context.now())
                 .is_none()
         {
             return Err(Abort::WaitedTooLong { id, waited: timeline.waited(), objection: why });

@@ -1,5 +1,6 @@
 //! A database in two datacenters, which only a runbook moves. Its failback interrupts the service twice.
 
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use firedrill::condition::{Condition, Life};
@@ -51,6 +52,9 @@ pub struct Setup {
     interruption: Millis,
     /// The replica lacks the writes of this time.
     lag: Millis,
+    /// The time from the failback to an interruption just before the planned end of the load. It replaces the
+    /// switchover.
+    late_interruption: Option<Millis>,
 }
 
 #[derive(Default)]
@@ -65,13 +69,15 @@ struct State {
     lost: usize,
     writes: usize,
     outages: Vec<[Millis; 2]>,
+    late_outage: Range<Millis>,
 }
 
 struct Database(Setup, Mutex<State>);
 
 impl Behavior for Database {
     fn serves(&self, now: Millis) -> bool {
-        self.1.lock().unwrap().outages.iter().all(|[_, end]| *end <= now)
+        let state = self.1.lock().unwrap();
+        state.outages.iter().all(|[_, end]| *end <= now) && !state.late_outage.contains(&now)
     }
 
     fn change(&self, _: &NodeId, condition: &Condition, now: Millis) {
@@ -115,6 +121,9 @@ impl Behavior for Database {
             }
             _ => {}
         }
+        if let Some(delay) = setup.late_interruption.filter(|_| name == "reload") {
+            state.late_outage = now + delay..now + delay + setup.interruption;
+        }
         if name == "rewind" {
             (state.is_split, state.is_rewound) = (false, true);
             let since =
@@ -145,6 +154,8 @@ impl Simulation for Setup {
             pause: dice.between(6_000.0, 15_000.0),
             interruption: dice.between(10.0, 2_000.0),
             lag: dice.between(1.0, 1_000.0),
+            late_interruption: (defect.is_none() && dice.chance(0.4))
+                .then(|| dice.between(8_000.0, 10_000.0)),
         }
     }
 
@@ -154,19 +165,24 @@ impl Simulation for Setup {
         let rpo = if self.defect == Some(NoFence) { "3s" } else { "10m" };
         let [promote, rewind, reload, switch] = ["promote", "rewind", "reload", "switch"]
             .map(|name| format!("{{in: n2, run: [echo, {name}]}}"));
+        let switchover = format!(
+            "  - {{after: previous, inject: {{switchover: {{moves: leader, steps: [{switch}]}}}}}}"
+        );
+        let (recover, switchover) =
+            if self.late_interruption.is_some() { (10, "") } else { (5, switchover.as_str()) };
         format!(
             "name: simulated
 seed: {seed}
 target: {{local: {{zones: {{dc1: 1, dc2: 1}}}}}}
 workload: {{client: store, model: set, rate: {rate}/s, keys: 3}}
-recover: 5s
+recover: {recover}s
 faults:
   - at: 5s
     for: {length}ms
     inject: {{datacenter-loss: {{zone: dc1}}}}
     failover: [{{wait: {decision}ms}}, {fence} {promote}]
     failback: [{{wait: {pause}ms}}, {rewind}, {{start: n1}}, {{wait: {pause}ms}}, {reload}]
-  - {{after: previous, inject: {{switchover: {{moves: leader, steps: [{switch}]}}}}}}
+{switchover}
 checks: [{{recovery: {{within: {limit}ms}}}}, {{data-loss: {{at_most: {rpo}}}}}]
 "
         )

@@ -3,13 +3,19 @@
 //! Every step of a `failback` may disturb the clients again. A system that fails back by itself gets one
 //! disturbance, at any time after the heal; if it has more, they count as one, because it is not stable.
 
+use std::time::Duration;
+
 use super::AfterHeal;
 use super::kinds::Status;
 use super::observer::Service;
+use crate::Code;
 use crate::claims::claim::Evaluation;
 use crate::times::disturbances::{self, QUIET};
 use crate::times::service::ServiceReturn;
 use firedrill_record::history::{Change, Time};
+
+/// Clients may notice a step this long after its end.
+const STEP_DELAY: Duration = Duration::from_secs(1);
 
 /// The way back from a fault.
 #[derive(Clone, Copy)]
@@ -52,11 +58,14 @@ impl Failback<'_> {
         })
     }
 
-    /// `from`, and the start of each disturbance before which service was back. Only one begins after `end`.
+    /// `from`, and the start of each disturbance before which service was back. Only one is not due to the
+    /// steps, which end at `end`.
     fn starts(self, from: Time, next: Time, end: Time) -> Vec<Time> {
         let (service, mut starts, mut last) = (self.service, vec![from], from);
         for time in disturbances::between(service.load, &service.outages, from, next) {
-            let back = (last <= end).then(|| service.back(last, time.start).latest()).flatten();
+            let back = (last < end + STEP_DELAY)
+                .then(|| service.back(last, time.start).latest())
+                .flatten();
             if back.is_some_and(|back| service.was_served(last, back, time.start)) {
                 starts.push(time.start);
                 last = time.start;
@@ -84,7 +93,11 @@ impl Failback<'_> {
             }
         };
         // A service that stays down has not survived the way back, however late that shows.
-        if starts.pop_if(|last| *last > end && !is_back(&service.back(*last, next))).is_some() {
+        let is_cut_short = |last: Time| {
+            service.stays_down(last, next)
+                && service.after_heal(last, next).is_none_or(|(own, _)| own != Code::NotRecovered)
+        };
+        if starts.pop_if(|last| *last > end && is_cut_short(*last)).is_some() {
             starts.push(end);
         }
         let ends = starts.iter().skip(1).chain([&next]);

@@ -38,6 +38,15 @@ impl Service<'_> {
                 .is_none_or(|o| o.has_ended)
     }
 
+    /// Whether a disturbance that began at `from` still lasted at `to`. It may have ended too late for a full window.
+    pub fn stays_down(&self, from: Time, to: Time) -> bool {
+        let is_over =
+            |last| self.was_served(from, last, to) && self.last_state(last, to) == Some(true);
+        let last = self.last_sign_of_outage(from, to).map(|at| at + Duration::from_nanos(1));
+        !matches!(self.back(from, to).found, ServiceReturn::Back { .. })
+            && !last.is_none_or(is_over)
+    }
+
     /// Whether service may have been down from `origin` until a heal: an operation failed or waited until service was
     /// `back`, or no write shows the opposite for a noticeable time. Reads may come from a cache.
     pub fn may_be_down(&self, origin: Time, heal: Time, back: Time) -> bool {

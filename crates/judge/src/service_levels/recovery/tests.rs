@@ -133,6 +133,20 @@ fn outage_during_a_slow_heal_counts() {
 }
 
 #[test]
+fn late_outage_after_a_heal_fails_only_if_it_stays() {
+    // The load ends at 30 s. All operations fail in these times, or a tenth of them.
+    let codes = |[from, to]: [f64; 2]| {
+        let full = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(from..to)));
+        let partial = drill("register", &Call::Read { key: 0 }, 10, from..to);
+        [full, partial].map(|record| judge(&record, 5).code)
+    };
+    assert_eq!(codes([26_000.0, 27_000.0]), [Code::Ok; 2]);
+    assert_eq!(codes([28_300.0, 29_200.0]), [Code::TooShort; 2]);
+    assert_eq!(codes([28_300.0, 30_000.0]), [Code::NotRecovered; 2]);
+    assert_eq!(codes([23_000.0, 29_200.0]), [Code::NotRecovered; 2]);
+}
+
+#[test]
 fn outage_that_only_the_heal_ends_has_no_upper_bound() {
     let all_kinds = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(6000.0..16_000.0)));
     for mut record in [all_kinds, mix(2, 6000.0..16_000.0), mix(200, 6000.0..16_000.0)] {

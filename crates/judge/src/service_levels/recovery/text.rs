@@ -93,6 +93,9 @@ fn doubt(result: &FaultResult, within: Span) -> String {
             if helped_by.is_some() { "let the fault last longer" } else { "`recover`" }
         ),
         (Code::EndedByHeal, Some(healed), _) => describe::ended_by_heal(healed, within),
+        (Code::TooShort, ..) if matches!(result.after_heal, Some(AfterHeal::NotBack(_))) => {
+            "; the load ended or the next fault began too soon: give it more time".into()
+        }
         (Code::NoWitness, ..) => describe::without_witness(result.fault),
         _ => String::new(),
     }
