@@ -217,7 +217,7 @@ pub struct Scenario {
     pub duration: Option<At<Span>>,
     /// How long the load continues after the last fault, if there is no `duration`. A late heal extends it by its
     /// delay. If a `recovery` check is not decided by then, the load continues until the system has recovered or the
-    /// check's limit has passed. An outage that begins just before the end gets the whole limit. Default: 10s.
+    /// check's limit has passed. Default: 10s.
     #[serde(default = "recover_default")]
     pub recover: Span,
     /// Faults are healed automatically if firedrill sends no heartbeat for this time. 1s to 1h. Default: 10s.

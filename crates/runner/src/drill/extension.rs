@@ -41,6 +41,8 @@ impl Extension<'_> {
             self.context.emit(EventKind::NotRecoveredYet { remaining: left });
         }
         left.is_some()
+            || timeline.end_of_plan().is_none()
+                && self.readiness.has_hanging_operations(&faults, timeline.end(), now)
     }
 
     /// Whether the checks of probes, alerts, scaling or shares lack samples.

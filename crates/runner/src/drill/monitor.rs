@@ -3,6 +3,7 @@
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -63,8 +64,8 @@ struct Figures {
     complete_until: Option<Time>,
     buckets: VecDeque<(u64, Counts)>,
     latencies: VecDeque<(Time, Duration)>,
-    /// The call, the process and the node of each operation of the load that is in flight, by ID.
-    in_flight: HashMap<u64, (Call, Process, Option<NodeId>)>,
+    /// The call, the process, the node and the start of each operation of the load that is in flight, by ID.
+    in_flight: HashMap<u64, (Call, Process, Option<NodeId>, Time)>,
     /// The acknowledged writes with their nodes, while they are kept.
     writes: Option<Vec<(Option<NodeId>, Call)>>,
     acknowledged: Acknowledged,
@@ -232,6 +233,20 @@ impl Monitor {
         kinds.len() < 2 || kinds.values().all(has_recovered)
     }
 
+    /// When the latest outage of one kind of operation began, or ended if it is over.
+    pub(super) fn last_change_of_a_kind(&self) -> Time {
+        let change = |kind: &KindStatus| match kind.failure > kind.success {
+            true => kind.success,
+            false => kind.recovered_at,
+        };
+        self.figures().kinds.values().map(change).max().unwrap_or_default()
+    }
+
+    /// Whether an operation that started in this time is still in flight.
+    pub(super) fn has_in_flight(&self, started: Range<Time>) -> bool {
+        self.figures().in_flight.values().any(|(.., invoked)| started.contains(invoked))
+    }
+
     /// When an operation last started far too late, which shows a stall of a generator, too.
     pub(super) fn last_missed_start(&self) -> Option<Time> {
         self.figures().last_missed_start
@@ -348,14 +363,14 @@ impl Sink for Monitor {
             self.sent_write.send_replace(start.intended);
         }
         let missed = Some(start.invoked).filter(|at| at.since(start.intended) > MISSED_START);
-        let (process, node) = (start.process, start.node.clone());
+        let (process, node, invoked) = (start.process, start.node.clone(), start.invoked);
         let id = self.bus.emit_invocation(start);
         if let Some((sender, process, at, call)) = copy {
             sender.invoked(id, process, at, call);
         }
         if let Some(call) = call {
             let mut figures = self.figures();
-            figures.in_flight.insert(id, (call, process, node));
+            figures.in_flight.insert(id, (call, process, node, invoked));
             figures.last_missed_start = figures.last_missed_start.max(missed);
         }
         id
@@ -380,7 +395,7 @@ impl Sink for Monitor {
         }
         let mut figures = self.figures();
         // Final reads do not count as load.
-        let Some((call, process, node)) = figures.in_flight.remove(&id) else { return };
+        let Some((call, process, node, _)) = figures.in_flight.remove(&id) else { return };
         figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
         if is_ok {
             figures.acknowledged.add(&call);

@@ -184,6 +184,11 @@ impl Readiness<'_> {
         recovery::remaining(checks, self.monitor, steady, &rate, faults, end, now)
     }
 
+    /// Whether a `recovery` check needs the outcome of operations that hang at the planned `end` of the load.
+    pub fn has_hanging_operations(&self, faults: &[&FaultSpan], end: Time, now: Time) -> bool {
+        recovery::has_hanging_operations(&self.options.recovery, self.monitor, faults, end, now)
+    }
+
     /// For how long no operation has succeeded, if that is more than a usual pause. `None`: there are no clients.
     pub fn outage(&self, counts_from: Time, now: Time) -> Option<Duration> {
         let rate = self.rate.planned(now, Duration::from_secs(1));

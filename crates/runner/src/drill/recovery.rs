@@ -12,6 +12,8 @@ use firedrill_record::quantity::{Ratio, Span};
 
 /// How much longer than its limit a check waits, so that the limit has certainly passed.
 const MARGIN: Duration = Duration::from_millis(500);
+/// An operation that has waited for this long may be hanging.
+const HANGING: Duration = Duration::from_millis(250);
 /// A window contains at least this many operations, or a few random failures would look like an outage.
 const OPERATIONS: f64 = 10.0;
 
@@ -31,17 +33,35 @@ pub(super) fn remaining(
         let (window, limit) = (check.window.0, check.within.0 + MARGIN);
         let (origin, step) = (deadline - limit, window.max(MARGIN));
         let is_back = |at: &Time| has_recovered(check, monitor, steady, rate, *at);
-        let deadline = if is_back(&now) {
-            (!monitor.has_each_kind_recovered(origin, now - window)).then_some(deadline)?
-        } else {
+        let last_back = if !is_back(&now) {
             let earliest = (origin + window).max(now - (limit + step).min(WINDOW_MAX));
             let earlier = std::iter::successors(end, |at| Some(*at - step));
-            let last_back = earlier.take_while(|at| *at > earliest).find(is_back);
-            last_back.map_or(deadline, |at| at + step + limit)
+            earlier.take_while(|at| *at > earliest).find(is_back)
+        } else if !monitor.has_each_kind_recovered(origin, now - window) {
+            end.map(|end| end.min(monitor.last_change_of_a_kind())).filter(|at| *at > origin)
+        } else {
+            return None;
         };
+        let deadline = last_back.map_or(deadline, |at| at + step + limit);
         Some(deadline.since(now)).filter(|left| !left.is_zero())
     });
     open.max()
+}
+
+/// Whether operations have been hanging since shortly before the planned `end`. They may be the start of an outage.
+pub(super) fn has_hanging_operations(
+    checks: &[spec::Recovery],
+    monitor: &Monitor,
+    spans: &[&FaultSpan],
+    end: Time,
+    now: Time,
+) -> bool {
+    checks.iter().any(|check| {
+        let (from, until) = (end - check.window.0, end + check.within.0);
+        deadline(check.from, check.within, spans).is_some()
+            && now < until
+            && monitor.has_in_flight(from..end.min(now - HANGING))
+    })
 }
 
 /// Returns when the check's limit has passed for all faults. `None`: the check cannot judge any of them.

@@ -6,7 +6,7 @@
 //!
 //! Clients avoid a node after an error, and after it has answered no client for [`SILENCE_LIMIT`] although one was
 //! waiting. The node is then probed until it answers again. If all nodes are avoided, clients use one that is only
-//! slow, or else their own.
+//! slow, then one that answers with errors, or else their own.
 //!
 //! A node that sheds load refuses some requests and serves others. It is not avoided, because each probe would take
 //! the place of a client's request.
@@ -105,7 +105,8 @@ impl Health {
         let open = || indexes.clone().filter(|&index| is_open(index));
         let good = open().find(|&index| !self.nodes[index].is_avoided.load(Ordering::Relaxed));
         let slow = || open().find(|&index| !self.nodes[index].has_failed.load(Ordering::Relaxed));
-        good.or_else(slow).or_else(|| open().next()).unwrap_or(home)
+        let alive = || open().find(|&index| self.nodes[index].has_error.load(Ordering::Relaxed));
+        good.or_else(slow).or_else(alive).or_else(|| open().next()).unwrap_or(home)
     }
 
     /// Awaits a request to a node, and updates the node's state.
@@ -204,6 +205,14 @@ mod tests {
             Box::pin(async move { up })
         };
         Health::new(2, Box::new(probe))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_error_sends_no_client_to_a_dead_node() {
+        let health = nodes(&Arc::default());
+        health.observe(0, async {}, |()| Response::Failed).await;
+        health.observe(1, async {}, |()| Response::Error).await;
+        assert_eq!([0, 1].map(|home| health.choose(home, |_| true)), [1, 1]);
     }
 
     #[tokio::test(start_paused = true)]

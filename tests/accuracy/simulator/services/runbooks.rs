@@ -55,6 +55,8 @@ pub struct Setup {
     /// The time from the failback to an interruption just before the planned end of the load. It replaces the
     /// switchover.
     late_interruption: Option<Millis>,
+    /// Whether writes hang in that interruption. Otherwise all operations fail at once.
+    hangs: bool,
 }
 
 #[derive(Default)]
@@ -77,7 +79,14 @@ struct Database(Setup, Mutex<State>);
 impl Behavior for Database {
     fn serves(&self, now: Millis) -> bool {
         let state = self.1.lock().unwrap();
-        state.outages.iter().all(|[_, end]| *end <= now) && !state.late_outage.contains(&now)
+        let is_late = !self.0.hangs && state.late_outage.contains(&now);
+        state.outages.iter().all(|[_, end]| *end <= now) && !is_late
+    }
+
+    fn answer_at(&self, _: usize, call: &Call, now: Millis) -> Option<(Millis, Outcome)> {
+        let is_late = self.1.lock().unwrap().late_outage.contains(&now);
+        (self.0.hangs && is_late && !call.is_read())
+            .then(|| (1_000.0, Outcome::Unknown("time-out".into())))
     }
 
     fn change(&self, _: &NodeId, condition: &Condition, now: Millis) {
@@ -156,6 +165,7 @@ impl Simulation for Setup {
             lag: dice.between(1.0, 1_000.0),
             late_interruption: (defect.is_none() && dice.chance(0.4))
                 .then(|| dice.between(8_000.0, 10_000.0)),
+            hangs: dice.chance(0.5),
         }
     }
 

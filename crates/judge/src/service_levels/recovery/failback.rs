@@ -1,7 +1,8 @@
 //! Separates the outage of a fault from those of its heal and its failback. Each has the whole limit.
 //!
 //! Every step of a `failback` may disturb the clients again. A system that fails back by itself gets one
-//! disturbance, at any time after the heal; if it has more, they count as one, because it is not stable.
+//! disturbance, at any time after the heal; if it has more, they count as one, because it is not stable. The outage of
+//! the fault is not one of them, even if it lasts beyond the heal.
 
 use std::time::Duration;
 
@@ -35,8 +36,9 @@ impl Failback<'_> {
     pub fn return_before(self, origin: Time, next: Time) -> Option<(Status, Time)> {
         let heal = Some(self.heal.issued).filter(|heal| origin < *heal && *heal < next);
         heal.and_then(|heal| Some((self.before_heal(origin)?, heal))).or_else(|| {
-            let starts = self.starts(origin, next, self.end?);
-            let at = starts.into_iter().find(|at| *at > origin.max(self.heal.issued))?;
+            let healed = origin.max(self.heal.issued);
+            let starts = self.starts(origin, next, self.end.unwrap_or(healed));
+            let at = starts.into_iter().find(|at| *at > healed)?;
             Some((self.service.back(origin, at), at))
         })
     }
@@ -62,7 +64,9 @@ impl Failback<'_> {
     /// steps, which end at `end`.
     fn starts(self, from: Time, next: Time, end: Time) -> Vec<Time> {
         let (service, mut starts, mut last) = (self.service, vec![from], from);
-        for time in disturbances::between(service.load, &service.outages, from, next) {
+        let all = disturbances::between(service.load, &service.outages, from, next);
+        // A single failure must not take the place of the one disturbance that a heal without steps may cause.
+        for time in all.into_iter().filter(|time| self.end.is_some() || !time.is_empty()) {
             let back = (last < end + STEP_DELAY)
                 .then(|| service.back(last, time.start).latest())
                 .flatten();
@@ -79,10 +83,11 @@ impl Failback<'_> {
         let Failback { service, heal, end } = self;
         let first = disturbances::between(service.load, &service.outages, from, next);
         let first = first.first();
-        let (mut starts, end) = match end {
+        let (starts, end) = match end {
             Some(end) => {
                 (self.starts(first.map_or(from, |time| time.start).min(end), next, end), end)
             }
+            None if from > heal.issued => (vec![from], heal.issued),
             None => {
                 let failed =
                     service.load.between(from, heal.effective).iter().find(|point| !point.is_ok());
@@ -92,22 +97,34 @@ impl Failback<'_> {
                 (if is_late { self.starts(from, next, from) } else { vec![from] }, from)
             }
         };
-        // A service that stays down has not survived the way back, however late that shows.
-        let is_cut_short = |last: Time| {
-            service.stays_down(last, next)
-                && service.after_heal(last, next).is_none_or(|(own, _)| own != Code::NotRecovered)
-        };
-        if starts.pop_if(|last| *last > end && is_cut_short(*last)).is_some() {
-            starts.push(end);
-        }
         let ends = starts.iter().skip(1).chain([&next]);
         let all = starts.iter().zip(ends).filter_map(|(from, to)| {
-            let (evaluation, after) = service.after_heal(*from, *to)?;
+            let (evaluation, after) = match *from > end && *to == next {
+                true => self.judge_last(end, *from, next)?,
+                false => service.after_heal(*from, *to)?,
+            };
             Some((*from, evaluation, after))
         });
         all.max_by_key(|(_, evaluation, after)| match after {
             AfterHeal::Back(time) | AfterHeal::NotBack(time) => (evaluation.rank(), Some(*time)),
-            AfterHeal::Uncertain(_) => (evaluation.rank(), None),
+            AfterHeal::Uncertain(_) | AfterHeal::CutOff { .. } => (evaluation.rank(), None),
         })
+    }
+
+    /// Judges a disturbance that began at `start`, after the `end` of the way back. It may not have had its whole limit
+    /// before `next`.
+    fn judge_last(self, end: Time, start: Time, next: Time) -> Option<(Evaluation, AfterHeal)> {
+        let service = self.service;
+        let own = service.after_heal(start, next);
+        let is_decided = own.as_ref().is_some_and(|(evaluation, _)| evaluation.is_violation());
+        if is_decided || is_back(&service.back(start, next)) {
+            return own;
+        }
+        let (whole, AfterHeal::NotBack(_)) = service.after_heal(end, next)? else { return None };
+        let (waited, has_ended) = (next.since(start), !service.stays_down(start, next));
+        // A service that stays down has not survived the way back, however late that shows.
+        let is_down = whole.is_violation() && !has_ended && waited >= service.rule.window;
+        let code = if whole.is_violation() && !is_down { Code::TooShort } else { whole.code() };
+        Some((code.into(), AfterHeal::CutOff { waited, has_ended }))
     }
 }

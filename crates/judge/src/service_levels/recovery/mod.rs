@@ -117,6 +117,8 @@ enum AfterHeal {
     Back(Duration),
     /// It was not back within this time.
     NotBack(Duration),
+    /// A later outage began this long before the next fault or the end of the load, and no good window followed it.
+    CutOff { waited: Duration, has_ended: bool },
     /// This kind of operation failed, and was too rare to show whether it was back in time.
     Uncertain(String),
 }

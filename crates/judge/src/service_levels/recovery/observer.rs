@@ -43,8 +43,7 @@ impl Service<'_> {
         let is_over =
             |last| self.was_served(from, last, to) && self.last_state(last, to) == Some(true);
         let last = self.last_sign_of_outage(from, to).map(|at| at + Duration::from_nanos(1));
-        !matches!(self.back(from, to).found, ServiceReturn::Back { .. })
-            && !last.is_none_or(is_over)
+        !last.is_none_or(is_over)
     }
 
     /// Whether service may have been down from `origin` until a heal: an operation failed or waited until service was

@@ -143,7 +143,27 @@ fn late_outage_after_a_heal_fails_only_if_it_stays() {
     assert_eq!(codes([26_000.0, 27_000.0]), [Code::Ok; 2]);
     assert_eq!(codes([28_300.0, 29_200.0]), [Code::TooShort; 2]);
     assert_eq!(codes([28_300.0, 30_000.0]), [Code::NotRecovered; 2]);
+    assert_eq!(codes([29_500.0, 30_000.0]), [Code::TooShort; 2]);
     assert_eq!(codes([23_000.0, 29_200.0]), [Code::NotRecovered; 2]);
+    insta::assert_snapshot!(judge(&mix(2, 28_000.0..30_000.0), 5).summary, @r"
+    fault 1: kill n1: outage 0 ms (0 ms to 2.0 ms); after the heal another outage for the last 1.995 s before the next fault or the load's end, allowed 5s
+    ");
+}
+
+#[test]
+fn later_outage_is_no_part_of_a_recovery_after_the_heal() {
+    // The fault is healed at 16 s, and service is back at 17 s.
+    let code = |later: &[[f64; 2]]| {
+        let all = [[6000.0, 17_000.0]].iter().chain(later).map(|[from, to]| *from..*to);
+        let record = with_outages(mix(2, 0.0..0.0), &Vec::from_iter(all));
+        let spec = Recovery { from: Since::Heal, ..Recovery::within(Span::secs(2)) };
+        Spec::Recovery(spec).build().check(&record).code
+    };
+    assert_eq!(code(&[[23_000.0, 23_500.0]]), Code::Ok);
+    assert_eq!(code(&[[23_000.0, 26_000.0]]), Code::RecoveryTooSlow);
+    assert_eq!(code(&[[18_500.0, 19_000.0]]), Code::RecoveryTooSlow, "not back for long");
+    assert_eq!(code(&[[21_000.0, 21_500.0], [26_000.0, 26_500.0]]), Code::RecoveryTooSlow);
+    assert_eq!(code(&[[28_500.0, 30_000.0]]), Code::NotRecovered);
 }
 
 #[test]

@@ -93,8 +93,8 @@ fn doubt(result: &FaultResult, within: Span) -> String {
             if helped_by.is_some() { "let the fault last longer" } else { "`recover`" }
         ),
         (Code::EndedByHeal, Some(healed), _) => describe::ended_by_heal(healed, within),
-        (Code::TooShort, ..) if matches!(result.after_heal, Some(AfterHeal::NotBack(_))) => {
-            "; the load ended or the next fault began too soon: give it more time".into()
+        (Code::TooShort, ..) if matches!(result.after_heal, Some(AfterHeal::CutOff { .. })) => {
+            "; that is too short for a verdict".into()
         }
         (Code::NoWitness, ..) => describe::without_witness(result.fault),
         _ => String::new(),
@@ -165,6 +165,11 @@ fn after_the_heal(result: &FaultResult) -> String {
         Some(AfterHeal::Uncertain(kind)) => {
             format!("; {when} too uncertain for a verdict; {}", too_rare(kind))
         }
+        Some(AfterHeal::CutOff { waited, has_ended }) => format!(
+            "; {when} another outage {} the last {} before the next fault or the load's end",
+            if *has_ended { "within" } else { "for" },
+            ms(*waited)
+        ),
         Some(AfterHeal::NotBack(waited)) => {
             format!("; {when} not back within {}", ms(*waited))
         }

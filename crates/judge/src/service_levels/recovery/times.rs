@@ -55,7 +55,9 @@ fn after_heal(result: &FaultResult) -> Option<RecoveryTime> {
     let resolution = result.recovery().map_or(0.0, |(_, resolution)| millis(resolution));
     let figure = match result.after_heal.as_ref()? {
         AfterHeal::Back(time) if !time.is_zero() => Figure::new(millis(*time), resolution),
-        AfterHeal::NotBack(waited) => unfinished(millis(*waited)),
+        AfterHeal::NotBack(waited) | AfterHeal::CutOff { waited, has_ended: false } => {
+            unfinished(millis(*waited))
+        }
         _ => return None,
     };
     Some(recovery_time(result, Since::Heal, result.disturbed_at?, figure))
