@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::{Blame, Kind, Period, Relation, injected, overlap};
+use crate::judgement::key_figures::recovery_times_in;
 use crate::operations::NEVER;
 use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
@@ -19,7 +20,7 @@ const SHARE: usize = 10;
 /// An operation is slow if the slowest ones took less than this many times as long.
 const SLOW_FACTOR: u32 = 2;
 
-/// Adds the bursts that matter, or with `own`, the largest one of that fault.
+/// Adds the bursts that matter, or with `own`, the largest one in the longest outage of that fault.
 pub(super) fn add<'a>(
     blame: &mut Blame<'a>,
     run: &'a Run,
@@ -36,8 +37,12 @@ pub(super) fn add<'a>(
     {
         let next = injected(record).map(|(_, [at, _])| at).filter(|at| *at > to).min();
         bursts.retain(|burst| overlap(span(burst), [from, next.unwrap_or(NEVER) - PAUSE / 2]));
-        bursts = Vec::from_iter(bursts.into_iter().max_by_key(|burst| burst.len()));
-        blame.name(own, Relation::Active);
+        let outage = check.and_then(|check| longest_outage(run, check, own));
+        let is_in_outage = |burst: &[Period]| outage.is_some_and(|time| overlap(span(burst), time));
+        let largest = bursts.into_iter().max_by_key(|burst| (is_in_outage(burst), burst.len()));
+        let is_later = largest.is_some_and(|burst| burst[0][0] - PAUSE / 4 > to);
+        blame.name(own, if is_later { Relation::Earlier } else { Relation::Active });
+        bursts = Vec::from_iter(largest);
     } else {
         let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
         bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
@@ -53,6 +58,17 @@ pub(super) fn add<'a>(
             blame.name(fault, Relation::Injected);
         }
     }
+}
+
+/// The longest recovery time of a fault or its heal. One that has not ended counts as the longest.
+fn longest_outage(run: &Run, check: &ScopedCheck, fault: &FaultSpan) -> Option<Period> {
+    let Spec::Recovery(rule) = &check.spec else { return None };
+    let part = check.scope.select(run).ok()?;
+    let times = recovery_times_in(run, part.as_ref().unwrap_or(&run.record), rule).into_iter();
+    let own = times.filter(|time| time.fault == fault.number());
+    let longest = own.max_by_key(|time| (time.figure.at_least, time.figure.value as u64))?;
+    let from = Time::after_start(Duration::from_secs_f64(longest.from_s));
+    Some([from, from + Duration::from_millis(longest.figure.value as u64)])
 }
 
 /// The start and the end of each failed or slow operation that a check judges.

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use crate::blame::{Blame, Relation};
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::spec::{Recovery, Since};
 use crate::times::heals::Heals;
-use crate::{Code, Finding, Spec};
+use crate::{Code, Finding, Scope, ScopedCheck, Spec};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState, Run};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
@@ -164,6 +165,16 @@ fn later_outage_is_no_part_of_a_recovery_after_the_heal() {
     assert_eq!(code(&[[18_500.0, 19_000.0]]), Code::RecoveryTooSlow, "not back for long");
     assert_eq!(code(&[[21_000.0, 21_500.0], [26_000.0, 26_500.0]]), Code::RecoveryTooSlow);
     assert_eq!(code(&[[28_500.0, 30_000.0]]), Code::NotRecovered);
+}
+
+#[test]
+fn blame_is_on_the_outage_that_missed_the_limit() {
+    let outages = [6000.0..17_000.0, 23_000.0..26_000.0];
+    let run = Run::from(with_outages(mix(2, 0.0..0.0), &outages));
+    let spec: Spec = serde_yaml::from_str("recovery: {within: 2s, from: heal}").unwrap();
+    let check = ScopedCheck::new(spec, Scope::All, None);
+    let blame = Blame::of(&run, Some(&check), &check.spec.build().check(&run.record));
+    assert_eq!((blame.periods[0][0], blame.faults[0].1), (ms(23_000.0), Relation::Earlier));
 }
 
 #[test]
