@@ -52,7 +52,7 @@ jobs:
           rustup toolchain install "$version" --profile minimal
           cargo "+$version" check --locked --all-targets
 
-  # The full pipeline with its own Docker engine and Kubernetes cluster. The cluster needs cgroup v1 and Debian
+  # The pipeline with its own Docker engine and Kubernetes cluster. The cluster needs cgroup v1 and Debian
   # packages, which GitHub-hosted runners lack: set the variable CI_RUNNER to the label of a runner that has both. Pull
   # requests from forks do not run there, because their code would run as root.
   all:
@@ -74,4 +74,5 @@ jobs:
             ~/.cache/go-build
             ~/.cache/firedrill-ci
           key: all-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', '**/go.sum') }}
+          restore-keys: all-${{ runner.os }}-${{ runner.arch }}-
       - run: .ci/run

@@ -12,13 +12,13 @@ concurrency:
   group: nightly
 
 jobs:
-  # The long tier of the tests, and the reference drills. They need the same runner as the job `all` in ci.yml.
+  # All tiers of the tests, and the reference drills. They need the same runner as the job `all` in ci.yml.
   long:
     strategy:
       fail-fast: false
       max-parallel: 1
       matrix:
-        tier: [long, reference]
+        tier: [all, long, reference]
     if: vars.CI_RUNNER != ''
     runs-on: ${{ vars.CI_RUNNER }}
     timeout-minutes: 360
@@ -35,4 +35,5 @@ jobs:
             ~/.cache/go-build
             ~/.cache/firedrill-ci
           key: all-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('Cargo.lock', '**/go.sum') }}
+          restore-keys: all-${{ runner.os }}-${{ runner.arch }}-
       - run: .ci/run ${{ matrix.tier }}

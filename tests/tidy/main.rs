@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod builds;
+mod essential_tests;
 mod import_cycles;
 mod sentences;
 
