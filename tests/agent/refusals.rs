@@ -11,8 +11,7 @@ use crate::namespaces::*;
 /// Asserts that the connection fails immediately, not after a TCP timeout.
 fn assert_reset(stream: &mut TcpStream) {
     let error = uninterrupted(|| stream.read(&mut [0; 8])).unwrap_err();
-    let dead = [ErrorKind::ConnectionReset, ErrorKind::ConnectionAborted];
-    assert!(dead.contains(&error.kind()), "{error}");
+    assert_eq!(error.kind(), ErrorKind::ConnectionReset);
 }
 
 #[test]
@@ -74,6 +73,13 @@ fn reset_affects_only_tcp_and_reject_affects_all_traffic() {
         // The far side gets an ICMP error, which a later call reports.
         let error = (0..100).find_map(|_| far.send(b"x").err());
         assert_eq!(error.map(|e| e.kind()), Some(ErrorKind::ConnectionRefused));
+        if std::env::var_os(crate::old_kernels::WITHOUT_EGRESS).is_none() {
+            let (near, _far) = lab.udp_pair(family);
+            near.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+            near.send(b"the error comes later").unwrap();
+            let error = uninterrupted(|| near.recv(&mut [0])).unwrap_err();
+            assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+        }
         agent.hold(&[]);
         wait_until_passes(&near, &far);
     }

@@ -92,6 +92,11 @@ pub(super) trait OrderHandler {
 
     /// Runs the periodic tasks that are due.
     fn run_due_tasks(&mut self) {}
+
+    /// Whether a SIGTERM has to wait. The end of the input and of the lease never do.
+    fn ignores_sigterm(&self) -> bool {
+        false
+    }
 }
 
 /// Settings of the connection to an agent.
@@ -133,7 +138,7 @@ pub(super) async fn run_session<Node: OrderHandler>(
         let due = node.due();
         let line = tokio::select! {
             biased;
-            _ = terminate.recv() => return Ok(ExitReason::Terminated),
+            _ = terminate.recv(), if !node.ignores_sigterm() => return Ok(ExitReason::Terminated),
             () = sleep_until(deadline) => return Ok(ExitReason::LeaseExpired),
             () = sleep_until(due.unwrap_or(deadline)), if due.is_some() => {
                 node.run_due_tasks();

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use rustix::net::netlink::{SOCK_DIAG, SocketAddrNetlink};
 use rustix::net::{
@@ -10,6 +11,7 @@ use rustix::net::{
 };
 
 use crate::open_files::with_reserve;
+use firedrill_record::history::traffic::Quiet;
 
 /// `SOCK_DIAG_BY_FAMILY`, and the types of the messages that end a listing.
 const BY_FAMILY: u16 = 20;
@@ -30,8 +32,9 @@ const SHOW_NAME_AND_PEER: u32 = 1 | 4;
 
 /// Sets of TCP states.
 const LISTEN: u32 = 1 << 10;
+const ESTABLISHED: u32 = 1 << 1;
 /// Those that a process can still hold: established, and closed by the peer.
-const OPEN: u32 = 1 << 1 | 1 << 8;
+const OPEN: u32 = ESTABLISHED | 1 << 8;
 /// Those after the end of a connection.
 const CLOSED: u32 = 1 << 4 | 1 << 5 | 1 << 6 | 1 << 9 | 1 << 11;
 
@@ -46,9 +49,16 @@ pub struct Socket {
     pub inode: u64,
     /// The bytes sent, the bytes received, and the segments with data. `None`: the kernel has forgotten them.
     pub counts: Option<[u64; 3]>,
+    /// The time since it has received data. Zero unless its connection is established.
+    pub quiet_for: Duration,
 }
 
 impl Socket {
+    /// Whether it counts as [`Quiet`].
+    pub fn is_quiet(&self) -> bool {
+        self.quiet_for >= Quiet::AFTER
+    }
+
     /// Whether this listener accepts connections to the address, if that is one of this machine.
     pub fn accepts(&self, address: SocketAddr) -> bool {
         self.local.port() == address.port()
@@ -69,14 +79,27 @@ pub fn open_connections() -> io::Result<Vec<Socket>> {
 /// The ends of the connections that were closed in the last minute, if one end has a port in this range. A machine can
 /// have tens of thousands of others.
 pub fn closed_connections(low: u16, high: u16) -> io::Result<Vec<Socket>> {
-    // Each step has a test, and the distance to the next step if it holds and if it does not. A jump to the end
-    // accepts the socket, and one beyond it rejects it.
-    let step = |test: u8, holds: u8, fails: u16| [[test, holds], fails.to_ne_bytes()].concat();
-    let compare = |test, port, fails| [step(test, 8, fails), step(0, 0, port)].concat();
     let (source, jump) = ([compare(2, low, 20), compare(3, high, 12)].concat(), step(1, 4, 20));
     let destination = [compare(4, low, 20), compare(5, high, 12)].concat();
     let attribute = [40_u16, 1].map(u16::to_ne_bytes).concat();
     list(CLOSED, &[attribute, source, jump, destination].concat())
+}
+
+/// The ends of the established connections whose own port is at least this one.
+pub fn established_from(port: u16) -> io::Result<Vec<Socket>> {
+    let attribute = [12_u16, 1].map(u16::to_ne_bytes).concat();
+    list(ESTABLISHED, &[attribute, compare(2, port, 12)].concat())
+}
+
+/// A step of the kernel's filter: a test, and the distance to the next step if it holds and if it does not. A jump to
+/// the end accepts the socket, and one beyond it rejects it.
+fn step(test: u8, holds: u8, fails: u16) -> Vec<u8> {
+    [[test, holds], fails.to_ne_bytes()].concat()
+}
+
+/// A step that tests a port.
+fn compare(test: u8, port: u16, fails: u16) -> Vec<u8> {
+    [step(test, 8, fails), step(0, 0, port)].concat()
 }
 
 /// The inodes of the sockets that a process holds.
@@ -165,7 +188,17 @@ fn parse(message: &[u8]) -> Option<Socket> {
     };
     let inode = u32::from_ne_bytes(bytes(message, 68)?).into();
     let counts = message.get(FIXED..).and_then(counts);
-    Some(Socket { local: address(4, 8)?, remote: address(6, 24)?, inode, counts })
+    let quiet_for = message.get(FIXED..).and_then(quiet_time).unwrap_or_default();
+    Some(Socket { local: address(4, 8)?, remote: address(6, 24)?, inode, counts, quiet_for })
+}
+
+fn quiet_time(attributes: &[u8]) -> Option<Duration> {
+    // `tcp_info` begins with the state, and has `last_data_recv` at 52.
+    let info = attribute(attributes, INFO)?;
+    if 1 << info.first()? != ESTABLISHED {
+        return None;
+    }
+    Some(Duration::from_millis(u32::from_ne_bytes(bytes(info, 52)?).into()))
 }
 
 /// The bytes from the start of an attribute's value.
@@ -204,6 +237,8 @@ mod tests {
         served.read_exact(&mut [0; 7]).unwrap();
         let socket = open_connections().unwrap().into_iter().find(|s| s.local == address).unwrap();
         assert_eq!((socket.remote, socket.counts), (caller.local_addr().unwrap(), Some([0, 7, 1])));
+        let is_found = |port| established_from(port).unwrap().iter().any(|s| s.local == address);
+        assert!(is_found(address.port()) && !is_found(address.port() + 1));
         // `drop` closes it later if another test is reading this process's descriptors.
         served.shutdown(std::net::Shutdown::Write).unwrap();
         let is_listed = |low, high| {

@@ -93,6 +93,7 @@ fn defaults() -> Vec<Kind> {
     vec![
         plain(0, "kill"),
         plain(0, "partition"),
+        Kind { label: "kill, silent".into(), ..Kind::new(1, "kill", json!({"silent": true})) },
         plain(1, "pause"),
         plain(1, "reset"),
         plain(1, "crash"),
@@ -166,7 +167,16 @@ fn parse(entry: &Value, names: &[String]) -> Result<Vec<Kind>, SettingError> {
     } else if NOT_EXPLORABLE.contains(&name.as_str()) {
         return Err(SettingError::NotExplorable(name));
     }
-    let known: Vec<Kind> = defaults().into_iter().filter(|kind| kind.name == name).collect();
+    if name == "datacenter-loss" && parameters.is_none() {
+        // The default also works without agents.
+        return Ok(vec![
+            Kind::new(1, &name, json!({"how": "dark"})),
+            Kind::new(1, &name, json!({})),
+        ]);
+    }
+    // A listed `kill` stays the plain one, which needs no agent.
+    let is_meant = |kind: &Kind| kind.name == name && kind.parameters.get("silent").is_none();
+    let known: Vec<Kind> = defaults().into_iter().filter(is_meant).collect();
     if parameters.is_none() && !known.is_empty() {
         return Ok(known);
     }

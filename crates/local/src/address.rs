@@ -5,12 +5,13 @@
 //! the proxy address for clients. Two runs on one machine never share addresses, because the proxies stay bound for
 //! the whole run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 
 use super::{Group, Options};
 use crate::error::Error;
 use firedrill_agent::proxy::{Front, Fronts, Listener};
+use firedrill_record::history::traffic::Party;
 use firedrill_record::inventory::NodeId;
 
 /// The maximum number of nodes.
@@ -32,6 +33,25 @@ pub(super) struct Port {
 
 /// The ports of each node by name.
 pub(super) type Addresses = BTreeMap<NodeId, BTreeMap<String, Port>>;
+
+/// The server and the port behind each proxy. `hosts` has the proxies of the dependencies, by their names.
+pub(super) fn servers_of_proxies(
+    options: &Options,
+    addresses: &Addresses,
+    hosts: &BTreeMap<String, SocketAddr>,
+) -> HashMap<SocketAddr, (Party, u16)> {
+    let mut servers = HashMap::new();
+    for (node, ports) in addresses {
+        for port in ports.values() {
+            let server = (Party::Node(node.clone()), port.listen.port());
+            servers.extend([port.peer, port.client].map(|proxy| (proxy, server.clone())));
+        }
+    }
+    for (name, (host, port)) in &options.hosts {
+        servers.insert(hosts[name], (Party::Outside(host.clone()), *port));
+    }
+    servers
+}
 
 /// Allocates addresses for all nodes, and starts their proxies.
 pub(super) fn allocate(options: &Options, fronts: &Fronts) -> Result<Addresses, Error> {

@@ -128,8 +128,8 @@ struct RunningTarget {
     ending: CancellationToken,
     /// Each node's earlier link faults that are not yet proven to be gone.
     replaced: Mutex<BTreeMap<NodeId, Replaced<Links>>>,
-    /// The nodes that have no power. Their links are cut, but no other node waits for that to end.
-    without_power: Mutex<BTreeSet<Peer>>,
+    /// The nodes that have ended silently. Their links are cut, but no other node waits for that to end.
+    silent: Mutex<BTreeSet<Peer>>,
     /// The nodes whose syncs are delayed or fail.
     stalled: Mutex<BTreeSet<NodeId>>,
     #[cfg(feature = "agents")]
@@ -186,16 +186,12 @@ impl Local {
         let fronts = Fronts::new(switchboard.clone(), roster.clone()).map_err(Error::Thread)?;
         let addresses = address::allocate(options, &fronts)?;
         let (ending, meter) = (CancellationToken::new(), &switchboard.meter);
-        let ports = addresses.values().flat_map(BTreeMap::values);
         let serve = |(name, host): (&String, &(String, u16))| {
             Ok((name.clone(), fronts.serve_host(host.clone())?))
         };
         let hosts: BTreeMap<_, _> =
             options.hosts.iter().map(serve).collect::<Result<_, _>>().map_err(Error::Proxy)?;
-        let proxies = ports
-            .flat_map(|port| [port.peer, port.client])
-            .chain(hosts.values().copied())
-            .collect();
+        let proxies = address::servers_of_proxies(options, &addresses, &hosts);
         let survey = Survey::new(meter.clone(), roster.clone(), ids.into_iter().collect(), proxies);
         let node = |id, group| {
             self.node(
@@ -218,7 +214,7 @@ impl Local {
             nodes,
             ending,
             replaced: Mutex::default(),
-            without_power: Mutex::default(),
+            silent: Mutex::default(),
             stalled: Mutex::default(),
             #[cfg(feature = "agents")]
             disk_agent: Default::default(),
@@ -322,16 +318,16 @@ impl RunningTarget {
         self.nodes.keys().cloned().map(Peer::Node).chain([Peer::Clients])
     }
 
-    /// Sets the links of a node. Without power, it has none, so that no peer learns of its end.
+    /// Sets the links of a node. If it ends silently, it has none, so that no peer learns of its end.
     fn connect(&self, node: &NodeId, condition: &Condition) {
         let this = Peer::Node(node.clone());
-        if condition.drive.is_off {
+        if condition.ends_silently() {
             self.set_links(node, &Links::cut(self.peers().filter(|peer| *peer != this)));
-            if self.without_power.lock().insert(this.clone()) {
+            if self.silent.lock().insert(this.clone()) {
                 self.switchboard.cut_power(&this);
             }
         } else {
-            self.without_power.lock().remove(&this);
+            self.silent.lock().remove(&this);
             self.set_links(node, &condition.links);
         }
     }
@@ -342,8 +338,8 @@ impl RunningTarget {
             return false;
         }
         let this = Peer::Node(node.clone());
-        let without_power = self.without_power.lock();
-        self.peers().filter(|peer| !without_power.contains(peer)).all(|peer| {
+        let silent = self.silent.lock();
+        self.peers().filter(|peer| !silent.contains(peer)).all(|peer| {
             !self.switchboard.requested(&this, &peer).has_faults()
                 && !self.switchboard.requested(&peer, &this).has_faults()
         })

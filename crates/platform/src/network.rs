@@ -5,6 +5,7 @@
 
 use futures::future::{BoxFuture, FutureExt};
 
+use crate::TargetError;
 use firedrill_agent::calls::Report;
 use firedrill_record::history::traffic::Reading;
 use firedrill_record::inventory::NodeId;
@@ -16,6 +17,16 @@ pub trait Network: Send + Sync {
     /// The facts about the nodes' calls to dependencies since the previous call. `is_last`: also those of the calls
     /// that have not ended.
     fn calls(&self, is_last: bool) -> BoxFuture<'_, Vec<Report>>;
+    /// Drops a node's traffic with all other hosts until its next condition is applied, or ends that. Returns whether
+    /// the node is silent now. A target needs this only if its [`apply`](crate::Target::apply) is too slow to silence
+    /// several nodes at one instant.
+    fn set_silent<'a>(
+        &'a self,
+        _node: &'a NodeId,
+        _is_silent: bool,
+    ) -> BoxFuture<'a, Result<bool, TargetError>> {
+        async { Ok(false) }.boxed()
+    }
     /// The address of a node's port for both this machine and the other nodes, if it differs from the clients'. Only
     /// there do faults between nodes apply.
     fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use firedrill_consistency::describe;
 use firedrill_judge::blame::{Blame, Kind, Period, Relation, overlap};
+use firedrill_judge::traffic::{KeptConnections, kept_connections};
 use firedrill_record::history::run::Run;
 use firedrill_record::history::traffic::Party;
 use firedrill_record::history::{FaultSpan, LoadClock, NodeEventKind, Stage, Time};
@@ -39,7 +40,8 @@ impl BlameReport {
         let callers = paths.iter().flat_map(|(nodes, _)| nodes.iter().copied());
         let nodes =
             groups.flat_map(|group| &group.nodes).chain(victims.iter().copied()).chain(callers);
-        let lines = [written(blame), arisen(run, blame), calls(&paths)].into_iter().flatten();
+        let cause = hanging_callers(run, blame).or_else(|| calls(&paths));
+        let lines = [written(blame), arisen(run, blame), cause].into_iter().flatten();
         BlameReport {
             faults: named.iter().map(|fault| fault.id + 1).collect(),
             times_s: blame.periods.iter().map(|period| period.map(Time::as_secs_f64)).collect(),
@@ -187,6 +189,28 @@ fn hidden_paths<'a>(run: &'a Run, blame: &Blame, victims: &BTreeSet<&NodeId>) ->
         }
     }
     found
+}
+
+/// The callers that kept connections to a silent node for as long as the failure lasted.
+fn hanging_callers(run: &Run, blame: &Blame) -> Line {
+    if !matches!(blame.kind, Kind::Errors | Kind::Delays) && run.subscriptions.is_none() {
+        return None;
+    }
+    let end = blame.periods.last().map_or(Time(u64::MAX), |[_, to]| *to);
+    let all: Vec<_> =
+        blame.faults.iter().flat_map(|(fault, _)| kept_connections(run, fault, end)).collect();
+    let KeptConnections { caller, server, count } = all.first()?;
+    let connections = describe::count(*count, "connection");
+    let mut text = format!("{caller} kept {connections} to {server}, which was silent");
+    let others: BTreeSet<_> = all
+        .iter()
+        .filter(|kept| kept.server == *server && kept.caller != *caller)
+        .map(|kept| kept.caller.to_string())
+        .collect();
+    if !others.is_empty() {
+        text += &format!("; {} kept some, too", shorten::list(others.into_iter(), NAMED_MAX));
+    }
+    Some(("calls", text))
 }
 
 fn calls(paths: &[Path]) -> Line {

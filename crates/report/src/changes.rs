@@ -19,7 +19,10 @@ pub fn of_fault(fault: &FaultSpan, conditions: &BTreeMap<NodeId, Condition>) -> 
         let affects_all =
             fault.nodes.is_empty() && condition.commands.is_empty() && condition.calls.is_empty();
         let is_victim = affects_all || fault.nodes.contains(node);
-        NodeChange::new(fault.id, node.clone(), state(condition, is_victim), describe(condition))
+        let state = state(condition, is_victim);
+        let mut change = NodeChange::new(fault.id, node.clone(), state, describe(condition));
+        change.is_silent = condition.is_silent;
+        change
     };
     changed.map(change).collect()
 }
@@ -60,6 +63,7 @@ fn describe(condition: &Condition) -> String {
         Life::Stopped if condition.recreate => Some("stopped gracefully, and recreated".into()),
         Life::Stopped => Some("stopped gracefully".into()),
         Life::Killed if condition.drive.is_off => Some("lost power".into()),
+        Life::Killed if condition.is_silent => Some("fell silent, and was killed".into()),
         Life::Killed => Some("killed".into()),
     });
     for (direction, all) in [("from", &links.from), ("to", &links.to)] {

@@ -66,7 +66,7 @@ impl PartKind {
                 ("deploy", "deploy: {nodes: PART, VERSION}"),
             ],
             PartKind::Zone => &[
-                ("loss", "datacenter-loss: {zone: PART}"),
+                ("loss", "datacenter-loss: {zone: PART, how: dark}"),
                 ("partition", "datacenter-partition: {zone: PART}"),
             ],
             PartKind::Dependency => &[

@@ -58,6 +58,7 @@ fn kill(node: &str, at: Duration, length: Duration) -> PlannedFault {
     let (fault, written, after) = ("kill".into(), None, None);
     PlannedFault {
         by_runner: None,
+        has_default_how: false,
         runbook: Default::default(),
         gate: None,
         expect: None,

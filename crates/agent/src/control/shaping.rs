@@ -14,9 +14,18 @@ pub fn is_shaped(condition: &Condition) -> bool {
         || sent(links).values().chain(links.gateways.values().flatten()).any(Link::is_shaped)
 }
 
+/// Returns true if an agent uses netem for a condition, where the kernel has it.
+pub fn uses_netem(condition: &Condition) -> bool {
+    let links = &condition.links;
+    sent(links).values().chain(links.gateways.values().flatten()).any(Link::prefers_shaper)
+}
+
 /// Returns true if a condition requires a network agent.
 pub fn is_networked(condition: &Condition) -> bool {
-    !condition.links.is_healthy() || !condition.dns.is_healthy() || !condition.calls.is_empty()
+    condition.is_silent
+        || !condition.links.is_healthy()
+        || !condition.dns.is_healthy()
+        || !condition.calls.is_empty()
 }
 
 /// Returns why an agent with this kind of shaping cannot apply a condition, and what would be possible.

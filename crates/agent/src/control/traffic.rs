@@ -121,6 +121,15 @@ impl State {
                     views.entry(route).or_default()[usize::from(flow.is_server)] += flow.volume;
                 }
             }
+            for (server, quiet) in traffic.quiet {
+                let flow = NodeFlow {
+                    peer: server.ip(),
+                    port: server.port(),
+                    is_server: false,
+                    volume: Volume::default(),
+                };
+                reading.quiet.push((self.route(&node, &flow), quiet));
+            }
             reading.unmeasured.extend((!traffic.is_complete).then(|| node.clone()));
             let queries = Some((node, traffic.failed_queries)).filter(|(_, count)| *count > 0);
             reading.failed_queries.extend(queries);
@@ -161,7 +170,7 @@ mod tests {
             is_server,
             volume: Volume::new(1, messages, sent, 40),
         };
-        let traffic = |flows| NodeTraffic { flows, failed_queries: 0, is_complete: true };
+        let traffic = |flows| NodeTraffic { flows, is_complete: true, ..NodeTraffic::default() };
         let reading = state.combine(vec![
             (api.clone(), traffic(vec![flow(3, false, 4, 900), flow(9, false, 0, 0)])),
             (db.clone(), traffic(vec![flow(2, true, 2, 500), flow(1, true, 0, 60)])),

@@ -20,6 +20,7 @@ pub fn too_old(condition: &Condition, hello: &Hello) -> Option<String> {
     let lack = match () {
         () if !hello.intercepts && !condition.calls.is_empty() => "the fault `dependency`",
         () if hello.version == EARLIER[0] && loses_answers => "`lose: answer`",
+        () if !hello.knows_silence && condition.is_silent => "`how: dark` and `silent: true`",
         () => return None,
     };
     Some(format!("its agent of version {} is too old for {lack}; {UPGRADE}", hello.version))

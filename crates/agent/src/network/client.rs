@@ -25,6 +25,7 @@ pub async fn serve_client(options: SessionOptions) -> Result<ExitReason, AgentEr
         intercepts: false,
         receives: false,
         knows_gateways: false,
+        knows_silence: false,
     };
     run_session(options, &hello, &mut Client { prober }).await
 }

@@ -69,6 +69,16 @@ pub(super) fn bring_up(index: u32, mtu: u32, queue: u32) -> io::Result<()> {
     socket.execute(request)
 }
 
+/// Takes any device down.
+pub(super) fn take_down(index: u32) -> io::Result<()> {
+    let mut socket = Netlink::open(Family::Route)?;
+    let mut request = socket.messages();
+    // The last two words are the new flags, and those that change.
+    let header = [0, index, 0, UP].map(u32::to_ne_bytes).concat();
+    request.message(NEW_LINK, REQUEST | ACK, &header);
+    socket.execute(request)
+}
+
 /// Creates a veth pair: each device receives what the other sends (veth(4)).
 pub(super) fn create_veth_pair(one: &str, other: &str) -> io::Result<()> {
     let mut socket = Netlink::open(Family::Route)?;

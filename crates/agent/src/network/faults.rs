@@ -11,7 +11,7 @@ use super::interfaces::interfaces;
 use super::netem::Netem;
 use super::netfilter::{Attachment, Netfilter};
 use super::protocol::{Counted, Direction, LinkFault, Scope, Shaping, Watched};
-use super::shaper::Shaper;
+use super::shaper::{Shaper, TestTap};
 use super::{devices, netem, netfilter, reset, shaper};
 use crate::error::NetworkError;
 use crate::{AgentError, KernelOperation};
@@ -42,7 +42,7 @@ fn shaping_with(filter: &Netfilter) -> Shaping {
     match filter.has_egress() {
         true => shaping_by_devices(),
         false => Shaping::Nothing(
-            "this kernel has no nf_tables hook for outgoing frames (Linux 5.16 or newer has it)"
+            "this kernel cannot forward outgoing frames (Linux 5.16 with nft_fwd_netdev can)"
                 .into(),
         ),
     }
@@ -90,7 +90,12 @@ pub(super) struct NetworkFaults {
     links: Vec<LinkFault>,
     attachments: Vec<Attachment>,
     shaping: Shaping,
+    /// Whether the agent's own shaper can work.
+    has_tap: bool,
     resolvers: Resolvers,
+    /// The only addresses whose traffic passes, unless the node is silent. `None`: all.
+    allowed: Option<BTreeSet<IpAddr>>,
+    is_silent: bool,
 }
 
 impl NetworkFaults {
@@ -100,10 +105,23 @@ impl NetworkFaults {
         let filter = Netfilter::claim(egress)?;
         remove_old_devices()?;
         let shaping = shaping_with(&filter);
-        let (netem, shaper, resolvers) = (Netem::default(), None, Resolvers::default());
-        let (links, attachments) = (vec![], vec![]);
-        let mut faults =
-            NetworkFaults { filter, netem, shaper, links, attachments, shaping, resolvers };
+        let has_tap = match shaping {
+            Shaping::Netem => TestTap::open().is_ok(),
+            Shaping::Tap(_) => true,
+            Shaping::Nothing(_) | Shaping::Unfiltered(_) => false,
+        };
+        let mut faults = NetworkFaults {
+            filter,
+            netem: Netem::default(),
+            shaper: None,
+            links: vec![],
+            attachments: vec![],
+            shaping,
+            has_tap,
+            resolvers: Resolvers::default(),
+            allowed: None,
+            is_silent: false,
+        };
         // The kernel takes tens of milliseconds to attach the first chains to a device. Do this now, not during the
         // first fault.
         if let Err(cause) = faults.apply(&[]) {
@@ -120,22 +138,54 @@ impl NetworkFaults {
     /// Replaces the active links with exactly these. On an error the previous ones stay active.
     pub(super) fn set_links(&mut self, links: Vec<LinkFault>) -> Result<(), NetworkError> {
         self.validate(&links)?;
+        if !links.iter().any(|fault| fault.link.delivery.is_refusal()) {
+            return self.replace_links(links);
+        }
+        // The peers come first: a socket that has been reset can no longer be prompted to reset its peer.
+        self.filter.reset_peers(&links).map_err(NetworkError::ResetConnections)?;
+        let peers_reset = self.replace_links(links).and_then(|()| self.prompt_refused());
+        self.filter.reset_peers(&[]).map_err(NetworkError::ResetConnections)?;
+        peers_reset?;
+        self.prompt_refused()
+    }
+
+    fn replace_links(&mut self, links: Vec<LinkFault>) -> Result<(), NetworkError> {
         self.apply(&links).map_err(NetworkError::ChangeRejected)?;
         self.links = links;
-        let reset = self.links.iter().filter(|fault| fault.link.delivery.is_refusal());
-        let reset: Vec<&LinkFault> = reset.collect();
-        match reset.is_empty() {
-            true => Ok(()),
-            false => reset::reset_connections(&reset).map_err(NetworkError::ResetConnections),
-        }
+        Ok(())
+    }
+
+    fn prompt_refused(&self) -> Result<(), NetworkError> {
+        reset::prompt_refused(&self.links).map_err(NetworkError::ResetConnections)
     }
 
     /// Drops the traffic with all addresses except these. `None` heals.
     pub(super) fn confine(
         &mut self,
-        allowed: Option<&BTreeSet<IpAddr>>,
+        allowed: Option<BTreeSet<IpAddr>>,
     ) -> Result<(), NetworkError> {
-        self.filter.confine(allowed).map_err(NetworkError::ChangeRejected)
+        self.allowed = allowed;
+        self.set_silent(self.is_silent)
+    }
+
+    /// Drops the traffic with all other hosts, or ends that.
+    pub(super) fn set_silent(&mut self, is_silent: bool) -> Result<(), NetworkError> {
+        let allowed = if is_silent { Some(&BTreeSet::new()) } else { self.allowed.as_ref() };
+        self.filter.confine(allowed).map_err(NetworkError::ChangeRejected)?;
+        self.is_silent = is_silent;
+        Ok(())
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.is_silent
+    }
+
+    /// Takes all interfaces down, which outlasts the agent.
+    pub(super) fn unplug(&mut self) -> Result<(), NetworkError> {
+        for interface in interfaces().map_err(NetworkError::ListInterfaces)? {
+            devices::take_down(interface.index).map_err(NetworkError::ChangeRejected)?;
+        }
+        Ok(())
     }
 
     /// Replaces the active DNS faults with exactly these. On an error the previous ones stay active.
@@ -201,7 +251,7 @@ impl NetworkFaults {
             return Err(NetworkError::PortsOnlyCut(fault.ports.clone()));
         }
         let mut shaped = BTreeSet::new();
-        for fault in links.iter().filter(|fault| fault.is_shaped()) {
+        for fault in links.iter().filter(|fault| fault.link.is_shaped()) {
             let Link { delivery, bandwidth, .. } = fault.link;
             if (fault.way, &fault.scope) == (Direction::In, &Scope::Peer)
                 && fault.link != (Link { delivery, bandwidth, ..Link::default() })
@@ -244,8 +294,11 @@ impl NetworkFaults {
     /// netem, the second list contains only links of incoming traffic.
     fn shaped(&self, links: &[LinkFault]) -> [Vec<LinkFault>; 2] {
         let shaped = links.iter().filter(|fault| fault.is_shaped()).cloned();
-        let (netem_links, tap_links) =
+        let (netem_links, mut tap_links): (_, Vec<_>) =
             shaped.partition(|fault| self.shaping == Shaping::Netem && fault.way == Direction::Out);
+        if !self.has_tap {
+            tap_links.retain(|fault| fault.link.is_shaped()); // the filter can apply a plain loss
+        }
         [netem_links, tap_links]
     }
 

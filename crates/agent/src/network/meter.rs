@@ -2,13 +2,17 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::io;
+use std::net::SocketAddr;
 
 use super::dns;
 use super::netfilter::Netfilter;
 use super::netfilter::traffic::{ACK, COUNTERS_MAX, Key, PSH, SYN};
-use super::protocol::{NodeFlow, NodeTraffic, Transport};
+use super::protocol::{EPHEMERAL, NodeFlow, NodeTraffic, Transport};
 use crate::sockets;
-use firedrill_record::history::traffic::Volume;
+use firedrill_record::history::traffic::{Quiet, Volume};
+
+/// Limits the size of a reading. The users of a node that listens on a high port look like servers.
+const QUIET_SERVERS_MAX: usize = 100;
 
 /// Counts from its first reading until the agent exits.
 #[derive(Debug, Default)]
@@ -29,7 +33,7 @@ impl Meter {
             let listeners = sockets::listeners()?.into_iter().map(|socket| socket.local.port());
             filter.start_counting(&listeners.collect(), probes)?;
             self.totals = Some(HashMap::new());
-            return Ok(NodeTraffic { flows: vec![], failed_queries, is_complete: false });
+            return Ok(NodeTraffic { failed_queries, ..NodeTraffic::default() });
         };
         let counters = filter.traffic()?;
         let is_complete = counters.len() < COUNTERS_MAX as usize;
@@ -53,8 +57,20 @@ impl Meter {
             flows: flows.into_iter().map(flow).collect(),
             failed_queries,
             is_complete,
+            quiet: quiet_connections(),
         })
     }
+}
+
+fn quiet_connections() -> Vec<(SocketAddr, Quiet)> {
+    let mut by_server = BTreeMap::<_, Quiet>::new();
+    // They only explain a failure, so an error must not cost the other counts.
+    for socket in sockets::established_from(EPHEMERAL).unwrap_or_default() {
+        if socket.is_quiet() && !socket.remote.ip().is_loopback() {
+            by_server.entry(socket.remote).or_default().add(socket.quiet_for);
+        }
+    }
+    by_server.into_iter().take(QUIET_SERVERS_MAX).collect()
 }
 
 fn volume(key: Key, packets: u64, bytes: u64) -> Volume {

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | [`protocol`], `serve`, `client` | the orders, and the main loops that execute them |
 //! | `faults` | the active faults; configures the four modules below |
-//! | `netfilter` | cuts, refusals and independent loss; forwards frames to the shapers |
+//! | `netfilter` | cuts and refusals; forwards frames to the shapers |
 //! | `netem` | delays, limits and random faults, if the kernel has netem |
 //! | `shaper` | the same in user space, because many kernels have no netem |
 //! | `dns` | DNS faults |

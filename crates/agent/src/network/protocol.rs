@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::calls::{Batch, Rules};
 use crate::conversation;
 use firedrill_core::condition::{Delivery, Dns, Gateway, Link};
-use firedrill_record::history::traffic::Volume;
+use firedrill_record::history::traffic::{Quiet, Volume};
 
 /// A line to the agent.
 pub type Request = conversation::Request<Order>;
@@ -48,6 +48,9 @@ pub struct Hello {
     /// Whether it knows [`Scope::Gateway`].
     #[serde(default)]
     pub knows_gateways: bool,
+    /// Whether it knows [`Order::Silence`] and [`Order::Unplug`].
+    #[serde(default)]
+    pub knows_silence: bool,
 }
 
 /// How traffic is delayed, rate-limited and corrupted.
@@ -73,6 +76,11 @@ pub enum Order {
     Hold(Vec<LinkFault>),
     /// Drops the traffic with all addresses except these. Idempotent; `None` heals. Independent of [`Order::Hold`].
     Confine(Option<BTreeSet<IpAddr>>),
+    /// Drops the traffic with all other hosts, or ends that. Idempotent, and independent of the orders above. A silent
+    /// agent ignores SIGTERM, so that the end of its pod leaves time for [`Order::Unplug`].
+    Silence(bool),
+    /// Takes all interfaces down. Nothing reverts this, so it is only for a pod that has been deleted.
+    Unplug,
     /// Renews the lease, as every other order does.
     Beat,
     /// Sends datagrams to the probe port of another agent or of the runner, which echoes them.
@@ -153,6 +161,9 @@ pub struct NodeTraffic {
     pub failed_queries: u64,
     /// Whether all packets were counted.
     pub is_complete: bool,
+    /// The node's connections that receive no data, by the address of their server.
+    #[serde(default)]
+    pub quiet: Vec<(SocketAddr, Quiet)>,
 }
 
 /// The traffic of a node with one peer and one port.
@@ -268,9 +279,9 @@ impl Segment {
 }
 
 impl LinkFault {
-    /// Returns true if the packet filter alone cannot apply the fault.
+    /// Returns true if the fault goes through a shaper, where there is one.
     pub fn is_shaped(&self) -> bool {
-        self.link.is_shaped()
+        self.link.prefers_shaper()
     }
 
     /// Returns true if it spares the node's own servers, because its gateway has no port that would tell them apart.

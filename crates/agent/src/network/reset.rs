@@ -1,10 +1,18 @@
-//! Lists and closes established TCP connections: the kernel resets both ends (`SOCK_DESTROY`, see sock_diag(7)).
+//! Lists and resets established TCP connections.
+//!
+//! A socket that is destroyed (`SOCK_DESTROY`, see sock_diag(7)) reports ECONNABORTED, which no network causes. A real
+//! reset needs the sequence numbers, and only the socket knows them. So the agent *prompts* it with a stray segment
+//! in the name of its peer, which the socket answers with an ACK. The packet filter turns the first such answer into a
+//! reset for the peer, and refuses the second with a reset for the socket. This needs no raw socket, and no NET_RAW.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use nix::sys::socket::{setsockopt, sockopt::TcpRepair};
 use rustix::io::Errno;
+use socket2::{Domain, Socket, Type};
 
+use super::netfilter::PROMPT_MARK;
 use super::netlink::{ACK, DUMP, Family, Netlink, REQUEST, Reply};
 use super::protocol::LinkFault;
 
@@ -45,7 +53,7 @@ pub(super) fn connections() -> io::Result<Vec<Connection>> {
     Ok(found)
 }
 
-/// Resets connections. Returns how many of them were still open.
+/// Destroys sockets, which resets their peers. Returns how many of them were still open.
 pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
     let (mut socket, mut count) = (Netlink::open(Family::SockDiag)?, 0);
     for Connection { family, identity, .. } in all {
@@ -60,16 +68,41 @@ pub(super) fn destroy(all: &[Connection]) -> io::Result<u32> {
     Ok(count)
 }
 
-/// Resets every TCP connection of these links. Without `CONFIG_INET_DIAG_DESTROY` in the kernel this does nothing;
-/// the packet filter then resets each connection at its next packet.
-pub(super) fn reset_connections(links: &[&LinkFault]) -> io::Result<()> {
-    let result = connections().and_then(|mut all| {
-        all.retain(|one| links.iter().any(|link| link.covers(one.remote, one.local.port())));
-        destroy(&all).map(drop)
+/// Prompts each socket with a connection on a refusing link, or else destroys it. If the kernel can neither list nor
+/// destroy sockets, the packet filter resets each connection at its next packet.
+pub(super) fn prompt_refused(links: &[LinkFault]) -> io::Result<()> {
+    let is_refused = |connection: &Connection| {
+        let mut refusing = links.iter().filter(|fault| fault.link.delivery.is_refusal());
+        refusing.any(|fault| fault.covers(connection.remote, connection.local.port()))
+    };
+    let result = connections().and_then(|all| {
+        let mut unreachable = vec![];
+        for connection in all.into_iter().filter(is_refused) {
+            if prompt(&connection).is_err() {
+                unreachable.push(connection);
+            }
+        }
+        destroy(&unreachable).map(drop)
     });
     match result.as_ref().err().and_then(Errno::from_io_error) {
         Some(Errno::NOENT | Errno::OPNOTSUPP) => Ok(()),
         _ => result,
+    }
+}
+
+/// Sends one segment to a socket of this namespace, from the address of its peer.
+fn prompt(connection: &Connection) -> io::Result<()> {
+    let domain = Domain::for_address(connection.local);
+    let socket = Socket::new(domain, Type::STREAM.nonblocking(), None)?;
+    socket.set_ip_transparent_v4(true)?; // it also applies to IPv6
+    socket.set_mark(PROMPT_MARK)?;
+    // The node may listen on the same port as its peer. Only a socket under repair can still bind to that.
+    setsockopt(&socket, TcpRepair, &1)?;
+    socket.bind(&connection.remote.into())?;
+    setsockopt(&socket, TcpRepair, &0)?;
+    match socket.connect(&connection.local.into()) {
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::INPROGRESS) => Ok(()),
+        result => result,
     }
 }
 

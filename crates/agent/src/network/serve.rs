@@ -83,6 +83,7 @@ impl NetworkAgent {
             intercepts: true,
             receives: true,
             knows_gateways: true,
+            knows_silence: true,
         })
     }
 }
@@ -100,15 +101,21 @@ impl OrderHandler for NetworkAgent {
         }
     }
 
+    fn ignores_sigterm(&self) -> bool {
+        self.faults.as_ref().is_ok_and(NetworkFaults::is_silent)
+    }
+
     fn execute(&mut self, id: u64, order: Order, responder: &Responder) {
         let faults =
             self.faults.as_mut().map_err(|cause| NetworkError::NoPacketFilter(cause.clone()));
         let result = match order {
             Order::Hold(links) => faults.and_then(|k| k.set_links(links)).map(|()| Done::Held),
             Order::Resolve(dns) => faults.and_then(|k| k.set_dns(dns)).map(|()| Done::Held),
-            Order::Confine(allowed) => {
-                faults.and_then(|k| k.confine(allowed.as_ref())).map(|()| Done::Held)
+            Order::Confine(allowed) => faults.and_then(|k| k.confine(allowed)).map(|()| Done::Held),
+            Order::Silence(is_silent) => {
+                faults.and_then(|k| k.set_silent(is_silent)).map(|()| Done::Held)
             }
+            Order::Unplug => faults.and_then(NetworkFaults::unplug).map(|()| Done::Held),
             Order::Beat => faults.map_or(Ok(()), NetworkFaults::refresh).map(|()| Done::Beaten),
             Order::Count => faults.and_then(NetworkFaults::count).map(Done::Counted),
             Order::Watch(watched) => faults.and_then(|k| k.watch(&watched)).map(Done::Watched),

@@ -132,7 +132,7 @@ fn closes_silently(stream: &TcpStream) -> bool {
     setsockopt(stream, TcpRepair, &1).is_ok()
 }
 
-/// Such a build has no `power-loss`.
+/// Such a build waits for the peer's next data instead.
 #[cfg(not(feature = "agents"))]
 fn closes_silently(_: &TcpStream) -> bool {
     false

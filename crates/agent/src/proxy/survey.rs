@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::meter::Meter;
 use crate::process::{Member, Roster};
 use crate::sockets::{self, Socket};
-use firedrill_record::history::traffic::{Party, Reading, Route, Volume};
+use firedrill_record::history::traffic::{Party, Quiet, Reading, Route, Volume};
 use firedrill_record::inventory::NodeId;
 
 /// How long a reading may try to catch callers, and how many readings do that for one listener.
@@ -30,8 +30,8 @@ pub struct Survey {
     meter: Arc<Meter>,
     roster: Arc<Roster>,
     nodes: BTreeSet<NodeId>,
-    /// The addresses of the proxies.
-    fronts: HashSet<SocketAddr>,
+    /// The addresses of the proxies, each with the server and the port behind it.
+    fronts: HashMap<SocketAddr, (Party, u16)>,
     /// The listeners of the nodes, also those that have closed, by their addresses.
     listeners: BTreeMap<SocketAddr, Listener>,
     /// The connections of the previous listing, with the counts that were reported. `None`: there was no listing.
@@ -53,7 +53,7 @@ impl Survey {
         meter: Arc<Meter>,
         roster: Arc<Roster>,
         nodes: BTreeSet<NodeId>,
-        fronts: HashSet<SocketAddr>,
+        fronts: HashMap<SocketAddr, (Party, u16)>,
     ) -> Survey {
         Survey { meter, roster, nodes, fronts, listeners: BTreeMap::new(), known: None }
     }
@@ -66,20 +66,36 @@ impl Survey {
         // The roster also has the other processes of the drill, such as an `exec` client.
         members.retain(|member| self.nodes.contains(&member.node));
         add_unix_connections(&mut reading, &members);
-        match self.direct_flows(&members) {
-            Ok(flows) => reading.flows.extend(flows),
-            Err(error) => {
-                tracing::debug!("cannot list the sockets: {error}");
-                reading.unmeasured = self.nodes.clone();
-            }
+        if let Err(error) = self.add_tcp_connections(&mut reading, &members) {
+            tracing::debug!("cannot list the sockets: {error}");
+            reading.unmeasured = self.nodes.clone();
         }
         reading
     }
 
-    fn direct_flows(&mut self, members: &[Member]) -> io::Result<BTreeMap<Route, Volume>> {
+    /// The connections of nodes to the proxies that receive no data.
+    fn quiet_connections(
+        &self,
+        sockets: &[Socket],
+        owners: &HashMap<u64, Party>,
+    ) -> Vec<(Route, Quiet)> {
+        let mut by_route = BTreeMap::<_, Quiet>::new();
+        for socket in sockets.iter().filter(|socket| socket.is_quiet()) {
+            if let Some(caller) = owners.get(&socket.inode)
+                && let Some((server, port)) = self.fronts.get(&socket.remote)
+            {
+                let route = Route::new(caller.clone(), server.clone(), *port);
+                by_route.entry(route).or_default().add(socket.quiet_for);
+            }
+        }
+        by_route.into_iter().collect()
+    }
+
+    fn add_tcp_connections(&mut self, reading: &mut Reading, members: &[Member]) -> io::Result<()> {
         let listed_at = Instant::now();
         let (listeners, mut sockets) = (sockets::listeners()?, sockets::open_connections()?);
         let mut owners = owners(members);
+        reading.quiet = self.quiet_connections(&sockets, &owners);
         for socket in &listeners {
             if let Some(Party::Node(node)) = owners.get(&socket.inode).cloned() {
                 let new = Listener { node, socket: *socket, callers: BTreeSet::new(), catches: 0 };
@@ -115,7 +131,8 @@ impl Survey {
             }
         }
         self.known = Some(known);
-        Ok(flows)
+        reading.flows.extend(flows);
+        Ok(())
     }
 
     /// The listener of a node at the second address. `is_local`: that is certainly an address of this machine.
@@ -132,8 +149,8 @@ impl Survey {
         owners: &HashMap<u64, Party>,
     ) -> HashMap<Ends, Connection> {
         let mut all = HashMap::<_, Connection>::new();
-        for &Socket { local, remote, inode, counts } in sockets {
-            if self.fronts.contains(&local) || self.fronts.contains(&remote) {
+        for &Socket { local, remote, inode, counts, .. } in sockets {
+            if self.fronts.contains_key(&local) || self.fronts.contains_key(&remote) {
                 continue;
             }
             if self.listener([remote, local], true).is_some() {

@@ -380,6 +380,12 @@ impl Link {
         timed || bursts || [duplicate, corrupt, reorder].into_iter().any(|share| !is_none(share))
     }
 
+    /// Returns true if a shaper is necessary or better. A packet filter can apply a loss, but it sees large packets
+    /// before they are split for the wire.
+    pub fn prefers_shaper(&self) -> bool {
+        self.is_shaped() || !is_none(&self.loss)
+    }
+
     /// Returns true if the fault affects packets at random, which requires control over single packets.
     pub fn has_random_faults(&self) -> bool {
         let shares = [self.loss, self.duplicate, self.corrupt, self.reorder];

@@ -54,6 +54,9 @@ pub struct Condition {
     /// Whether its process runs.
     #[serde(default, skip_serializing_if = "Life::is_running")]
     pub life: Life,
+    /// Whether it falls silent before it is killed, so that no peer sees its connections close.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_silent: bool,
     /// Whether its eviction is expected to be refused: [`Life::Evicted`] is then in effect while it is.
     #[serde(default, skip_serializing_if = "is_false")]
     pub expect_refusal: bool,
@@ -156,6 +159,7 @@ impl Condition {
         self.commands.append(&mut other.commands);
         Condition {
             life: self.life.max(other.life),
+            is_silent: self.is_silent || other.is_silent,
             expect_refusal: self.expect_refusal || other.expect_refusal,
             recreate: self.recreate || other.recreate,
             is_fenced: self.is_fenced || other.is_fenced,
@@ -177,6 +181,10 @@ impl Condition {
     pub fn needs_orchestrator(&self) -> bool {
         let placed = !self.machine.is_healthy() && self.life < Life::Stopped;
         placed || self.life == Life::Evicted || !self.controller.is_healthy()
+    }
+    /// Returns true if the node's end must not reach the network.
+    pub fn ends_silently(&self) -> bool {
+        self.is_silent || self.drive.is_off
     }
     /// Returns true if no fault is set.
     pub fn is_healthy(&self) -> bool {

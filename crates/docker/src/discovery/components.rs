@@ -54,6 +54,7 @@ pub(crate) fn all_services(compose: &Compose) -> Result<Vec<Component>, Error> {
                 Value::Array(words) => Vec::from_iter(words.iter().map(as_text)).join(" "),
                 other => other.as_str().unwrap_or_default().into(),
             },
+            accepts_agent: !service.host_network && service.joins.is_none(),
             labels: service.labels,
             name: service.name,
             ..Component::default()

@@ -30,7 +30,7 @@ use crate::nodes::running::RunningTarget;
 use crate::nodes::storage::Volumes;
 use crate::{Error, Options, Selector, revert};
 use firedrill_agent::command::Output;
-use firedrill_agent::control::{Agent, ProcessFaults, is_shaped};
+use firedrill_agent::control::{Agent, ProcessFaults, uses_netem};
 use firedrill_agent::network::protocol::Shaping;
 use firedrill_core::condition::{Condition, Life};
 use firedrill_core::wait;
@@ -264,7 +264,7 @@ impl Docker {
         let netem = |agent: &Arc<Agent>| agent.hello.shaping == Shaping::Netem;
         // Assume netem for an agent that has not started yet.
         let may_remain =
-            is_shaped(condition) && state.agents.network.agent.as_ref().is_none_or(netem);
+            uses_netem(condition) && state.agents.network.agent.as_ref().is_none_or(netem);
         may_remain.then(|| What::Devices {
             container: state.observed.container.clone(),
             name: state.observed.name.clone(),
@@ -424,6 +424,19 @@ impl Target for Docker {
 }
 
 impl Network for Docker {
+    fn set_silent<'a>(
+        &'a self,
+        node: &'a NodeId,
+        is_silent: bool,
+    ) -> BoxFuture<'a, Result<bool, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let mut state = member.state.lock().await;
+            member.set_silent(&target.context, &mut state, is_silent).await
+        })
+    }
+
     fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
         Box::pin(async { Agents::running(&*self.handle.up().ok()?, node).await })
     }

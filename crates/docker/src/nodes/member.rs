@@ -382,6 +382,23 @@ impl Member {
         self.wait_until(context, state, "run", |observed| observed.running).await
     }
 
+    /// See [`firedrill_target::Network::set_silent`]. The silence ends with the container.
+    pub async fn set_silent(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+        is_silent: bool,
+    ) -> Result<bool, TargetError> {
+        if !state.observed.running || state.observed.host_network {
+            return Ok(false);
+        }
+        if is_silent {
+            self.agent(context, state).await?;
+        }
+        state.agents.network.set_silent(is_silent).await.map_err(|e| self.error(e))?;
+        Ok(is_silent)
+    }
+
     /// Ends the container: with SIGKILL, or first with a stop request.
     async fn stop_container(
         &self,
@@ -405,6 +422,8 @@ impl Member {
                 api.stop_container(container, Some(options)).await
             }
         })?;
+        // The kernel of a killed node still answers, until the engine has removed its interfaces.
+        let _silence = state.agents.network.silent_agent();
         state.forget_agents();
         self.wait_until(context, state, "end", |observed| !observed.running).await
     }

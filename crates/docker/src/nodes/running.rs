@@ -25,7 +25,7 @@ use crate::nodes::bypass::{Bypasses, Exposure};
 use crate::nodes::member::{Context, Member, NodeState};
 use firedrill_agent::control::Wiring;
 use firedrill_agent::network::protocol::{Done, Order};
-use firedrill_core::condition::{Condition, Life, Links, Peer};
+use firedrill_core::condition::{Condition, Life};
 use firedrill_record::inventory::{AddressBook, Inventory, Location, Node, NodeId};
 use firedrill_target::{self as target, TargetError};
 
@@ -206,10 +206,8 @@ impl RunningTarget {
         state.is_stalled = !condition.drive.stall.is_healthy();
         state.is_fenced = condition.is_fenced;
         let before = state.life;
-        let silenced = match condition.drive.is_off {
-            true => self.silence(member, &mut state).await,
-            false => Ok(()),
-        };
+        let silenced =
+            member.set_silent(&self.context, &mut state, condition.ends_silently()).await;
         let NodeState { replacement, observed, .. } = &mut *state;
         if replacement.is_due(condition, observed) {
             Box::pin(self.replace(member, &mut state, &condition.version)).await?;
@@ -241,20 +239,6 @@ impl RunningTarget {
             }
         }
         Ok(())
-    }
-
-    /// Cuts all links of a node that loses power, so that no peer learns of its end. The rules end with its container.
-    async fn silence(&self, member: &Member, state: &mut NodeState) -> Result<(), TargetError> {
-        let Some(agent) = state.agents.network.alive().filter(|_| state.observed.running).cloned()
-        else {
-            return Ok(());
-        };
-        let others = self.members.keys().filter(|id| **id != member.id).cloned().map(Peer::Node);
-        let wiring = Wiring {
-            links: Links::cut(others.chain([Peer::Clients])),
-            ..self.wiring(member, state)
-        };
-        state.agents.network.wire(&agent, &wiring).await.map_err(|e| member.error(e))
     }
 
     /// Returns the limits to restore if the runner dies after it has changed them. Returns `None` if the current

@@ -15,7 +15,7 @@ use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
 use crate::times::service;
 use crate::{Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict};
-use firedrill_record::history::run::Run;
+use firedrill_record::history::run::{NodeChange, Run};
 use firedrill_record::history::{Record, Time};
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -38,7 +38,9 @@ impl KeyFigures {
         let rule = recovery_rule(checks);
         let steps = crate::faults::deploys::in_steps(run, &run.record, rule.from);
         let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record), &Heals::of(run));
-        KeyFigures::with_times(&run.record, checks, cases, &times)
+        let mut figures = KeyFigures::with_times(&run.record, checks, cases, &times);
+        figures.set_condition(FAULTS, faults(&run.record, &run.changes));
+        figures
     }
 
     fn with_times(
@@ -52,7 +54,7 @@ impl KeyFigures {
         let (header, workload) = (&record.header, &record.header.workload);
         figures.set_condition("scenario", header.scenario.clone());
         figures.set_condition("target", header.target.clone());
-        figures.set_condition(FAULTS, faults(record));
+        figures.set_condition(FAULTS, faults(record, &[]));
         if workload.has_clients() {
             let load = format!("{}, {}, {}", workload.client, workload.model, workload.rate);
             figures.set_condition("workload", load);
@@ -158,8 +160,12 @@ impl KeyFigures {
 }
 
 /// The kinds and planned lengths of the faults, without their victims.
-fn faults(record: &Record) -> String {
-    let faults = record.faults.iter().map(|f| format!("{} for {}", f.fault, Span(f.planned_for)));
+fn faults(record: &Record, changes: &[NodeChange]) -> String {
+    let faults = record.faults.iter().map(|fault| {
+        let is_silent = changes.iter().any(|change| change.fault == fault.id && change.is_silent);
+        let kind = if is_silent { "silent " } else { "" };
+        format!("{kind}{} for {}", fault.fault, Span(fault.planned_for))
+    });
     let faults = faults.collect::<Vec<_>>().join(", ");
     if faults.is_empty() { "none".into() } else { faults }
 }

@@ -6,6 +6,7 @@
 //! May use `times` and `claims`.
 
 mod groups;
+mod kept;
 mod load;
 mod shares;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use firedrill_record::history::traffic::{FaultScope, Party, Period, Route, Volum
 use firedrill_record::history::{FaultSpan, Time};
 use firedrill_record::inventory::NodeId;
 pub use groups::{reached_groups, unreached_warnings};
+pub use kept::{KeptConnections, kept_connections};
 pub(crate) use load::{Reach, busy_at_times, busy_routes, reach, steady};
 pub use shares::Share;
 

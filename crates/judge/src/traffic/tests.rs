@@ -7,7 +7,7 @@ use crate::judgement::not_tested;
 use crate::{Budget, RunCheck, Scope, ScopedCheck, Spec, judge_all, spec};
 use firedrill_record::history::run::{NodeChange, NodeState};
 use firedrill_record::history::traffic::TrafficObservation::{Background, Idle};
-use firedrill_record::history::traffic::{FaultedLink, Reading, TrafficSample};
+use firedrill_record::history::traffic::{FaultedLink, Quiet, Reading, TrafficSample};
 use firedrill_record::history::{NodeEvent, NodeEventKind, Outcome};
 use firedrill_record::quantity::{Ratio, Span};
 
@@ -354,4 +354,35 @@ fn findings_are_described() {
     load-missed-nodes: the load caused no traffic at any node, so it went to another system; correct `url`, or remove it
     load-missed-group: the load does not use a, so the drill cannot pass; change the request at s.yaml:7 to one that needs a, or remove a from `reaches`
     ");
+}
+
+#[test]
+fn connections_count_as_kept_if_they_are_as_old_as_the_silence() {
+    let kept = |caller: &str, server: &str, seconds| {
+        let mut run = run(&["n2"], &[(route("n2", "n1"), 5)]);
+        let mut quiet = Quiet::default();
+        quiet.add(Duration::from_secs(seconds));
+        quiet.add(Quiet::AFTER);
+        run.traffic.samples[9].reading.quiet.push((route(caller, server), quiet));
+        let fault = FaultSpan { healed: None, ..run.record.faults[0].clone() };
+        let all = kept_connections(&run, &fault, ms(11e3));
+        String::from_iter(
+            all.iter().map(|one| format!("{} {} {}", one.caller, one.server, one.count)),
+        )
+    };
+    assert_eq!(kept("n2", "n1", 9), "n2 n1 2");
+    assert_eq!(kept("n2", "service", 9), "n2 n1 2");
+    assert_eq!(kept("n2", "n1", 2), "", "it has connected again");
+    assert_eq!(kept("n3", "n1", 9), "", "its link is only idle");
+}
+
+#[test]
+fn baseline_tells_a_silent_fault_from_a_plain_one() {
+    let mut run = run(&[], &[]);
+    let figures = |run: &Run| crate::claims::figures::KeyFigures::of_run(run, &[], &[]);
+    let plain = figures(&run);
+    run.changes[0].is_silent = true;
+    let silent = figures(&run);
+    let [[name, here, there]] = silent.differences(&plain)[..] else { panic!() };
+    assert_eq!((name, here.strip_prefix("silent ")), ("faults", Some(there)));
 }

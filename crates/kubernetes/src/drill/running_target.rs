@@ -154,6 +154,7 @@ impl RunningTarget {
         let was_refused = state.eviction_refusal.is_some() && !state.expect_refusal;
         state.expect_refusal = condition.expect_refusal;
         let before = state.life;
+        let silenced = member.set_silent(&self.context, &mut state, condition.is_silent).await;
         let mut life_result = match cluster_result.is_err() && condition.life >= Life::Evicted {
             true => Ok(()), // its next pod could start on a Kubernetes node that the fault excludes
             false => member.set_life(&self.context, &mut state, condition.life).await,
@@ -177,6 +178,7 @@ impl RunningTarget {
         let links_healthy = !state.agents.network.links.has_faults();
         drop(state);
         let added_pods_result = self.added.update_added_pods(&member.zone()).await;
+        let life_result = silenced.and(life_result);
         member.join_errors([cluster_result, life_result, agents_result, added_pods_result])?;
         let may_be_absent = expects_termination || member.is_replaced.load(Ordering::Acquire);
         if condition.life == Life::Running

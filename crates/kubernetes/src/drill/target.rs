@@ -361,6 +361,19 @@ impl Target for Kubernetes {
 }
 
 impl Network for Kubernetes {
+    fn set_silent<'a>(
+        &'a self,
+        node: &'a NodeId,
+        is_silent: bool,
+    ) -> BoxFuture<'a, Result<bool, TargetError>> {
+        Box::pin(async move {
+            let target = self.handle.up()?;
+            let member = target.member(node)?;
+            let mut state = member.state.lock().await;
+            member.set_silent(&target.context, &mut state, is_silent).await
+        })
+    }
+
     fn agent<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Option<Arc<Agent>>> {
         Box::pin(async { Agents::running(&*self.handle.up().ok()?.context, node).await })
     }

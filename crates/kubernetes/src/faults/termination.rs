@@ -23,7 +23,9 @@ use crate::nodes::member::{KillResult, Member, NodeState, SETTLE_TIMEOUT};
 use crate::objects::pod::PodState;
 use firedrill_agent::control::ProcessAgent;
 use firedrill_agent::mysql;
+use firedrill_agent::network::protocol as network;
 use firedrill_agent::node_process::protocol::Order;
+use firedrill_core::condition::Life;
 use firedrill_target::TargetError;
 
 /// What happens to a process that no agent can kill.
@@ -133,14 +135,34 @@ impl Member {
         self.prepare_sidecar_kill(context, &mut state).await;
     }
 
+    /// See [`firedrill_target::Network::set_silent`]. The replacement of a killed pod does not fall silent.
+    pub async fn set_silent(
+        &self,
+        context: &Context,
+        state: &mut NodeState,
+        is_silent: bool,
+    ) -> Result<bool, TargetError> {
+        self.refresh(state);
+        let has_network = !state.current.addresses.is_empty() && !state.current.terminating;
+        let is_silent = is_silent && has_network && state.life != Life::Killed;
+        if is_silent {
+            self.network_agent(context, state).await?;
+        }
+        state.agents.network.set_silent(is_silent).await.map_err(|error| self.failed(error))?;
+        Ok(is_silent)
+    }
+
     /// Kills all containers of the node's pod by SIGKILL, and deletes the pod. The kubelet alone would run their
     /// preStop hooks, send SIGTERM and wait 2 s, even with a grace period of 0.
     pub async fn kill(&self, context: &Context, state: &mut NodeState) -> Result<(), TargetError> {
         self.refresh(state);
         self.causes().expect_termination(&state.current.uid);
+        let is_silent = state.agents.network.silent_agent().is_some();
         state.kill_result = self.kill_containers(context, state).await;
         self.delete(context, state, Some(0)).await?;
-        self.wait_until_ports_close(context, state).await;
+        if !is_silent {
+            self.wait_until_ports_close(context, state).await;
+        }
         Ok(())
     }
 
@@ -202,6 +224,14 @@ impl Member {
         match response {
             Err(e) if !is_missing_or_conflict(&e) => return Err(self.termination_error(&e)),
             _ => {}
+        }
+        // The kubelet ends the agent before it removes the pod's network, whose kernel would reset the callers.
+        if let Some(agent) = state.agents.network.silent_agent()
+            && let Err(error) = agent.request(network::Order::Unplug).await
+        {
+            state
+                .agents
+                .note(format!("its callers may have seen their connections close: {error}"));
         }
         state.termination_requested_at = Some(Instant::now());
         let (uid, pod_grace) = (state.current.uid.clone(), state.current.grace);

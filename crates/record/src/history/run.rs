@@ -114,12 +114,15 @@ pub struct NodeChange {
     pub state: Option<NodeState>,
     /// Describes the change.
     pub what: String,
+    /// Whether it was killed with `how: dark` or `silent: true`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_silent: bool,
 }
 
 impl NodeChange {
     /// Creates a change.
     pub fn new(fault: u32, node: NodeId, state: Option<NodeState>, what: String) -> NodeChange {
-        NodeChange { fault, node, state, what }
+        NodeChange { fault, node, state, what, is_silent: false }
     }
 }
 

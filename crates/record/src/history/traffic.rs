@@ -137,6 +137,27 @@ impl std::iter::Sum for Volume {
     }
 }
 
+/// The open connections of a route on which the caller has received no data for [`Quiet::AFTER`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Quiet {
+    /// Their number.
+    pub connections: usize,
+    /// The longest time without data, in milliseconds.
+    pub longest_ms: u64,
+}
+
+impl Quiet {
+    /// Two samples, so that connections in use stay out of the record.
+    pub const AFTER: Duration = Duration::from_secs(2);
+
+    /// Adds a connection that has received no data for this long.
+    pub fn add(&mut self, time: Duration) {
+        self.connections += 1;
+        self.longest_ms = self.longest_ms.max(time.as_millis() as u64);
+    }
+}
+
 /// What a target has counted since its previous reading.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -153,6 +174,9 @@ pub struct Reading {
     /// How many queries of each node a DNS fault has affected.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_queries: BTreeMap<NodeId, u64>,
+    /// The quiet connections of nodes at the time of this reading. A route may have several entries.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quiet: Vec<(Route, Quiet)>,
 }
 
 /// The traffic of about one second.
@@ -246,6 +270,8 @@ pub enum TrafficObservation {
     Fault(FaultScope),
     /// The groups that the load must reach.
     Required(RequiredGroups),
+    /// See [`Traffic::killed_by_default`].
+    KilledByDefault(u32),
 }
 
 /// The traffic of a run. Runs of earlier releases have none.
@@ -262,6 +288,8 @@ pub struct Traffic {
     pub faults: Vec<FaultScope>,
     /// The groups that the load must reach.
     pub required: RequiredGroups,
+    /// The positions in the plan of the losses of zones that closed their connections because they name no `how`.
+    pub killed_by_default: BTreeSet<u32>,
 }
 
 impl Traffic {
@@ -275,6 +303,7 @@ impl Traffic {
             TrafficObservation::Sample(sample) => self.samples.push(sample),
             TrafficObservation::Fault(scope) => self.faults.push(scope),
             TrafficObservation::Required(groups) => self.required = groups,
+            TrafficObservation::KilledByDefault(fault) => _ = self.killed_by_default.insert(fault),
         }
     }
 

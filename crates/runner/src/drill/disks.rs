@@ -182,7 +182,11 @@ impl<'a> DiskFaults<'a> {
             // The stopped nodes still have their files open.
             Ok::<_, DiskError>((cut?, self.survey(id, &nodes).await))
         };
-        let ((cut, survey), change) = self.reconciler.inject_after(id, effect, cut).await?;
+        let injected = self.reconciler.inject_after(id, effect, cut).await;
+        if injected.is_err() {
+            self.reconciler.set_silent(&nodes, false).await;
+        }
+        let ((cut, survey), change) = injected?;
         let Cut { issued, effective, follows_write, has_other_syncs } = cut;
         let mut change = Change { issued, effective, ..change };
         // Only the disk of a node that has ended can be replaced.
@@ -239,11 +243,14 @@ impl<'a> DiskFaults<'a> {
                 answer_timeout.map(|answer_timeout| self.await_write(answer_timeout)),
             )
             .await;
+            // The kernel of a stopped node would still acknowledge requests.
+            self.reconciler.set_silent(nodes, true).await;
             let (now, order) = (self.context.now(), Order::Cut(nodes.to_vec(), writes));
             if let Done::Cut { after } = self.order(order).await? {
                 let has_other_syncs = needs_silence && !is_strict;
                 return Ok(Cut { issued, effective: now + after, follows_write, has_other_syncs });
             }
+            self.reconciler.set_silent(nodes, false).await;
         }
         Err(DiskError::Disturbed(CUTS_MAX))
     }

@@ -106,6 +106,9 @@ impl Faults<'_> {
         if let Some(zone) = fault.lost_zone(&effect, &inventory) {
             self.observers.traffic.record_spared(zone, &effect.conditions).await;
         }
+        if fault.has_default_how {
+            self.observers.traffic.record_default_loss(id, &effect.conditions);
+        }
         self.context.emit(EventKind::Injecting { id, what: effect.what.clone() });
         self.observers.probes.all().for_each(|probe| probe.mark_fault(true));
         let mut result = Ok(());

@@ -177,8 +177,17 @@ impl Reconciler {
         if is_custom {
             self.states.command_targets.lock().insert(id, effect.victims.clone());
         }
+        let silent = effect.conditions.iter().filter(|(_, condition)| condition.is_silent);
+        let silent: Vec<NodeId> = silent.map(|(node, _)| node.clone()).collect();
         self.active().insert(id, effect);
-        let mut change = self.change(&nodes, Some(id)).await;
+        // No node may see another one die, and tell the survivors.
+        let issued = self.clock.now();
+        let are_silent = self.set_silent(&silent, true).await;
+        let silent_at = self.clock.now();
+        let mut change = Change { issued, ..self.change(&nodes, Some(id)).await };
+        if are_silent && !silent.is_empty() && silent == nodes {
+            change.effective = silent_at; // no caller notices the rest
+        }
         if is_custom
             && change.unproven.is_none()
             && change.measured.since(change.effective) > 5 * PROOF_INTERVAL
@@ -186,6 +195,14 @@ impl Reconciler {
             change.effective = change.measured; // its `prove` has succeeded only now
         }
         change
+    }
+
+    /// Silences nodes ahead of their conditions, or ends that. Returns whether all are silent now. The conditions
+    /// repeat it, and report its errors.
+    pub async fn set_silent(&self, nodes: &[NodeId], is_silent: bool) -> bool {
+        let Some(network) = self.target.network() else { return false };
+        let results = join_all(nodes.iter().map(|node| network.set_silent(node, is_silent))).await;
+        results.iter().all(|result| matches!(result, Ok(true)))
     }
 
     /// Sets the effect of a fault that proceeds in steps, and applies it to the nodes of this step.

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
-use firedrill_core::condition::{Condition, Peer, Port};
+use firedrill_core::condition::{Condition, Life, Peer, Port};
 use firedrill_core::event::EventKind;
 use firedrill_judge::traffic::{Share, unreached_warnings};
 use firedrill_record::history::run::Run;
@@ -102,6 +102,13 @@ impl<'a> TrafficRecorder<'a> {
         let called = &self.called.lock().clone();
         for spared in containers.spared(ZoneLoss { zone, conditions, called }).await {
             self.context.emit(EventKind::Spared(spared));
+        }
+    }
+
+    /// Records whether the loss of a zone that names no `how` kills nodes.
+    pub fn record_default_loss(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+        if conditions.values().any(|condition| condition.life == Life::Killed) {
+            self.record(TrafficObservation::KilledByDefault(fault));
         }
     }
 

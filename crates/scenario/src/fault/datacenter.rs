@@ -29,8 +29,10 @@ pub struct DatacenterLoss {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Loss {
-    /// Kill its nodes, and prevent restarts in the datacenter until the heal. On Kubernetes, this cordons all
-    /// Kubernetes nodes of the datacenter.
+    /// Let its nodes fall silent at one instant, as in a real outage, and then do all that `kill` does.
+    Dark,
+    /// Kill its nodes, which closes their connections, and prevent restarts in the datacenter until the heal. On
+    /// Kubernetes, this cordons all Kubernetes nodes of the datacenter.
     #[default]
     Kill,
     /// Cut the network uplink: the nodes keep running, but can reach neither other datacenters nor the clients. On
@@ -47,6 +49,7 @@ pub enum Loss {
 impl DatacenterLoss {
     pub(super) fn describe(&self, zone: &str) -> String {
         match self.how.unwrap_or_default() {
+            Loss::Dark => format!("lose {zone} silently"),
             Loss::Kill => format!("lose {zone}"),
             Loss::Cut => format!("cut off {zone}, also from the clients"),
             Loss::Pause => format!("freeze {zone}"),
@@ -76,10 +79,15 @@ impl DatacenterLoss {
         let end = match how {
             Loss::Pause => Condition { life: Life::Paused, ..Condition::default() },
             Loss::Power => without_power(),
-            Loss::Kill | Loss::Nodes | Loss::Cut => {
+            Loss::Dark | Loss::Kill | Loss::Nodes | Loss::Cut => {
                 let power = if how == Loss::Nodes { Power::Off } else { Power::On };
                 let machine = Machine { closed: Closed::Zone, power, ..Machine::default() };
-                Condition { life: Life::Killed, machine, ..Condition::default() }
+                Condition {
+                    life: Life::Killed,
+                    is_silent: how == Loss::Dark,
+                    machine,
+                    ..Condition::default()
+                }
             }
         };
         let mut what = self.describe(&describe_zone(&zone, &victims));

@@ -61,7 +61,7 @@ pub use nodes::{KEYWORDS as NODE_KEYWORDS, Nodes, ZONE_KEYWORDS, Zone};
 pub use packets::Packets;
 pub use partition::{Partition, Shape};
 pub use procedure::Procedure;
-pub use process::{Eviction, NodeRestart, Process, Restart, RollingRestart};
+pub use process::{Eviction, Kill, NodeRestart, Process, Restart, RollingRestart};
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
 };
@@ -94,7 +94,7 @@ pub struct Effect {
 #[serde(rename = "Fault", rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Spec {
     /// Kill processes (SIGKILL). They stay down until the heal starts them again.
-    Kill(Process),
+    Kill(Kill),
     /// Kill processes once (SIGKILL), and let a supervisor or restart policy restart them.
     Crash(Process),
     /// Stop processes gracefully (SIGTERM, then SIGKILL). They stay down until the heal starts them again.
@@ -252,7 +252,7 @@ impl Spec {
     /// The only place, besides the enum, that lists all faults.
     fn parts(&self) -> Parts<'_> {
         match self {
-            Spec::Kill(p) => Parts::process("kill", p, Life::Killed),
+            Spec::Kill(k) => Parts::per_node("kill", k),
             Spec::Crash(p) => Parts::process("crash", p, Life::Crashed),
             Spec::Stop(p) => Parts::process("stop", p, Life::Stopped),
             Spec::Pause(p) => Parts::process("pause", p, Life::Paused),

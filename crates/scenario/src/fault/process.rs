@@ -39,6 +39,29 @@ pub(super) fn life_effect(what: String, victims: Vec<NodeId>, life: Life) -> Eff
     Effect { what, victims, conditions }
 }
 
+/// Kill the processes of nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Kill {
+    /// The affected nodes.
+    pub nodes: Nodes,
+    /// Let them fall silent first, like machines that die, so that no peer sees its connections close. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
+}
+
+impl PerNodeFault for Kill {
+    fn nodes(&self) -> &Nodes {
+        &self.nodes
+    }
+    fn describe(&self, nodes: &str) -> String {
+        format!("kill {nodes}{}", if self.silent { " silently" } else { "" })
+    }
+    fn condition(&self) -> Condition {
+        Condition { life: Life::Killed, is_silent: self.silent, ..Condition::default() }
+    }
+}
+
 /// Stop nodes gracefully, and start them again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -4,6 +4,7 @@
 //! May use `workload`, `fault`, `sections` and `plan`.
 
 mod heals;
+mod silence;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -45,6 +46,8 @@ pub enum Cause {
     HiddenLoss,
     /// Another fault is healed while `recovery` or `reconnect` waits for a failover.
     OverlappingHeal,
+    /// The workload's clients notice a silent node only after the limit of `recovery` or `reconnect`.
+    LateDetection,
 }
 
 /// A reason why a check cannot fail or cannot pass.
@@ -75,11 +78,13 @@ pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, rule, scenario, plan));
                 add(Cause::OverlappingHeal, overlapping_heal(&name, rule, scenario, plan));
                 add(Cause::NoTimeForWindow, no_time_for_window(&name, rule, scenario, plan));
+                add(Cause::LateDetection, silence::late_timeout(&name, rule, scenario, plan));
             }
             RunCheck::Messages(MessageCheck::Reconnect(check), _) => {
                 let rule = Recovery { from: check.from, ..Recovery::within(check.within) };
                 add(Cause::HealBeforeLimit, heal_before_limit(&name, &rule, scenario, plan));
                 add(Cause::OverlappingHeal, overlapping_heal(&name, &rule, scenario, plan));
+                add(Cause::LateDetection, silence::late_heartbeat(&name, &rule, scenario, plan));
             }
             RunCheck::Record(ScopedCheck {
                 spec: Spec::Latency(limits),

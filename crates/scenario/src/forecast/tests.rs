@@ -120,3 +120,26 @@ fn reads_must_be_able_to_show_a_loss() {
     assert!(of("model: register, keys: 1").contains("set `keys: 10`"));
     assert_eq!([of("model: set, keys: 1"), of("model: register, keys: 10")], ["", ""]);
 }
+
+#[test]
+fn clients_must_notice_silence_before_the_limit() {
+    let of = |workload: &str, fault: &str, check: &str| {
+        let text = format!(
+            "name: s\ntarget: {{local: {{zones: {{dc1: 3}}}}}}\nworkload: {{client: store, rate: 50/s, {workload}}}\n\
+             faults: [{{at: 5s, for: 20s, inject: {{{fault}}}}}]\nchecks: [{{{check}}}]"
+        );
+        messages_of(&text).concat()
+    };
+    let silent = "kill: {nodes: one, silent: true}";
+    let recovery = "recovery: {within: 8s}";
+    for fault in [silent, "pause: {nodes: one}", "datacenter-loss: {zone: dc1, how: cut}"] {
+        assert!(
+            of("model: set, timeout: 10s", fault, recovery).contains("`workload.timeout` to 2s")
+        );
+        assert_eq!(of("model: set, timeout: 2s", fault, recovery), "");
+    }
+    assert_eq!(of("model: set, timeout: 10s", "kill: {nodes: one}", recovery), "");
+    let reconnect = "reconnect: {within: 8s}";
+    assert!(of("model: messages", silent, reconnect).contains("heartbeat` to 2s"));
+    assert_eq!(of("model: messages, reconnect: {heartbeat: 2s}", silent, reconnect), "");
+}

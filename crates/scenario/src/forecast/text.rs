@@ -101,3 +101,25 @@ pub fn no_time_for_window(
         rule.window
     )
 }
+
+pub fn late_timeout(check: &str, rule: &Recovery, fault: &PlannedFault, timeout: Span) -> String {
+    format!(
+        "{check} may fail because of the workload: {} leaves a node silent, clients wait {timeout} \
+         for it, and the limit is {}; set `workload.timeout` to {} or less, or raise `within`",
+        describe(fault),
+        rule.within,
+        Span(rule.within.0 / 4)
+    )
+}
+
+pub fn late_heartbeat(check: &str, rule: &Recovery, fault: &PlannedFault, period: Span) -> String {
+    format!(
+        "{check} may fail because of the workload: {} leaves a node silent, subscribers wait up to \
+         {} for it, and the limit is {}; set `workload.reconnect.heartbeat` to {} or less, or \
+         raise `within`",
+        describe(fault),
+        Span(period.0.saturating_mul(2)),
+        rule.within,
+        Span(rule.within.0 / 4)
+    )
+}

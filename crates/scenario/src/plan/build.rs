@@ -390,6 +390,7 @@ impl<'a> Builder<'a> {
             gate,
             expect,
             runbook: Default::default(),
+            has_default_how: matches!(&spec.value, Spec::DatacenterLoss(it) if it.how.is_none()),
             by_runner: (Procedure::of(Some(spec)) != Procedure::Conditions)
                 .then(|| spec.value.clone().into()),
         };

@@ -110,6 +110,9 @@ pub struct PlannedFault {
     /// The fault as written, if the runner itself carries it out; see [`Procedure`](crate::fault::Procedure).
     #[serde(skip)]
     pub by_runner: Option<Box<Spec>>,
+    /// Whether it is the loss of a zone that names no `how`.
+    #[serde(skip)]
+    pub has_default_how: bool,
     /// The answer to it.
     #[serde(skip)]
     pub runbook: Runbook,

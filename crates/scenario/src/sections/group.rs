@@ -13,7 +13,7 @@ use crate::fault::{Argv, At};
 use crate::values::tls::TlsOptions;
 use crate::{ClientSpec, ContainerPort, Scenario, Target};
 use firedrill_core::condition::Port;
-use firedrill_record::inventory::Groups;
+use firedrill_record::inventory::{Groups, NodeId};
 
 /// The port to which clients connect by default.
 const CLIENT: &str = "client";
@@ -201,20 +201,32 @@ impl Scenario {
 
     /// The number of nodes to which the workload may connect. `None`: it may be any node.
     pub fn workload_node_count(&self) -> Option<usize> {
-        let size = |name: &str| self.members.get(name).map_or(1, Vec::len);
+        self.workload_nodes().map(|nodes| nodes.len())
+    }
+
+    /// The nodes to which the workload may connect. `None`: it may be any node.
+    pub(crate) fn workload_nodes(&self) -> Option<Vec<NodeId>> {
         if let Some(group) = self.workload.as_ref()?.group.as_ref() {
-            return Some(size(group));
+            return Some(self.nodes_named(group));
         }
         match &self.target.value {
             Target::Local(local) if !local.groups.is_empty() => {
-                Some(local.groups_with_port(CLIENT).into_iter().map(size).sum())
+                let groups = local.groups_with_port(CLIENT).into_iter();
+                Some(groups.flat_map(|name| self.nodes_named(name)).collect())
             }
             Target::Docker(docker) => match docker.ports.get(CLIENT)? {
-                ContainerPort::ByService(ports) => Some(ports.keys().map(|name| size(name)).sum()),
+                ContainerPort::ByService(ports) => {
+                    Some(ports.keys().flat_map(|name| self.nodes_named(name)).collect())
+                }
                 ContainerPort::Same(_) => None,
             },
             _ => None,
         }
+    }
+
+    /// The members of the group with this name, or else the node.
+    fn nodes_named(&self, name: &str) -> Vec<NodeId> {
+        self.members.get(name).cloned().unwrap_or_else(|| vec![name.into()])
     }
 }
 

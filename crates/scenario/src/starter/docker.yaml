@@ -26,7 +26,7 @@ workload:
 faults:
   - at: 5s                      # after the start of the load
     for: 10s                    # required; measured from the proven injection
-    inject: {kill: {nodes: one}}
+    inject: {kill: {nodes: one, silent: true}}   # like a machine that dies, it closes no connection
 
 # The requirements. See `firedrill list checks`.
 checks:

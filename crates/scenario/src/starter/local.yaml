@@ -29,7 +29,7 @@ workload:
 faults:
   - at: 5s                      # after the start of the load
     for: 6s                     # required; measured from the proven injection
-    inject: {kill: {nodes: leader}}
+    inject: {kill: {nodes: leader, silent: true}}   # like a machine that dies, it closes no connection
 
   # `nodes` is a name, [names], one, minority, majority, all, leader, follower, followers,
   # {zone: dc1}, {count: 2} or {percent: 40%}.

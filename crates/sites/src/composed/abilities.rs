@@ -57,6 +57,19 @@ impl RunningSite {
 }
 
 impl Network for Sites {
+    fn set_silent<'a>(
+        &'a self,
+        node: &'a NodeId,
+        is_silent: bool,
+    ) -> BoxFuture<'a, Result<bool, TargetError>> {
+        Box::pin(async move {
+            let (network, site, name) = self.ability(node, Target::network)?;
+            let is_silent = site.ask(network.set_silent(&name, is_silent)).await?;
+            self.silence_gateways(node, is_silent).await?;
+            Ok(is_silent)
+        })
+    }
+
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         Box::pin(async { Some(self.between.traffic().await) })
     }

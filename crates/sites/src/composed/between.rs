@@ -19,7 +19,7 @@ use super::site::RunningSite;
 use super::traffic::{self, Servers};
 use firedrill_agent::control::Agent;
 use firedrill_core::condition::measurement::{confirmed, refuted};
-use firedrill_core::condition::{Condition, Delivery, GatewayLinks, Link};
+use firedrill_core::condition::{Condition, Delivery, Gateway, GatewayLinks, Link};
 use firedrill_core::runtime;
 use firedrill_record::history::traffic::{Reading, Volume};
 use firedrill_record::inventory::{AddressBook, NodeId};
@@ -56,6 +56,8 @@ struct State {
     /// The destinations whose heal a node has yet to measure.
     healed: BTreeMap<NodeId, BTreeSet<usize>>,
     cut_from_clients: BTreeSet<NodeId>,
+    /// The containers that have ended silently, each with the ports that it had published.
+    silent: BTreeMap<NodeId, Vec<u16>>,
     servers: Servers,
     /// The traces of the current cuts, and those of all other faults.
     traced: BTreeSet<Trace>,
@@ -244,6 +246,73 @@ impl Between {
         all
     }
 
+    /// Notes whether a container is silent. Returns the callers whose [silent gateways](Self::silent_gateways) change.
+    pub fn set_silent(&self, node: &NodeId, is_silent: bool) -> Vec<NodeId> {
+        if self.state.lock().silent.contains_key(node) == is_silent {
+            return vec![];
+        }
+        let others =
+            self.layout.sites.iter().filter(|site| !site.is_external && !site.nodes.contains(node));
+        let callers: Vec<&NodeId> = others.flat_map(|site| &site.nodes).collect();
+        let before: Vec<_> = callers.iter().map(|caller| self.silent_gateways(caller)).collect();
+        if is_silent {
+            let ports = self.published_ports(node);
+            if !ports.is_empty() && !callers.iter().all(|caller| self.knows_gateways(caller, node))
+            {
+                self.note(format!(
+                    "callers in other sites may have seen the published ports of {node} close; for \
+                     silence, its site needs `gateways`, and the callers need agents"
+                ));
+            }
+            self.state.lock().silent.insert(node.clone(), ports);
+        } else {
+            self.state.lock().silent.remove(node);
+        }
+        let changed = callers
+            .into_iter()
+            .zip(before)
+            .filter(|(caller, old)| self.silent_gateways(caller) != *old);
+        changed.map(|(caller, _)| caller.clone()).collect()
+    }
+
+    fn published_ports(&self, node: &NodeId) -> Vec<u16> {
+        let Some(location) = self.book.lock().locations().remove(node) else { return vec![] };
+        let addresses = location.published.values();
+        addresses.filter_map(|address| address.rsplit(':').next()?.parse().ok()).collect()
+    }
+
+    fn knows_gateways(&self, caller: &NodeId, server: &NodeId) -> bool {
+        self.state.lock().paths.iter().any(|((node, to), paths)| {
+            node == caller
+                && self.layout.destinations[*to].nodes.contains(server)
+                && !paths.gateways.is_empty()
+        })
+    }
+
+    /// The cuts that keep a caller from the hosts of silent containers. A host resets the connections to a published
+    /// port as soon as its container has ended.
+    pub fn silent_gateways(&self, caller: &NodeId) -> GatewayLinks {
+        let state = self.state.lock();
+        let mut all = vec![];
+        for (to, destination) in self.layout.destinations.iter().enumerate() {
+            let Some(paths) = state.paths.get(&(caller.clone(), to)) else { continue };
+            let silent: Vec<_> =
+                destination.nodes.iter().filter_map(|node| state.silent.get(node)).collect();
+            if !silent.is_empty() && silent.len() == destination.nodes.len() {
+                all.extend(&paths.gateways);
+                continue;
+            }
+            for port in silent.into_iter().flatten() {
+                let open = paths
+                    .gateways
+                    .iter()
+                    .filter(|gateway| gateway.port.is_none_or(|own| own == *port));
+                all.extend(open.map(|gateway| Gateway { port: Some(*port), ..*gateway }));
+            }
+        }
+        all.into_iter().map(|gateway: Gateway| (gateway, [Link::CUT; 2])).collect()
+    }
+
     /// Measures the faults of a node's paths, and those that have ended since its last proof.
     pub async fn prove(&self, node: &NodeId) -> Proof {
         let (mut due, site) =
@@ -254,6 +323,11 @@ impl Between {
                 state.healed.remove(node).into_iter().flatten().map(|to| (to, Default::default())),
             );
             due.extend(state.requested.get(node).into_iter().flatten());
+            // A silent container answers no test.
+            due.retain(|to, _| {
+                let mut servers = self.layout.destinations[*to].nodes.iter();
+                !servers.any(|server| state.silent.contains_key(server))
+            });
             state.cut_from_clients.contains(node)
         };
         let agent = if due.is_empty() { None } else { self.agent(node).await };

@@ -121,6 +121,26 @@ impl Sites {
         Ok(self.inventory.with_nodes(nodes))
     }
 
+    /// Keeps the end of a container from its callers in other sites, or ends that.
+    pub async fn silence_gateways(
+        &self,
+        node: &NodeId,
+        is_silent: bool,
+    ) -> Result<(), TargetError> {
+        if self.find(node)?.0.target.orchestrator().is_some() {
+            return Ok(()); // a cluster keeps forwarding the open connections of a deleted pod
+        }
+        let callers = self.between.set_silent(node, is_silent);
+        let updates = callers.iter().map(async |caller| {
+            let (site, name) = self.find(caller)?;
+            let condition = whole_condition(&self.between, &self.conditions, caller);
+            // A site that is gone gets the condition when it is back.
+            let applied = site.unless_gone(site.target.apply(&name, &condition)).await;
+            applied.unwrap_or(Ok(())).map_err(|error| site.error(error))
+        });
+        join_all(updates).await.into_iter().collect()
+    }
+
     async fn apply_to(&self, node: &NodeId, condition: &Condition) -> Result<(), TargetError> {
         let ((at, name), Split { mut local, remote }) =
             (self.position(node)?, self.split(node, condition)?);
@@ -150,13 +170,14 @@ impl Sites {
         if let Some(cluster) = site.target.orchestrator().filter(|_| site.is_forwarded) {
             cluster.hold_forwarded(is_held);
         }
+        let whole = whole_condition(&self.between, &self.conditions, node);
         if has_only_commands(&local)
             && before == (Condition { commands: [].into(), ..local.clone() })
         {
-            let _ = timeout(COMMAND_GRACE, site.target.apply(&name, &local)).await;
+            let _ = timeout(COMMAND_GRACE, site.target.apply(&name, &whole)).await;
             return Ok(());
         }
-        site.attempt(site.target.apply(&name, &local), Result::is_err)
+        site.attempt(site.target.apply(&name, &whole), Result::is_err)
             .await?
             .map_err(|error| site.error(error))
     }
@@ -220,6 +241,17 @@ impl Sites {
     }
 }
 
+/// The latest condition of a node, with its cuts from the silent containers of other sites.
+fn whole_condition(
+    between: &Between,
+    conditions: &Mutex<BTreeMap<NodeId, Condition>>,
+    node: &NodeId,
+) -> Condition {
+    let mut condition = conditions.lock().get(node).cloned().unwrap_or_default();
+    condition.links.gateways.extend(between.silent_gateways(node));
+    condition
+}
+
 /// Reports when a site is gone. When it is back, gives its nodes the conditions that they have missed.
 async fn watch(
     between: Arc<Between>,
@@ -235,7 +267,7 @@ async fn watch(
         sleep(LATE_NOTICES).await;
         let restore = async |node: &NodeId| {
             let name = node.within(&site.name)?;
-            let latest = || conditions.lock().get(node).cloned().unwrap_or_default();
+            let latest = || whole_condition(&between, &conditions, node);
             let mut applied = None;
             while applied != Some(latest()) {
                 let condition = applied.insert(latest());
@@ -341,7 +373,10 @@ impl Target for Sites {
         node: &'a NodeId,
         condition: &'a Condition,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
-        self.apply_to(node, condition).boxed()
+        Box::pin(async {
+            let silenced = self.silence_gateways(node, condition.ends_silently()).await;
+            self.apply_to(node, condition).await.and(silenced)
+        })
     }
 
     fn prove<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Proof> {

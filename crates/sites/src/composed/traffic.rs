@@ -13,10 +13,13 @@ pub(super) fn add(whole: &mut Reading, site: &str, own: Reading) {
         Party::Node(node) => Party::Node(node.qualified(site)),
         other => other,
     };
-    whole.flows.extend(own.flows.into_iter().map(|(mut route, volume)| {
-        (route.caller, route.server) = (qualify(route.caller), qualify(route.server));
-        (route, volume)
-    }));
+    let in_site = |mut route: Route| {
+        route.caller = qualify(route.caller);
+        route.server = qualify(route.server);
+        route
+    };
+    whole.flows.extend(own.flows.into_iter().map(|(route, volume)| (in_site(route), volume)));
+    whole.quiet.extend(own.quiet.into_iter().map(|(route, quiet)| (in_site(route), quiet)));
     whole.unmeasured.extend(own.unmeasured.iter().map(|node| node.qualified(site)));
     whole.stopped.extend(own.stopped.iter().map(|node| node.qualified(site)));
     whole

@@ -76,6 +76,8 @@ pub struct NodeNetwork {
     held: Vec<LinkFault>,
     /// The only addresses that the agent lets the node reach. `None`: all.
     allowed: Option<BTreeSet<IpAddr>>,
+    /// Whether the agent drops all traffic, because the node is about to be killed.
+    is_silent: bool,
     /// Whether the agent must receive the same link faults again.
     stale: bool,
     names: DnsState,
@@ -150,6 +152,7 @@ impl NodeNetwork {
 
     fn forget(&mut self) {
         (self.held, self.stale) = (vec![], false);
+        self.is_silent = false;
         (self.allowed, self.intercepted) = Default::default();
         self.names.applied = Dns::default();
     }

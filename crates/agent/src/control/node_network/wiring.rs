@@ -194,6 +194,23 @@ impl NodeNetwork {
         Ok(())
     }
 
+    /// Drops the node's traffic with all other hosts, or ends that. Idempotent. Does nothing without an agent.
+    pub async fn set_silent(&mut self, is_silent: bool) -> Result<(), ControlError> {
+        if self.is_silent == is_silent {
+            return Ok(());
+        }
+        let Some(agent) = self.alive() else { return Ok(()) };
+        let held = agent.request(Order::Silence(is_silent)).await;
+        held.map_err(|cause| ControlError::Confine(cause.into()))?;
+        self.is_silent = is_silent;
+        Ok(())
+    }
+
+    /// The agent, if it keeps the node silent. The silence lasts as long as the agent does.
+    pub fn silent_agent(&self) -> Option<Arc<Agent>> {
+        if self.is_silent { self.agent.clone() } else { None }
+    }
+
     async fn apply_dns_faults(&mut self, agent: &Agent) -> Result<(), ControlError> {
         if self.names.applied == self.dns {
             return Ok(());

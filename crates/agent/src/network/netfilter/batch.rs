@@ -57,6 +57,8 @@ pub(super) enum Hook<'a> {
     Ingress(&'a str),
     /// Frames that a device sends.
     Egress(&'a str),
+    /// Packets that arrive, whatever their destination.
+    Prerouting,
     /// Packets to the node itself.
     Input,
     /// Packets from the node itself.
@@ -121,7 +123,7 @@ impl Batch {
                 Hook::Ingress(device) => (0, Some(device)),
                 Hook::Egress(device) => (1, Some(device)),
                 Hook::Input | Hook::FirstInput => (1, None),
-                Hook::TranslateInput => (0, None),
+                Hook::Prerouting | Hook::TranslateInput => (0, None),
                 _ => (3, None),
             };
             let (priority, kind) = match hook {

@@ -19,6 +19,8 @@ const SHARES: u32 = 1_000_000;
 
 /// Index of the loopback device, which is the first of each network namespace.
 const LOOPBACK: u32 = 1;
+/// An index that no device has.
+const NO_DEVICE: u32 = i32::MAX as u32;
 
 const ICMP: u8 = 1;
 const IGMP: u8 = 2;
@@ -31,8 +33,10 @@ const ICMPV6_MANAGEMENT: u8 = 130;
 const ARP: u16 = 0x0806;
 const ARP_SENDER: u32 = 28;
 const ARP_TARGET: u32 = 38;
+/// Offset of the flags in a TCP header.
+const TCP_FLAGS: u32 = 13;
 /// The RST bit in the TCP flags.
-const RST: u8 = 0x04;
+pub(super) const RST: u8 = 0x04;
 
 /// Packet metadata that `meta` can load.
 #[derive(Debug, Clone, Copy)]
@@ -325,7 +329,7 @@ impl Expressions<'_> {
 
     pub(super) fn reset(&mut self) {
         self.transport(TCP);
-        self.payload(Header::Transport, 13, 1);
+        self.payload(Header::Transport, TCP_FLAGS, 1);
         self.has_bits(RST);
     }
 
@@ -403,6 +407,11 @@ impl Expressions<'_> {
 
     pub(super) fn drop(&mut self) {
         self.verdict(0, None);
+    }
+    /// Drops an outgoing frame, and lets its sender believe that it has left. A plain drop is an error for the sender:
+    /// TCP takes it for local congestion, gives up after 8 s, and does not count the keepalives that it has lost.
+    pub(super) fn discard(&mut self) {
+        self.forward(NO_DEVICE);
     }
     /// Accepts the packet and skips the remaining rules of this hook.
     pub(super) fn accept(&mut self) {

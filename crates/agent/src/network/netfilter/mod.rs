@@ -5,13 +5,13 @@
 //! one transaction that keeps the chains and replaces their rules, so that every packet sees either the old rules or
 //! the new ones. Rules of other programs stay untouched.
 //!
-//! Packets are dropped at the device, so the sender's network stack sees a loss, as on a wire. (A drop in `output`
-//! would return EPERM to the sender.) Kernels before 5.16 have no hook for outgoing frames. There, a cut sends packets
-//! to the loopback device and drops them on arrival, and traffic cannot be shaped. Each address has its own rule with a
-//! counter. There are few peers, so sets are not needed.
+//! A sender must not learn that its packet was dropped, so outgoing frames are forwarded to no device. Kernels before
+//! 5.16 have no hook for outgoing frames. There, a cut sends packets to the loopback device and drops them on arrival,
+//! and traffic cannot be shaped. Each address has its own rule with a counter. There are few peers, so sets are not
+//! needed.
 //!
-//! Cuts apply at ingress and at egress. Refusals are rules in `input` and `output`. The refusal packets themselves
-//! pass, or one end would drop the other's answer.
+//! Cuts apply at ingress and at egress, and so do `refusals`. The refusal packets themselves pass, or one end would
+//! drop the other's answer.
 //!
 //! On Docker, rules also match hardware addresses (`selector`), which covers link-local, floating and multicast
 //! traffic. ARP crosses a cut only for assigned addresses. Without it, senders would get errors instead of silence.
@@ -21,6 +21,7 @@ mod confine;
 mod expression;
 mod intercept;
 mod redirect;
+mod refusals;
 mod rules;
 mod selector;
 pub(super) mod traffic;
@@ -39,6 +40,7 @@ use crate::calls::Route;
 use crate::{AgentError, KernelOperation};
 pub(super) use intercept::PROXY_HOP_LIMIT;
 pub(super) use redirect::{AGENT_QUERY_MARK, Redirection};
+pub(super) use refusals::PROMPT_MARK;
 pub(super) use rules::{Attachment, Device, Lane, filter_applies_loss};
 
 /// The agent's rules. Dropping this removes them.
@@ -81,6 +83,13 @@ impl Netfilter {
     ) -> io::Result<()> {
         let mut batch = Batch::begin(self.socket.messages());
         rules::write(&mut batch, links, attachments, lanes, self.egress);
+        self.socket.execute(batch.end())
+    }
+
+    /// Replaces the links on which the node's segments leave as resets; see [`super::reset`].
+    pub(super) fn reset_peers(&mut self, links: &[LinkFault]) -> io::Result<()> {
+        let mut batch = Batch::begin(self.socket.messages());
+        refusals::write_peer_resets(&mut batch, links);
         self.socket.execute(batch.end())
     }
 
@@ -130,7 +139,7 @@ impl Netfilter {
 
     /// Returns the number of packets that the rules of each link matched so far.
     pub(super) fn count(&mut self, links: usize) -> io::Result<Vec<u64>> {
-        self.counters(rules::COMMENT_PREFIX, links)
+        self.counters(selector::COMMENT_PREFIX, links)
     }
 
     /// Starts to count these packets. Returns the counts for the previous call.
@@ -203,12 +212,19 @@ fn nf_tables_error(cause: io::Error) -> AgentError {
     KernelOperation::UseNfTables.error(cause)
 }
 
-/// Tests whether devices have a hook for the frames that they send, with an empty chain at the loopback device.
+/// Tests whether devices have a hook for the frames that they send, and whether rules can forward frames.
 fn has_egress(socket: &mut Netlink) -> io::Result<bool> {
     let mut batch = Batch::begin(socket.messages());
     batch.empty_chain(Table::Device, "egress", Some(Hook::Egress("lo")));
+    batch.rule(Table::Device, "egress", "", |e| {
+        e.marked(rules::DROP_MARK);
+        e.discard();
+    });
+    let is_missing = |cause: &io::Error| {
+        matches!(Errno::from_io_error(cause), Some(Errno::OPNOTSUPP | Errno::NOENT))
+    };
     match socket.execute(batch.end()) {
-        Err(cause) if Errno::from_io_error(&cause) == Some(Errno::OPNOTSUPP) => Ok(false),
+        Err(cause) if is_missing(&cause) => Ok(false),
         result => result.map(|()| true),
     }
 }

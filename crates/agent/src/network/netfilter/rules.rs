@@ -3,10 +3,11 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use super::batch::{Batch, Hook, Table};
-use super::expression::{End, Expressions, Refusal, Transport, Version};
-use super::selector::{Selector, selectors};
+use super::expression::{End, Expressions, Transport, Version};
+use super::refusals;
+use super::selector::{Selector, comment, selectors};
 use crate::network::interfaces::Interface;
-use crate::network::protocol::{Direction, LinkFault, Scope};
+use crate::network::protocol::{Direction, LinkFault};
 use firedrill_core::condition::{Delivery, Link};
 
 /// Returns true if the packet filter must apply the loss before netem. If netem draws both a loss and a duplicate for
@@ -24,9 +25,6 @@ const MARK: u32 = 0x6669_7265;
 
 /// Mark of outgoing packets that a cut sends to the loopback device, where they are dropped.
 pub(super) const DROP_MARK: u32 = 0x6669_7263;
-
-/// The comment of a link's rule, before the index of the link.
-pub(super) const COMMENT_PREFIX: &str = "firedrill link ";
 
 /// An interface, and the shaper's device in front of it, if any.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,10 +62,6 @@ fn mark(interface: &Interface) -> u32 {
     MARK.wrapping_add(interface.index)
 }
 
-fn comment(link: usize) -> String {
-    format!("{COMMENT_PREFIX}{link}")
-}
-
 /// `egress`: whether the kernel has a hook for the frames that a device sends. Without it, no link can be shaped.
 pub(super) fn write(
     batch: &mut Batch,
@@ -79,8 +73,8 @@ pub(super) fn write(
     for direction in [Direction::In, Direction::Out] {
         let device = direction == Direction::In || egress;
         cuts(batch, links, direction, if device { Table::Device } else { Table::Internet });
-        refusals(batch, links, direction);
     }
+    refusals::write(batch, links, egress);
     for attachment in attachments {
         devices(batch, links, attachment, egress);
         if attachment.interface.ethernet.is_some() {
@@ -89,26 +83,36 @@ pub(super) fn write(
         if let Some(tap) = &attachment.shaper {
             through_tap(batch, links, attachment, tap);
         }
+        let device = &attachment.interface.name;
+        unshaped_losses(batch, links, Direction::In, &ingress_chain(device));
+        if egress {
+            unshaped_losses(batch, links, Direction::Out, &egress_chain(device));
+        }
     }
     for lane in lanes {
         out_of_lane(batch, attachments, lane);
     }
 }
 
-/// Returns the name of the chain for packets of this direction.
-fn chain(table: Table, direction: Direction) -> &'static str {
-    match (table, direction) {
-        (Table::Device, Direction::In) => "arriving",
-        (Table::Device, Direction::Out) => "leaving",
-        (Table::Internet, Direction::In) => "input",
-        (Table::Internet, Direction::Out) => "output",
+/// Returns the name of the chain that drops the packets of this direction.
+fn cut_chain(direction: Direction) -> &'static str {
+    match direction {
+        Direction::In => "arriving",
+        Direction::Out => "leaving",
+    }
+}
+
+fn drop_frame(e: &mut Expressions, direction: Direction) {
+    match direction {
+        Direction::In => e.drop(),
+        Direction::Out => e.discard(),
     }
 }
 
 /// Drops packets, on any device. In the table [`Table::Internet`], the chain loses outgoing packets before they reach a
 /// device.
 fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Table) {
-    let (name, in_frame) = (chain(Table::Device, direction), table == Table::Device);
+    let (name, in_frame) = (cut_chain(direction), table == Table::Device);
     batch.empty_chain(table, name, (!in_frame).then_some(Hook::RerouteLast));
     if !in_frame {
         batch.empty_chain(table, "lost", Some(Hook::Input));
@@ -133,7 +137,7 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Tab
         let Selector { number, fault, .. } = selector;
         let share = match fault.link.delivery {
             Delivery::Drop => 1.0,
-            _ if fault.is_shaped() => continue,
+            _ if in_frame => continue, // the chains of the interfaces apply a loss
             _ => fault.link.loss.fraction(),
         };
         if share == 0.0 {
@@ -149,7 +153,7 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Tab
                 e.count();
                 match selector.address().filter(|_| !in_frame) {
                     Some(peer) => drop_via_loopback(e, peer),
-                    None => e.drop(),
+                    None => drop_frame(e, direction),
                 }
             });
         };
@@ -165,6 +169,21 @@ fn cuts(batch: &mut Batch, links: &[LinkFault], direction: Direction, table: Tab
     }
 }
 
+/// Applies a loss to the frames that no shaper has taken. Such a frame can hold many segments, which are lost together.
+fn unshaped_losses(batch: &mut Batch, links: &[LinkFault], direction: Direction, chain: &str) {
+    for selector in shaped(links, direction) {
+        let share = selector.fault.link.loss.fraction();
+        if share > 0.0 {
+            batch.rule(Table::Device, chain, &comment(selector.number), |e| {
+                selector.write(e, direction, true);
+                e.share(share);
+                e.count();
+                drop_frame(e, direction);
+            });
+        }
+    }
+}
+
 /// Drops the announcements of floating addresses that would cross a cut, so that a node cannot take such an address
 /// from a node on the other side.
 fn announcements(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
@@ -172,9 +191,9 @@ fn announcements(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
         |fault: &&LinkFault| fault.link.delivery == Delivery::Drop && fault.ports.is_empty();
     for fault in links.iter().filter(|fault| fault.way == direction).filter(is_cut) {
         let mut drop_if = |condition: &dyn Fn(&mut Expressions)| {
-            batch.rule(Table::Device, chain(Table::Device, direction), "", |e| {
+            batch.rule(Table::Device, cut_chain(direction), "", |e| {
                 condition(e);
-                e.drop();
+                drop_frame(e, direction);
             });
         };
         let [peers, assigned] = [&fault.peers, &fault.segment.assigned]
@@ -211,66 +230,6 @@ pub(super) fn drop_via_loopback(e: &mut Expressions, peer: IpAddr) {
     e.accept();
 }
 
-/// Rejects packets. Resets and ICMP errors pass: they may come from a rule at the other hook or at the peer.
-fn refusals(batch: &mut Batch, links: &[LinkFault], direction: Direction) {
-    let (table, name) = (Table::Internet, chain(Table::Internet, direction));
-    let hook = match direction {
-        Direction::In => Hook::Input,
-        Direction::Out => Hook::Output,
-    };
-    batch.empty_chain(table, name, Some(hook));
-    // Rules for a hook's own direction come first, so that their counters include the packets they rejected.
-    // Outgoing packets have no Ethernet header yet.
-    let refused: Vec<_> = selectors(links, direction)
-        .chain(selectors(links, direction.other()))
-        .filter(|s| {
-            s.fault.link.delivery.is_refusal()
-                && (direction == Direction::In || s.address().is_some())
-        })
-        .collect();
-    if refused.is_empty() {
-        return;
-    }
-    let passing: [fn(&mut Expressions); 4] = [
-        |e| e.reset(),
-        |e| e.unreachable(Version::V4),
-        |e| e.unreachable(Version::V6),
-        |e| e.neighbour_discovery(),
-    ];
-    for only in passing {
-        batch.rule(table, name, "", |e| {
-            only(e);
-            e.accept();
-        });
-    }
-    if refused.iter().any(|selector| selector.fault.scope == Scope::Others) {
-        batch.rule(table, name, "", |e| {
-            match direction {
-                Direction::In => e.arrived_on_loopback(),
-                Direction::Out => e.on_loopback(),
-            }
-            e.accept();
-        });
-    }
-    for selector in refused {
-        let Selector { number, fault, .. } = selector;
-        let mut refuse = |tcp, refusal| {
-            batch.rule(table, name, &comment(number), |e| {
-                selector.write(e, direction, false);
-                e.tcp(tcp);
-                e.count();
-                e.refuse(refusal);
-            });
-        };
-        // Refuse TCP in both directions, whichever one was requested: a connection that works only one way is
-        // useless, and a client whose answers alone were refused would hang.
-        refuse(true, Refusal::Reset);
-        if fault.link.delivery == Delivery::Reject && fault.way == direction {
-            refuse(false, Refusal::Unreachable);
-        }
-    }
-}
-
 /// Returns the name of the chain for frames that an interface receives, before any other rule.
 fn ingress_chain(device: &str) -> String {
     format!("from {device}")
@@ -286,12 +245,13 @@ fn devices(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, egre
     let (table, device) = (Table::Device, attachment.interface.name.as_str());
     let (from, to) = (ingress_chain(device), egress_chain(device));
     batch.empty_chain(table, &from, Some(Hook::Ingress(device)));
-    batch.rule(table, &from, "", |e| e.jump(chain(table, Direction::In)));
+    batch.rule(table, &from, "", |e| e.jump(cut_chain(Direction::In)));
     if !egress {
         return;
     }
     batch.empty_chain(table, &to, Some(Hook::Egress(device)));
-    batch.rule(table, &to, "", |e| e.jump(chain(table, Direction::Out)));
+    batch.rule(table, &to, "", |e| e.jump(cut_chain(Direction::Out)));
+    batch.rule(table, &to, "", |e| e.jump(refusals::TURNING_BACK));
     if links.iter().any(LinkFault::is_shaped) {
         batch.rule(table, &to, "", |e| {
             e.marked(mark(&attachment.interface));
@@ -332,7 +292,7 @@ fn through_tap(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, 
         batch.rule(table, &back, "", |e| {
             e.received_by(hardware);
             e.receive();
-            e.jump(chain(table, Direction::In));
+            e.jump(cut_chain(Direction::In));
         });
         batch.rule(table, &back, "", |e| {
             e.received_by(hardware);
@@ -356,7 +316,7 @@ fn into_lanes(batch: &mut Batch, links: &[LinkFault], attachment: &Attachment, l
                 selector.write(e, Direction::Out, true);
                 e.share(fault.link.loss.fraction());
                 e.count();
-                e.drop();
+                e.discard();
             });
         }
         batch.rule(table, &to, &comment(number), |e| {

@@ -42,6 +42,13 @@ pub(super) struct Selector<'a> {
     by: By,
 }
 
+/// The comment of a link's rule, before the index of the link.
+pub(super) const COMMENT_PREFIX: &str = "firedrill link ";
+
+pub(super) fn comment(link: usize) -> String {
+    format!("{COMMENT_PREFIX}{link}")
+}
+
 /// Iterates over the selectors of the links of this direction.
 pub(super) fn selectors(
     links: &[LinkFault],

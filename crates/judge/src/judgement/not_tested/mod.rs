@@ -77,6 +77,8 @@ pub enum NotTestedCode {
     DnsCache,
     /// Writes were read by id, so duplicates and objects without an acknowledged write stayed unseen.
     NoList,
+    /// The loss of a zone named no `how`, so callers saw their connections close. A real loss is silent.
+    SilentLoss,
 }
 
 impl NotTestedCode {
@@ -104,6 +106,7 @@ impl NotTestedCode {
             NotTestedCode::AvoidedNode => "avoided-node",
             NotTestedCode::DnsCache => "dns-cache",
             NotTestedCode::NoList => "no-list",
+            NotTestedCode::SilentLoss => "silent-loss",
         }
     }
 }
@@ -143,6 +146,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::DnsCache, text::moved_names(&run.geography.moved_names)),
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
+        (NotTestedCode::SilentLoss, silent_loss(run)),
         (
             NotTestedCode::NoList,
             passed
@@ -243,6 +247,13 @@ fn unsynced_writes(run: &Run, passed: &[Passed]) -> Option<String> {
 fn unread_damage(run: &Run, passed: &[Passed]) -> Option<String> {
     let nodes = disks::unread_nodes(run, passed.iter().any(|(check, _)| needs_durability(check)));
     (!nodes.is_empty()).then(|| disks::text::unread(nodes))
+}
+
+fn silent_loss(run: &Run) -> Option<String> {
+    let faults = injected(run).map(|(fault, _)| fault);
+    let faults: Vec<_> =
+        faults.filter(|fault| run.traffic.killed_by_default.contains(&fault.id)).collect();
+    (!faults.is_empty()).then(|| text::silent_loss(&faults))
 }
 
 fn same_version(run: &Run) -> Option<String> {

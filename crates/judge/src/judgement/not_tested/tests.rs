@@ -137,3 +137,11 @@ fn addition_of_unknown_outcome_can_hide_a_loss() {
     add(&mut run.record, 1, Call::Add { key: 0, delta: 1 }, ms(1.0), ms(2.0), unknown());
     assert_eq!(codes(&run, &["counter"]), ["unknown-outcomes"]);
 }
+
+#[test]
+fn loss_without_how_has_not_tested_silence() {
+    let mut run = run(10, &["datacenter-loss"]);
+    assert!(codes(&run, &["recovery: {within: 1s}"]).is_empty());
+    run.traffic.killed_by_default.insert(0);
+    assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["silent-loss"]);
+}

@@ -100,6 +100,14 @@ fn faults(all: &[&FaultSpan]) -> String {
     }
 }
 
+pub fn silent_loss(all: &[&FaultSpan]) -> String {
+    format!(
+        "a datacenter that goes silent: callers saw their connections close in {}; `how: dark` \
+         tests that",
+        faults(all)
+    )
+}
+
 pub fn idle_links(all: &[&FaultSpan]) -> String {
     let faults = faults(all);
     format!(

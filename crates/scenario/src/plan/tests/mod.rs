@@ -222,8 +222,10 @@ fn seeds_give_different_plans_and_digests() {
 
 #[test]
 fn plan_round_trips_through_json() {
-    let plan = plan(MIXED, 7).unwrap();
+    let mut plan = plan(MIXED, 7).unwrap();
     let text = serde_json::to_string(&plan).unwrap();
+    // It is not stored, because it would change the digests of released plans.
+    plan.faults.iter_mut().for_each(|fault| fault.has_default_how = false);
     assert_eq!(serde_json::from_str::<Plan>(&text).unwrap(), plan);
 }
 

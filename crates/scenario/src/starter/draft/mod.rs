@@ -38,6 +38,8 @@ pub struct Component {
     pub ports: Vec<u16>,
     /// Whether it publishes a port on the host.
     pub is_published: bool,
+    /// Whether an agent can run in its network without further settings.
+    pub accepts_agent: bool,
     /// Its restart policy as Compose names it, such as `on-failure`. Empty if it has none.
     pub restart: String,
     /// The command of its health check as one text, or the URL of its readiness probe.
@@ -327,7 +329,8 @@ impl Draft {
     }
 
     fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
-        self.text += "\n# See `firedrill list faults`.\nfaults:\n";
+        self.text += "\n# See `firedrill list faults`. With `silent: true`, a node dies like a \
+            machine, and closes no connection.\nfaults:\n";
         let mut groups =
             Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
         groups.sort_by_key(|(importance, _)| *importance);
@@ -343,8 +346,10 @@ impl Draft {
                 self.text += "  # The other groups. Remove the `#` to drill them, too.\n";
             }
             let (mark, at, nodes) = (if i < count { "" } else { "# " }, 5 + 25 * i, quote(&nodes));
+            let has_agents = group.components.iter().all(|one| one.accepts_agent);
+            let silent = if has_agents { ", silent: true" } else { "" };
             self.text += &format!(
-                "  {mark}- {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}}}}}}}\n"
+                "  {mark}- {{at: {at}s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n"
             );
         }
         self.text += "\n# Each fault waits until the system has recovered from the one before.\n\

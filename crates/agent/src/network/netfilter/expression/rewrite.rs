@@ -1,8 +1,10 @@
-//! The expressions that change the addresses of packets.
+//! The expressions that change the headers of packets.
 
 use std::net::IpAddr;
 
-use super::{End, Expressions, Header, REGISTER, Transport, address_field, port_offset};
+use super::{
+    End, Expressions, Header, LOOPBACK, REGISTER, TCP_FLAGS, Transport, address_field, port_offset,
+};
 
 /// Offset of the checksum in an IPv4 header.
 const IPV4_CHECKSUM: u32 = 10;
@@ -20,6 +22,17 @@ impl Expressions<'_> {
     pub(in super::super) fn set_port(&mut self, transport: Transport, end: End, port: u16) {
         let checksum = Some(transport.checksum());
         self.set_payload(Header::Transport, port_offset(end), &port.to_be_bytes(), checksum);
+    }
+
+    /// Replaces the flags of a TCP segment that this node sends. The kernel computes its checksum later.
+    pub(in super::super) fn set_tcp_flags(&mut self, flags: u8) {
+        self.set_payload(Header::Transport, TCP_FLAGS, &[flags], None);
+    }
+
+    /// Lets the node itself receive an outgoing frame, at its loopback device.
+    pub(in super::super) fn turn_back(&mut self) {
+        self.set_payload(Header::Ethernet, 0, &[0; 6], None);
+        self.forward(LOOPBACK);
     }
 
     fn set_payload(&mut self, header: Header, offset: u32, value: &[u8], checksum: Option<u32>) {

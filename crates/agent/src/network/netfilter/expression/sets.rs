@@ -1,9 +1,6 @@
 //! The expressions that build the key of a set in consecutive registers, and use it.
 
-use super::{Compare, End, Expressions, Header, TCP, UDP, Version, port_offset};
-
-/// Offset of the flags in a TCP header.
-const TCP_FLAGS: u32 = 13;
+use super::{Compare, End, Expressions, Header, TCP, TCP_FLAGS, UDP, Version, port_offset};
 
 impl Expressions<'_> {
     /// Loads the source or destination address.
