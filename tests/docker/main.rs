@@ -38,4 +38,5 @@ mod shaping;
 mod sites;
 mod steering;
 mod traffic;
+mod wire;
 mod witnesses;

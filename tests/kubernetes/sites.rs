@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use firedrill_testkit::api::Api;
 use firedrill_testkit::lab;
 use firedrill_testkit::lock::Lock;
+use firedrill_testkit::wire::{self, Row};
 use firedrill_testkit::witness::figure;
 use firedrill_testkit::{Home, binary, eventually, repository};
 use serde_json::Value;
@@ -87,7 +89,6 @@ impl Sites {
         let (firedrill, tar) = (binary().display(), format!("{FOLDER}/agent.tar"));
         shell(&format!("strip -o {FOLDER}/firedrill {firedrill}; {firedrill} image --tag lab.local/firedrill:sites --tar {tar} --binary {FOLDER}/firedrill")).unwrap();
         steer("load", &tar);
-        steer("chat", "");
         Some(sites)
     }
 
@@ -204,6 +205,7 @@ impl Drop for Sites {
 
 fn drill_all(kinds: [&'static str; 2]) {
     let Some(sites) = Sites::start(kinds) else { return };
+    steer("chat", "");
     sites.pass_with_the_runbook();
     steer("chat", "");
     sites.fail_if_both_sides_write();
@@ -217,7 +219,48 @@ fn cluster_and_engine() {
     drill_all(["kubernetes", "docker"]);
 }
 
+/// Compares what a caller in west feels of a server in east with the real events.
+fn compare_with_real_events(rows: &[Row]) {
+    let Some(sites) = Sites::start(["docker"; 2]) else { return };
+    let mut scenario = "name: wire\ntarget:\n  sites:\n".to_string();
+    for (site, (service, zone)) in [("server", "dc1"), ("caller", "dc2")].into_iter().enumerate() {
+        let engine = format!("unix://{FOLDER}/{}/docker.sock", SITES[site]);
+        let address = format!("{}:5000", ADDRESSES[site]);
+        let labels =
+            format!("-l com.docker.compose.project=wire -l com.docker.compose.service={service}");
+        let network =
+            format!("-p {address}:5000 -p {address}:5000/udp --network wire --dns 127.0.0.1");
+        let program = format!(
+            "-v '{}':/wire.py:ro --entrypoint python3 firedrill/patroni /wire.py serve",
+            wire::program().display()
+        );
+        shell(&format!("export DOCKER_HOST={engine}; docker network create wire; docker run -d --name {service} {labels} {network} {program}")).unwrap();
+        scenario += &format!(
+            "    {zone}: {{docker: {{engine: '{engine}', project: wire, ports: {{client: 5000}}}}, gateways: ['{address}']}}\n"
+        );
+    }
+    sites.home.write("s.yaml", &scenario);
+    let mut drill = sites.home.start("serve --scenario s.yaml --yes");
+    let api = Api::of(&mut drill, "control");
+    let observer = format!(
+        "docker --host unix://{FOLDER}/west/docker.sock exec -i caller python3 /wire.py observe {} caller",
+        ADDRESSES[0]
+    );
+    wire::assert_like_real_events(&api, rows, |_| vec![observer.clone()]);
+    drill.interrupt();
+}
+
+#[test]
+fn faults_feel_like_the_real_events() {
+    compare_with_real_events(wire::MAIN_ROWS);
+}
+
 mod long {
+    #[test]
+    fn other_faults_feel_like_the_real_events() {
+        super::compare_with_real_events(super::wire::LONG_ROWS);
+    }
+
     #[test]
     fn two_clusters() {
         super::drill_all(["kubernetes"; 2]);

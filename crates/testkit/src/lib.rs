@@ -25,6 +25,7 @@ pub mod parallel;
 pub mod ports;
 pub mod signals;
 pub mod terminal;
+pub mod wire;
 pub mod witness;
 
 use std::os::unix::fs::MetadataExt;

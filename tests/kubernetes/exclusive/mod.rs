@@ -2,4 +2,5 @@
 
 mod node_faults;
 mod outage;
+mod wire;
 mod zones;
