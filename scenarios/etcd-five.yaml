@@ -38,7 +38,7 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 12s, inject: {datacenter-loss: {zone: leader}}}
+  - {at: 5s, for: 12s, inject: {datacenter-loss: {zone: leader, how: dark}}}
   - {at: 29s, for: 12s, inject: {partition: {halves: [minority, majority]}}}
 
 checks:

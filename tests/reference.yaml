@@ -78,6 +78,14 @@ datacenters/regions:
   drills:
     healthy: {}
     hidden-dependency: {env: {USERS_OF_DC2: users1}, fails: [availability-too-low]}
+datacenters/silent-primary:
+  place: docker
+  images: [patroni]
+  drills:
+    healthy: {}
+    cut: {set: &cut [faults.0.inject.datacenter-loss.how=cut]}
+    no-timeouts: {env: {TIMEOUTS: ""}, fails: [not-recovered, recovery-too-slow]}
+    cut-no-timeouts: {set: *cut, env: {TIMEOUTS: ""}, fails: [not-recovered, recovery-too-slow]}
 external/postgres:
   wrapper: external/provider
   drills:

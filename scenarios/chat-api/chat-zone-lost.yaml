@@ -29,7 +29,7 @@ workload:
         insert: {post: "/rooms/{key}/messages", json: {text: "{value}"}, status: 201}
         elements: {get: "/rooms/{key}/messages", values: "$.messages[*].text"}
 faults:
-  - {at: 10s, for: 40s, inject: {datacenter-loss: {zone: db/leader}}}
+  - {at: 10s, for: 40s, inject: {datacenter-loss: {zone: db/leader, how: dark}}}
 checks:
   - lost-writes: {wait: 5s}
   - recovery: {within: 30s}

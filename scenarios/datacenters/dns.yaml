@@ -33,7 +33,7 @@ workload:
 faults:
   - at: 5s
     for: 25s
-    inject: {datacenter-loss: {zone: dc1}}
+    inject: {datacenter-loss: {zone: dc1, how: dark}}
     failover:
       - {name: fence, stop: [db1, api1]}
       - {name: promote, in: db2, run: [pg_ctl, promote], until: [ops, is-primary]}

@@ -30,7 +30,7 @@ workload:
 faults:
   - at: 8s
     for: 20s
-    inject: {datacenter-loss: {zone: dc1}}
+    inject: {datacenter-loss: {zone: dc1, how: dark}}
     failover:
       - {name: decide, wait: 3s}
       - {name: fence, stop: db1}

@@ -31,7 +31,7 @@ workload:
 faults:
   - at: 5s
     for: 20s
-    inject: {datacenter-loss: {zone: dc1}}
+    inject: {datacenter-loss: {zone: dc1, how: dark}}
     failover:
       - {name: fence, stop: [db1, api1]}
       - {name: promote, in: db2, run: [pg_ctl, promote], until: [ops, is-primary]}

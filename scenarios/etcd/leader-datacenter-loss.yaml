@@ -19,7 +19,7 @@ workload:
   timeout: 1s
 
 faults:
-  - {at: 5s, for: 15s, inject: {datacenter-loss: {zone: leader}}}
+  - {at: 5s, for: 15s, inject: {datacenter-loss: {zone: leader, how: dark}}}
 
 checks:
   - linearizable

@@ -34,7 +34,7 @@ workload:
 faults:
   - at: 5s
     for: 20s
-    inject: {datacenter-loss: {zone: east}}
+    inject: {datacenter-loss: {zone: east, how: dark}}
     failover:
       - {name: fence, stop: [east-api, east-db]}
       - {name: promote, in: west-db, run: [pg_ctl, promote], until: [ops, is-primary]}
