@@ -90,7 +90,10 @@ impl Row {
         let mut all = vec![];
         for probe in self.probes {
             let [real, drilled] = [&real[*probe], &drilled[*probe]];
-            if real.0 != drilled.0 || real.1.min(drilled.1) < self.minimum(probe) {
+            // A router may report the vanished address. The connection still waits for its timer.
+            let has_no_route = self.ends_server() && drilled.0 == "EHOSTUNREACH";
+            let outcome = if has_no_route { "ETIMEDOUT" } else { &drilled.0 };
+            if real.0 != outcome || real.1.min(drilled.1) < self.minimum(probe) {
                 all.push(format!("{}: {probe}: {drilled:?}, but really {real:?}", self.fault));
             }
         }
