@@ -21,7 +21,7 @@ const OPEN: &[&str] = ALL.split_at(4).0;
 /// Chance decides on single packets.
 const LARGE: &[&str] = &["large", "name"];
 
-/// A fault, and the real event for which it stands.
+/// A fault, and the real event that it imitates.
 #[derive(Debug, Clone, Copy)]
 pub struct Row {
     pub fault: &'static str,
