@@ -48,7 +48,6 @@ pub fn kept_connections<'a>(
         let behind = earlier.keys().copied().filter(|other| may_lead_to(route, other, last));
         let silent = [route].into_iter().chain(behind).find(|one| is_silenced(run, fault, one));
         if let Some(Route { caller: Party::Node(caller), server: Party::Node(server), .. }) = silent
-            && !fault.nodes.contains(caller)
             && !are_in_one_group(run, caller, server)
         {
             *counts.entry((caller, server)).or_default() += quiet.connections;
@@ -68,13 +67,16 @@ fn may_lead_to(route: &Route, earlier: &Route, sample: &TrafficSample) -> bool {
         && !flows.any(|(other, volume)| other == route && volume.received > 0)
 }
 
-/// Whether a fault keeps the server of a route from answering.
+/// Whether a fault keeps the answers of a server from a caller that still runs.
 fn is_silenced(run: &Run, fault: &FaultSpan, route: &Route) -> bool {
-    let mut changes = run.changes.iter().filter(|change| change.fault == fault.id);
-    let change = changes.find(|change| Some(&change.node) == route.server.node());
-    match change.and_then(|change| change.state) {
-        Some(NodeState::Down | NodeState::Paused) => true,
-        Some(NodeState::CutOff) => {
+    let state = |party: &Party| {
+        let mut changes = run.changes.iter().filter(|change| change.fault == fault.id);
+        changes.find(|change| Some(&change.node) == party.node())?.state
+    };
+    match (state(&route.caller), state(&route.server)) {
+        (Some(NodeState::Down | NodeState::Paused), _) => false,
+        (_, Some(NodeState::Down | NodeState::Paused)) => true,
+        (Some(NodeState::CutOff), _) | (_, Some(NodeState::CutOff)) => {
             let scopes = run.traffic.faults.iter().filter(|scope| scope.fault == fault.id);
             scopes.flat_map(|scope| &scope.links).any(|link| link.names(route))
         }

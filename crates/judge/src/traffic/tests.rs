@@ -377,6 +377,26 @@ fn connections_count_as_kept_if_they_are_as_old_as_the_silence() {
 }
 
 #[test]
+fn caller_on_either_side_of_a_cut_keeps_its_connections() {
+    for (caller, server) in [("n1", "n2"), ("n2", "n1")] {
+        let mut run = run(&["n2"], &[(route(caller, server), 5)]);
+        run.changes[0].state = Some(NodeState::CutOff);
+        let mut scope = FaultScope::default();
+        scope.links.insert(FaultedLink::new(
+            "n1".into(),
+            Some(Party::Node("n2".into())),
+            [].into(),
+        ));
+        run.traffic.faults = vec![scope];
+        let mut quiet = Quiet::default();
+        quiet.add(Duration::from_secs(9));
+        run.traffic.samples[9].reading.quiet.push((route(caller, server), quiet));
+        let fault = FaultSpan { healed: None, ..run.record.faults[0].clone() };
+        assert_eq!(kept_connections(&run, &fault, ms(11e3)).len(), 1, "{caller}");
+    }
+}
+
+#[test]
 fn baseline_tells_a_silent_fault_from_a_plain_one() {
     let mut run = run(&[], &[]);
     let figures = |run: &Run| crate::claims::figures::KeyFigures::of_run(run, &[], &[]);
