@@ -27,6 +27,10 @@ pub trait Network: Send + Sync {
     ) -> BoxFuture<'a, Result<bool, TargetError>> {
         async { Ok(false) }.boxed()
     }
+    /// Whether the host of a running node would reset the connections of other nodes after its silent end.
+    fn reveals_silent_end(&self, _node: &NodeId) -> bool {
+        false
+    }
     /// The address of a node's port for both this machine and the other nodes, if it differs from the clients'. Only
     /// there do faults between nodes apply.
     fn peer_address(&self, _node: &NodeId, _port: &str) -> Option<String> {

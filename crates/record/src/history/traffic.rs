@@ -272,6 +272,8 @@ pub enum TrafficObservation {
     Required(RequiredGroups),
     /// See [`Traffic::killed_by_default`].
     KilledByDefault(u32),
+    /// See [`Traffic::reset_by_host`].
+    ResetByHost(u32),
 }
 
 /// The traffic of a run. Runs of earlier releases have none.
@@ -290,6 +292,8 @@ pub struct Traffic {
     pub required: RequiredGroups,
     /// The positions in the plan of the losses of zones that closed their connections because they name no `how`.
     pub killed_by_default: BTreeSet<u32>,
+    /// Those of the silent faults after which a Docker host may have reset the connections from other sites.
+    pub reset_by_host: BTreeSet<u32>,
 }
 
 impl Traffic {
@@ -304,6 +308,7 @@ impl Traffic {
             TrafficObservation::Fault(scope) => self.faults.push(scope),
             TrafficObservation::Required(groups) => self.required = groups,
             TrafficObservation::KilledByDefault(fault) => _ = self.killed_by_default.insert(fault),
+            TrafficObservation::ResetByHost(fault) => _ = self.reset_by_host.insert(fault),
         }
     }
 

@@ -106,6 +106,7 @@ impl Faults<'_> {
         if let Some(zone) = fault.lost_zone(&effect, &inventory) {
             self.observers.traffic.record_spared(zone, &effect.conditions).await;
         }
+        self.observers.traffic.record_resets(id, &effect.conditions);
         if fault.has_default_how {
             self.observers.traffic.record_default_loss(id, &effect.conditions);
         }

@@ -112,6 +112,15 @@ impl<'a> TrafficRecorder<'a> {
         }
     }
 
+    /// Records whether the target cannot hide a silent end from all callers.
+    pub fn record_resets(&self, fault: u32, conditions: &BTreeMap<NodeId, Condition>) {
+        let Some(network) = self.target.network() else { return };
+        let mut silent = conditions.iter().filter(|(_, condition)| condition.ends_silently());
+        if silent.any(|(node, _)| network.reveals_silent_end(node)) {
+            self.record(TrafficObservation::ResetByHost(fault));
+        }
+    }
+
     /// Starts to count, and returns whether the target does that. First records the traffic that the nodes have without
     /// the load.
     pub async fn start_counting(&self, has_clients: bool) -> bool {

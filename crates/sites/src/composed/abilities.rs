@@ -70,6 +70,12 @@ impl Network for Sites {
         })
     }
 
+    fn reveals_silent_end(&self, node: &NodeId) -> bool {
+        let is_container =
+            self.find(node).is_ok_and(|(site, _)| site.target.orchestrator().is_none());
+        is_container && self.between.has_unshielded_ports(node)
+    }
+
     fn traffic(&self) -> BoxFuture<'_, Option<Reading>> {
         Box::pin(async { Some(self.between.traffic().await) })
     }

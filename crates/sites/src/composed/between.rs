@@ -251,19 +251,10 @@ impl Between {
         if self.state.lock().silent.contains_key(node) == is_silent {
             return vec![];
         }
-        let others =
-            self.layout.sites.iter().filter(|site| !site.is_external && !site.nodes.contains(node));
-        let callers: Vec<&NodeId> = others.flat_map(|site| &site.nodes).collect();
+        let callers = self.nodes_of_other_sites(node);
         let before: Vec<_> = callers.iter().map(|caller| self.silent_gateways(caller)).collect();
         if is_silent {
             let ports = self.published_ports(node);
-            if !ports.is_empty() && !callers.iter().all(|caller| self.knows_gateways(caller, node))
-            {
-                self.note(format!(
-                    "callers in other sites may have seen the published ports of {node} close; for \
-                     silence, its site needs `gateways`, and the callers need agents"
-                ));
-            }
             self.state.lock().silent.insert(node.clone(), ports);
         } else {
             self.state.lock().silent.remove(node);
@@ -273,6 +264,19 @@ impl Between {
             .zip(before)
             .filter(|(caller, old)| self.silent_gateways(caller) != *old);
         changed.map(|(caller, _)| caller.clone()).collect()
+    }
+
+    /// Whether a container publishes ports from which no cut can keep all callers in other sites.
+    pub fn has_unshielded_ports(&self, node: &NodeId) -> bool {
+        let callers = self.nodes_of_other_sites(node);
+        !self.published_ports(node).is_empty()
+            && !callers.iter().all(|caller| self.knows_gateways(caller, node))
+    }
+
+    fn nodes_of_other_sites(&self, node: &NodeId) -> Vec<&NodeId> {
+        let others =
+            self.layout.sites.iter().filter(|site| !site.is_external && !site.nodes.contains(node));
+        others.flat_map(|site| &site.nodes).collect()
     }
 
     fn published_ports(&self, node: &NodeId) -> Vec<u16> {

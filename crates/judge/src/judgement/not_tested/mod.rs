@@ -77,7 +77,7 @@ pub enum NotTestedCode {
     DnsCache,
     /// Writes were read by id, so duplicates and objects without an acknowledged write stayed unseen.
     NoList,
-    /// The loss of a zone named no `how`, so callers saw their connections close. A real loss is silent.
+    /// Callers saw their connections close, because a loss named no `how` or a site no `gateways`.
     SilentLoss,
 }
 
@@ -251,9 +251,13 @@ fn unread_damage(run: &Run, passed: &[Passed]) -> Option<String> {
 
 fn silent_loss(run: &Run) -> Option<String> {
     let faults = injected(run).map(|(fault, _)| fault);
-    let faults: Vec<_> =
-        faults.filter(|fault| run.traffic.killed_by_default.contains(&fault.id)).collect();
-    (!faults.is_empty()).then(|| text::silent_loss(&faults))
+    let (by_default, mut by_host): (Vec<_>, Vec<_>) =
+        faults.partition(|fault| run.traffic.killed_by_default.contains(&fault.id));
+    if !by_default.is_empty() {
+        return Some(text::silent_loss(&by_default));
+    }
+    by_host.retain(|fault| run.traffic.reset_by_host.contains(&fault.id));
+    (!by_host.is_empty()).then(|| text::reset_by_host(&by_host))
 }
 
 fn same_version(run: &Run) -> Option<String> {

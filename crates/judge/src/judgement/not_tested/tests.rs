@@ -144,4 +144,6 @@ fn loss_without_how_has_not_tested_silence() {
     assert!(codes(&run, &["recovery: {within: 1s}"]).is_empty());
     run.traffic.killed_by_default.insert(0);
     assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["silent-loss"]);
+    run.traffic.reset_by_host = std::mem::take(&mut run.traffic.killed_by_default);
+    assert_eq!(codes(&run, &["recovery: {within: 1s}"]), ["silent-loss"]);
 }

@@ -108,6 +108,14 @@ pub fn silent_loss(all: &[&FaultSpan]) -> String {
     )
 }
 
+pub fn reset_by_host(all: &[&FaultSpan]) -> String {
+    format!(
+        "silence for callers in other sites: the Docker host may have reset their connections to \
+         published ports in {}; give its site `gateways`, and the callers agents",
+        faults(all)
+    )
+}
+
 pub fn idle_links(all: &[&FaultSpan]) -> String {
     let faults = faults(all);
     format!(
