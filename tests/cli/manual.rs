@@ -47,7 +47,7 @@ pub fn example(page: &str) -> Option<(Vec<&str>, &str)> {
 fn words(text: &str) -> String {
     let is_stable = |word: &&str| {
         !word.contains(|letter: char| letter.is_ascii_digit())
-            && !["µs", "ms", "s", "degraded"].contains(&word.trim_end_matches([':', ',']))
+            && !["µs", "ms", "s"].contains(&word.trim_end_matches([':', ',']))
     };
     text.split_whitespace().filter(is_stable).collect::<Vec<_>>().join(" ")
 }

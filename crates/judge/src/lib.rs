@@ -26,7 +26,7 @@
 //!
 //! # Figures
 //!
-//! `service` defines outage and recovery, `load` and `timeline` the phases, and `availability` which operations count.
+//! `outages` defines an outage, `load` and `timeline` the phases, and `availability` which operations count.
 //! Two kinds of tests compare the figures with a known outage. `figure_tests` generates records. The accuracy tests of
 //! the package `firedrill` drill a scripted system a hundred times for each way of failing (silent, failing fast,
 //! flapping, slow). They use the real drill in virtual time, which works because a drill takes all its time from tokio.
@@ -69,6 +69,7 @@ pub use scope::{Scope, ScopedCheck};
 pub use service_levels::latency::Timeouts;
 pub use spec::Spec;
 pub use times::heals::heal_takes_effect;
+pub use times::outages::ongoing_outage;
 pub use times::saturation::INJECTION_WAIT_MAX;
 pub use times::stalls::MISSED_START;
 pub use times::window::ends_by_itself;

@@ -37,15 +37,15 @@ pub struct Headline {
     /// The limits that the checks set.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<Limit>,
-    /// For the outage: the percentage of the operations that succeeded in its time, if the service was only degraded.
+    /// For the outage: the percentage of the operations that succeeded in its time, unless hardly any did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served_percent: Option<u8>,
 }
 
 impl Headline {
-    /// The label for people, who read an outage as a time in which no client was served.
+    /// The label on a page.
     pub fn title(&self) -> &str {
-        if self.served_percent.is_some() { "Degraded" } else { &self.label }
+        if self.label == "Outage" { "Recovery time" } else { &self.label }
     }
 }
 

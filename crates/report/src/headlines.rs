@@ -5,10 +5,8 @@ use super::context::{Headline, Limit};
 use super::layout::{count, plural};
 use super::run::{RunReport, Status};
 use crate::regions::RegionReport;
-use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::delivery::{DeliveryGuarantee, MessageCheck};
-use firedrill_judge::deploys::in_steps;
-use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric};
+use firedrill_judge::key_figures::{self, Figure, KeyFigures, Metric, Recoveries, RecoveryTime};
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_judge::regions;
 use firedrill_judge::spec::{self, Delivery, Since, When};
@@ -19,6 +17,9 @@ use firedrill_record::quantity::{Ratio, Span};
 
 /// What the outage is, unless its note says something else.
 pub(crate) const USUAL_OUTAGE: &str = "from the injection until the service was back";
+
+/// The note of an outage that only a heal has ended.
+const UNTIL_HEAL: &str = "down until firedrill healed the fault";
 
 /// A check with its result.
 type Judged<'a> = (&'a RunCheck, &'a Case);
@@ -32,18 +33,26 @@ impl RunReport {
         checks: &[RunCheck],
         judgement: &Judgement,
     ) -> RunReport {
-        let (record, figures) = (&run.record, KeyFigures::of_run(run, checks, &judgement.cases));
+        let record = &run.record;
         let rule = key_figures::recovery_rule(checks);
+        let recoveries = key_figures::recoveries(run, &rule);
+        let figures = KeyFigures::with_recoveries(run, checks, &judgement.cases, &recoveries);
         let cases = judgement.cases.iter().filter(|case| case.kind == CaseKind::Check);
         let judged: Vec<Judged> = checks.iter().zip(cases).collect();
+        let longest_outage = if record.faults.iter().all(|fault| fault.injected.is_none()) {
+            OutageText::new("not measured", "no fault was injected")
+        } else if record.header.workload.has_clients() {
+            outage_of_clients(record, &rule, &recoveries, &judgement.cases)
+        } else {
+            outage_of_probes(record, &figures, &judged)
+        };
         self.headlines = vec![
-            outage(run, &rule, &figures, &judged, &judgement.cases),
+            outage(longest_outage, &judged),
             loss(record, &figures, &judged),
             availability(&self, &figures, &judged),
         ];
-        let steps = in_steps(run, record, rule.from);
-        self.recoveries =
-            key_figures::recovery_times_in(run, steps.as_ref().unwrap_or(record), &rule);
+        self.recoveries = recoveries.times.into_iter().flatten().collect();
+        self.outages = Some(recoveries.outages);
         self.key_figures = Some(figures);
         (self.regions, self.sides) = (RegionReport::all(run, checks), regions::sides(run));
         self
@@ -88,82 +97,121 @@ fn time_limit(check: &RunCheck) -> Option<(&'static str, Span, Since)> {
     }
 }
 
-fn outage(
-    run: &Run,
-    rule: &spec::Recovery,
-    all: &KeyFigures,
-    judged: &[Judged],
-    cases: &[Case],
-) -> Headline {
-    let record = &run.record;
-    let has_clients = record.header.workload.has_clients();
-    let of_all_faults = spec::Recovery { from: Since::Injection, ..rule.clone() };
-    let steps = in_steps(run, record, Since::Injection);
-    let in_steps = steps.as_ref().unwrap_or(record);
-    let mut figure = match has_clients && *rule != of_all_faults {
-        true => key_figures::longest_recovery_in(run, in_steps, &of_all_faults),
-        false => all.get(Metric::Recovery),
-    };
-    let mut note = match has_clients {
-        true => USUAL_OUTAGE,
-        false => "until the probes were good again",
-    };
-    for (case, other) in
-        cases.iter().filter_map(|case| Some((case, key_figures::other_recovery(case)?)))
-    {
-        if let Some(figure) =
-            figure.as_mut().filter(|f| (other.at_least, other.value) >= (f.at_least, f.value))
-        {
-            *figure = other;
-            note = match case.kind {
-                CaseKind::Check => "until the last subscriber received again",
-                _ => "the time of the restore",
-            };
+/// The first headline, without its limits.
+struct OutageText {
+    value: String,
+    note: String,
+    served_percent: Option<u8>,
+}
+
+impl OutageText {
+    fn new(value: impl Into<String>, note: impl Into<String>) -> OutageText {
+        OutageText { value: value.into(), note: note.into(), served_percent: None }
+    }
+
+    /// Describes a time that has ended.
+    fn measured(figure: Figure, note: &str, record: &Record) -> OutageText {
+        let mut note = note.to_string();
+        let injected = record.faults.iter().filter(|fault| fault.injected.is_some()).count();
+        if injected > 1 {
+            note += &format!(", worst of {injected} faults");
         }
+        if figure.resolution > 0.0 {
+            note += &format!("; resolution {}", time(figure.resolution));
+        }
+        OutageText::new(time(figure.value), note)
     }
-    let times = key_figures::recovery_times_in(run, in_steps, &of_all_faults);
-    let worst = times.iter().find(|time| Some(time.figure.value) == figure.map(|f| f.value));
-    let served_percent = worst.and_then(|time| time.served_percent);
-    if worst.is_some_and(|time| {
-        time.since == Since::Heal && time.figure.value >= OUTAGE_MIN.as_secs_f64() * 1e3
-    }) {
-        note = "on the way back, after the heal";
+
+    fn unknown() -> OutageText {
+        OutageText::new("unknown", "the record does not show when the service was back")
     }
-    // A recovery counts from the end of an injection, but a slow stop can fail requests before that.
-    if let Some((figure, ms)) = figure.as_mut().zip(during_injection(record))
-        && !figure.at_least
-        && ms > figure.value + OUTAGE_MIN.as_secs_f64() * 1e3
-    {
-        (figure.value, note) = (ms, "without a success, from before the end of the injection");
+
+    fn over(ms: f64, note: impl Into<String>) -> OutageText {
+        OutageText::new(format!("over {}", time(ms)), note)
     }
-    let format = |ms| Metric::Recovery.format(ms);
+}
+
+fn time(ms: f64) -> String {
+    Metric::Recovery.format(ms)
+}
+
+/// The longest outage of a drill without clients.
+fn outage_of_probes(record: &Record, figures: &KeyFigures, judged: &[Judged]) -> OutageText {
+    let Some(figure) = figures.get(Metric::Recovery) else { return OutageText::unknown() };
+    if figure.at_least {
+        return OutageText::over(figure.value, "a probe was not good again within its limit");
+    }
+    let mut text = OutageText::measured(figure, "until the probes were good again", record);
     // Probes have no figure from the injection unless a check measures it.
     let mut limits = judged.iter().filter_map(|(check, _)| time_limit(check));
-    let is_from_heal = !has_clients && limits.all(|(.., from)| from == Since::Heal);
-    let after_heal = if is_from_heal { " after the heal" } else { "" };
-    let injected = record.faults.iter().filter(|fault| fault.injected.is_some()).count();
-    let (value, note) = match figure {
-        _ if injected == 0 => ("not measured".into(), "no fault was injected".into()),
-        None => match longest_known(record, &of_all_faults) {
-            Some(ms) => (
-                format!("at least {}", format(ms)),
-                "the record does not show the whole outage of each fault".into(),
-            ),
-            None => ("unknown".into(), "the record does not show when the service was back".into()),
-        },
-        Some(Figure { at_least: true, value, .. }) if !has_clients => (
-            format!("over {}", format(value)),
-            "a probe was not good again within its limit".into(),
-        ),
-        Some(Figure { at_least: true, value, .. }) => {
-            (format!("over {}", format(value)), "the service was not seen to come back".into())
-        }
-        Some(Figure { value, resolution, .. }) => {
-            let of = if injected > 1 { format!(", worst of {injected} faults") } else { "".into() };
-            let step = (resolution > 0.0).then(|| format!("; resolution {}", format(resolution)));
-            (format(value) + after_heal, format!("{note}{of}{}", step.unwrap_or_default()))
-        }
+    if limits.all(|(.., from)| from == Since::Heal) {
+        text.value += " after the heal";
+    }
+    text
+}
+
+/// The longest outage that the clients, the subscribers or a restore show.
+fn outage_of_clients(
+    record: &Record,
+    rule: &spec::Recovery,
+    recoveries: &Recoveries,
+    cases: &[Case],
+) -> OutageText {
+    let known = recoveries.from_injection.iter().flatten();
+    let Some(worst) = known.max_by(|one, other| one.figure.value.total_cmp(&other.figure.value))
+    else {
+        return OutageText::unknown();
     };
+    let Some(mut figure) = key_figures::longest(&recoveries.from_injection) else {
+        let note = "the record does not show the whole outage of each fault";
+        return OutageText::new(format!("at least {}", time(worst.figure.value)), note);
+    };
+
+    let mut other_note = None;
+    for case in cases {
+        let Some(other) = key_figures::other_recovery(case) else { continue };
+        figure.at_least |= other.at_least;
+        if other.value >= figure.value {
+            (figure.value, figure.resolution) = (other.value, other.resolution);
+            other_note = Some(match case.kind {
+                CaseKind::Check => "until the last subscriber received again",
+                _ => "the time of the restore",
+            });
+        }
+    }
+    if figure.at_least {
+        return OutageText::over(figure.value, "the service was not seen to come back");
+    }
+    if let Some(note) = other_note {
+        return OutageText::measured(figure, note, record);
+    }
+
+    let mut text = match worst.until_heal_ms {
+        Some(down) if rule.from == Since::Injection => {
+            let after = (figure.value - down).max(0.0);
+            let note = format!("{UNTIL_HEAL}; back {} later", time(after));
+            // A short fault must not hide a long restart.
+            OutageText::over(if after > down { figure.value } else { down }, note)
+        }
+        _ => OutageText::measured(figure, occasion(worst, recoveries), record),
+    };
+    if let Some(share) = worst.served_percent {
+        text.note += &format!("; {share}% of the operations succeeded meanwhile");
+    }
+    OutageText { served_percent: worst.served_percent, ..text }
+}
+
+/// Says which time of its fault this is.
+fn occasion(time: &RecoveryTime, recoveries: &Recoveries) -> &'static str {
+    let first = recoveries.from_injection.iter().flatten().find(|one| one.fault == time.fault);
+    match time.since {
+        Since::Heal => "on the way back, after the heal",
+        Since::Injection if first == Some(time) => USUAL_OUTAGE,
+        Since::Injection => "later in the fault",
+    }
+}
+
+fn outage(OutageText { value, note, served_percent }: OutageText, judged: &[Judged]) -> Headline {
     let limits = judged.iter().filter_map(|(check, case)| {
         let (name, within, from) = time_limit(check)?;
         let after = if from == Since::Heal { " after the heal" } else { "" };
@@ -171,7 +219,8 @@ fn outage(
         let is_beyond = |ms: &f64| *ms > within.0.as_secs_f64() * 1e3;
         let own = case.finding.figures.get(name).copied();
         let own = own.filter(|ms| case.finding.verdict == Verdict::Pass || is_beyond(ms));
-        let own = own.map(format).filter(|own| !value.starts_with(own));
+        let own =
+            own.map(time).filter(|own| !value.starts_with(own) && !note.starts_with(UNTIL_HEAL));
         let of = match spec(check) {
             Some(Spec::Recovery(spec::Recovery { fault: Some(name), .. })) => {
                 format!(" for fault {name}")
@@ -181,34 +230,7 @@ fn outage(
         Some(limit(case, format!("limit {within}{after}{of}"), "recovery", own))
     });
     let limits = limits.chain(regressions(judged, Metric::Recovery));
-    let served = served_percent.map(|share| format!("{share}% of the operations succeeded; "));
-    let note = served.unwrap_or_default() + &note;
     Headline { label: "Outage".into(), limits: limits.collect(), value, note, served_percent }
-}
-
-/// The longest time without a success that has begun during an injection, and has ended, in milliseconds.
-fn during_injection(record: &Record) -> Option<f64> {
-    let outages = key_figures::outages(record);
-    let injections = record.faults.iter().filter_map(|fault| fault.injected.as_ref());
-    let lengths = injections
-        .filter(|change| change.effective.since(change.issued) > OUTAGE_MIN)
-        .flat_map(|change| {
-            let own = outages.iter().filter(|(from, to)| {
-                (change.issued - OUTAGE_MIN..change.effective - OUTAGE_MIN).contains(from)
-                    && *to > change.issued
-            });
-            own.map(|(from, to)| to.since(change.issued.max(*from)))
-        });
-    lengths.max().filter(|length| *length >= OUTAGE_MIN).map(|length| length.as_secs_f64() * 1e3)
-}
-
-/// The longest outage that the record shows after the first injection, in milliseconds.
-fn longest_known(record: &Record, rule: &spec::Recovery) -> Option<f64> {
-    let first = record.faults.iter().filter_map(|f| Some(f.injected.as_ref()?.issued)).min()?;
-    let times = key_figures::recovery_times(record, rule).into_iter().map(|time| time.figure.value);
-    let outages = key_figures::outages(record).into_iter().filter(|(_, to)| *to > first);
-    let gaps = outages.map(|(from, to)| to.since(from.max(first)).as_secs_f64() * 1e3);
-    times.chain(gaps).reduce(f64::max)
 }
 
 /// How many losses a check allows. `None`: it does not count them.

@@ -5,10 +5,9 @@ use serde::{Deserialize, Serialize};
 use firedrill_consistency::describe::millis;
 use firedrill_judge::RunCheck;
 use firedrill_judge::key_figures::{
-    Figure, KeyFigures, Metric, longest_recovery_in, recovery_rule,
+    Figure, KeyFigures, Metric, longest, recoveries_in, recovery_rule,
 };
 use firedrill_judge::regions::{self, Side};
-use firedrill_judge::spec::{Recovery, Since};
 use firedrill_record::history::run::Run;
 
 /// What the users of one region have experienced.
@@ -30,14 +29,15 @@ pub struct RegionReport {
 
 impl RegionReport {
     pub(crate) fn all(run: &Run, checks: &[RunCheck]) -> Vec<RegionReport> {
-        let rule = Recovery { from: Since::Injection, ..recovery_rule(checks) };
+        let rule = recovery_rule(checks);
         let all = regions::split(run).map(|(region, part)| {
-            let figures = KeyFigures::of_run(&part, &[], &[]);
+            let recoveries = recoveries_in(&part, &part.record, &rule);
+            let figures = KeyFigures::with_recoveries(&part, &[], &[], &recoveries);
             let value = |metric| figures.get(metric).map(|figure| figure.value);
             RegionReport {
                 name: region.name.clone(),
                 entries: region.entries.iter().map(|entry| entry.name.clone()).collect(),
-                outage_ms: longest_recovery_in(&part, &part.record, &rule),
+                outage_ms: longest(&recoveries.from_injection),
                 availability_percent: value(Metric::Availability),
                 latency_p50_ms: value(Metric::LatencyP50),
                 latency_p99_ms: value(Metric::LatencyP99),

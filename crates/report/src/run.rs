@@ -13,7 +13,7 @@ use super::coverage::Coverage;
 pub use super::regions::RegionReport;
 pub use super::status::Status;
 use firedrill_consistency::explanation::Explanation;
-use firedrill_judge::key_figures::{KeyFigures, RecoveryTime};
+use firedrill_judge::key_figures::{KeyFigures, ListedOutage, RecoveryTime};
 use firedrill_judge::regions::Side;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::{LoadClock, Time};
@@ -117,6 +117,9 @@ pub struct RunReport {
     /// The recovery times behind the key figure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recoveries: Vec<RecoveryTime>,
+    /// The outages behind these. `None`: the report is from a version without this list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outages: Option<Vec<ListedOutage>>,
     /// The figures of each region.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<RegionReport>,
@@ -450,6 +453,7 @@ impl RunReport {
             headlines: vec![],
             key_figures: None,
             recoveries: vec![],
+            outages: None,
             regions: vec![],
             sides: vec![],
             page: None,

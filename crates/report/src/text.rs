@@ -111,7 +111,7 @@ fn headlines(run: &RunReport) -> Vec<String> {
         let is_measured = figure.value.contains(|c: char| c.is_ascii_digit());
         let is_explained = figure.label == "Outage" && is_measured && !is_usual;
         let note = is_explained.then(|| format!(" ({})", first_clause(&figure.note).0));
-        format!("{} {}{}", figure.title().to_lowercase(), figure.value, note.unwrap_or_default())
+        format!("{} {}{}", figure.label.to_lowercase(), figure.value, note.unwrap_or_default())
     });
     let text = all.collect::<Vec<_>>().join("; ");
     let mut lines = if text.is_empty() { vec![] } else { wrap("figures     ", &one_line(&text)) };

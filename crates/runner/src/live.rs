@@ -117,8 +117,8 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
     run.actions.retain(|action| is_public(&action.kind));
     let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
     // The record is a moment behind `now`, so only an outage with an end is certain.
-    let mut outages = check::key_figures::outages(&run.record);
-    outages.retain(|(_, to)| *to < now);
+    let ended = report.outages.iter().flatten().filter(|outage| !outage.open);
+    let outages = ended.map(|outage| outage.period()).collect();
     Some(Snapshot { timeline, blind_timeline, checks, outages, heal_warnings })
 }
 

@@ -5,7 +5,7 @@ use firedrill::check::{RunCheck, Spec};
 
 use super::services::{
     application, autoscaler, backups, broker, dependencies, deploys, devices, disks, gateways,
-    monitoring, regions, runbooks, shops,
+    monitoring, outages, regions, runbooks, shops,
 };
 use super::store;
 
@@ -22,6 +22,7 @@ pub enum Defect {
     Deploys(deploys::Defect),
     Devices(devices::Defect),
     Gateways(gateways::Defect),
+    Outages(outages::Pattern),
     SlowerRelease,
     Runbooks(runbooks::Defect),
     Regions(regions::Defect),
@@ -53,6 +54,7 @@ pub fn found_by(check: &RunCheck) -> Vec<Defect> {
             spec @ (Spec::Availability(_) | Spec::Recovery(_)) => [
                 of_store(store::found_by(spec)),
                 deploys::DEFECTS.map(Defect::Deploys).into(),
+                outages::DEFECTS.map(Defect::Outages).into(),
                 runbooks::OUTAGE_DEFECTS.map(Defect::Runbooks).into(),
                 [regions::Defect::WestFails, regions::Defect::WestHangs]
                     .into_iter()

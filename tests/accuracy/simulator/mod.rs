@@ -133,6 +133,7 @@ laws!(devices: services::devices::Setup, seeds 150);
 laws!(disks: services::disks::Setup, seeds 150, if firedrill_testkit::may_mount());
 laws!(gateways: services::gateways::Setup, seeds 30);
 laws!(monitoring: services::monitoring::Setup, seeds 100, rare [1_125]);
+laws!(outages: services::outages::Setup, seeds 165);
 laws!(releases: services::releases::Setup, seeds 60);
 laws!(runbooks: services::runbooks::Setup, seeds 200);
 laws!(regions: services::regions::Setup, seeds 60);

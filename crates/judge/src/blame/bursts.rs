@@ -4,14 +4,14 @@
 use std::time::Duration;
 
 use super::{Blame, Kind, Period, Relation, injected, overlap};
-use crate::judgement::key_figures::recovery_times_in;
-use crate::operations::NEVER;
+use crate::judgement::key_figures::{ListedOutage, recoveries_in};
+use crate::judgement::regions;
 use crate::service_levels::timeline::Timeline;
 use crate::spec::When;
 use crate::times::load::{Load, Point};
-use crate::{ScopedCheck, Spec};
+use crate::{Finding, ScopedCheck, Spec};
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Time};
+use firedrill_record::history::{FaultSpan, Record};
 
 /// A longer pause ends a burst.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -20,55 +20,70 @@ const SHARE: usize = 10;
 /// An operation is slow if the slowest ones took less than this many times as long.
 const SLOW_FACTOR: u32 = 2;
 
-/// Adds the bursts that matter, or with `own`, the largest one in the longest outage of that fault.
-pub(super) fn add<'a>(
-    blame: &mut Blame<'a>,
-    run: &'a Run,
-    check: Option<&ScopedCheck>,
-    own: Option<&'a FaultSpan>,
-) {
-    let (record, is_latency) =
-        (&run.record, check.is_some_and(|check| matches!(check.spec, Spec::Latency(_))));
+/// Adds the bursts that matter.
+pub(super) fn add<'a>(blame: &mut Blame<'a>, run: &'a Run, check: Option<&ScopedCheck>) {
+    let is_latency = check.is_some_and(|check| matches!(check.spec, Spec::Latency(_)));
     let bad = bad_operations(run, check, is_latency).unwrap_or_default();
     let mut bursts = Vec::from_iter(bad.chunk_by(|one, next| next[0] <= one[1] + PAUSE));
-    let span = |burst: &[Period]| [burst[0][0], burst[burst.len() - 1][1]];
-    if let Some((own, [from, to])) =
-        injected(record).find(|(one, _)| Some(one.id) == own.map(|f| f.id))
-    {
-        let next = injected(record).map(|(_, [at, _])| at).filter(|at| *at > to).min();
-        bursts.retain(|burst| overlap(span(burst), [from, next.unwrap_or(NEVER) - PAUSE / 2]));
-        let outage = check.and_then(|check| longest_outage(run, check, own));
-        let is_in_outage = |burst: &[Period]| outage.is_some_and(|time| overlap(span(burst), time));
-        let largest = bursts.into_iter().max_by_key(|burst| (is_in_outage(burst), burst.len()));
-        let is_later = largest.is_some_and(|burst| burst[0][0] - PAUSE / 4 > to);
-        blame.name(own, if is_later { Relation::Earlier } else { Relation::Active });
-        bursts = Vec::from_iter(largest);
-    } else {
-        let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
-        bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
-    }
+    let largest = bursts.iter().map(|burst| burst.len()).max().unwrap_or_default();
+    bursts.retain(|burst| burst.len() >= largest.min(bad.len().div_ceil(SHARE)));
     blame.kind = if is_latency { Kind::Delays } else { Kind::Errors };
     for burst in bursts {
         let [from, to] = burst[0];
-        blame.add(record, [from - PAUSE / 4, to]);
-        blame.periods.push(span(burst));
-        let count = |period| burst.iter().filter(|[at, _]| overlap([*at; 2], period)).count();
-        let is_worse = |at: Time| count([at, at + PAUSE]) > 2 * count([at - PAUSE, at]) + 1;
-        for (fault, _) in injected(record).filter(|(_, [at, _])| *at > to && is_worse(*at)) {
+        blame.add(&run.record, [from - PAUSE / 4, to]);
+        blame.periods.push([from, burst[burst.len() - 1][1]]);
+        name_aggravating_faults(blame, &run.record, burst);
+    }
+}
+
+/// Adds the outage that has failed a check `recovery`.
+pub(super) fn add_outage<'a>(
+    blame: &mut Blame<'a>,
+    run: &'a Run,
+    check: &ScopedCheck,
+    finding: &Finding,
+) {
+    let own = injected(&run.record).find(|(fault, _)| Some(fault.id) == finding.fault);
+    let Some((fault, [_, healed])) = own else { return };
+    let Some(outage) = longest_outage(run, check, finding, fault) else { return };
+    let (from, to) = outage.period();
+    blame.kind = if outage.wait { Kind::Delays } else { Kind::Errors };
+    blame.periods.push([from, to]);
+    let is_later = from - PAUSE / 4 > healed;
+    blame.name(fault, if is_later { Relation::Earlier } else { Relation::Active });
+
+    let mut bad = bad_operations(run, Some(check), false).unwrap_or_default();
+    bad.retain(|[at, _]| (from..to).contains(at));
+    blame.add(&run.record, [from - PAUSE / 4, bad.first().map_or(from, |[_, end]| *end)]);
+    name_aggravating_faults(blame, &run.record, &bad);
+}
+
+/// Names the later faults at whose injections a burst became much denser.
+fn name_aggravating_faults<'a>(blame: &mut Blame<'a>, record: &'a Record, burst: &[Period]) {
+    let Some([_, first_end]) = burst.first() else { return };
+    let count = |period| burst.iter().filter(|[at, _]| overlap([*at; 2], period)).count();
+    for (fault, [at, _]) in injected(record) {
+        if at > *first_end && count([at, at + PAUSE]) > 2 * count([at - PAUSE, at]) + 1 {
             blame.name(fault, Relation::Injected);
         }
     }
 }
 
-/// The longest recovery time of a fault or its heal. One that has not ended counts as the longest.
-fn longest_outage(run: &Run, check: &ScopedCheck, fault: &FaultSpan) -> Option<Period> {
+/// The outage behind the longest recovery time of a fault, in the region that the finding is about.
+fn longest_outage(
+    run: &Run,
+    check: &ScopedCheck,
+    finding: &Finding,
+    fault: &FaultSpan,
+) -> Option<ListedOutage> {
     let Spec::Recovery(rule) = &check.spec else { return None };
+    let region = regions::split(run).find(|(one, _)| finding.object.as_ref() == Some(&one.name));
+    let run = region.as_ref().map_or(run, |(_, part)| part);
     let part = check.scope.select(run).ok()?;
-    let times = recovery_times_in(run, part.as_ref().unwrap_or(&run.record), rule).into_iter();
-    let own = times.filter(|time| time.fault == fault.number());
-    let longest = own.max_by_key(|time| (time.figure.at_least, time.figure.value as u64))?;
-    let from = Time::after_start(Duration::from_secs_f64(longest.from_s));
-    Some([from, from + Duration::from_millis(longest.figure.value as u64)])
+    let all = recoveries_in(run, part.as_ref().unwrap_or(&run.record), rule);
+    let own = all.times.iter().flatten().filter(|time| time.fault == fault.number());
+    let (from, to) = own.max_by_key(|time| time.figure.value as u64)?.period();
+    all.outages.into_iter().rfind(|outage| outage.period().0 < to && from < outage.period().1)
 }
 
 /// The start and the end of each failed or slow operation that a check judges.

@@ -80,9 +80,12 @@ impl<'a> Blame<'a> {
         match finding.code {
             code if is_loss(code) => losses::add(&mut blame, run, finding),
             Code::AvailabilityTooLow | Code::LatencyTooHigh => {
-                bursts::add(&mut blame, run, check, None);
+                bursts::add(&mut blame, run, check);
             }
-            Code::RecoveryTooSlow | Code::NotRecovered => bursts::add(&mut blame, run, check, own),
+            Code::RecoveryTooSlow | Code::NotRecovered => match check {
+                Some(check) => bursts::add_outage(&mut blame, run, check, finding),
+                None => bursts::add(&mut blame, run, None),
+            },
             // The checks of messages know when a subscriber got each.
             _ if run.subscriptions.is_some() && own.is_some() => {}
             _ => {

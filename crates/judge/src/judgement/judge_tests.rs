@@ -132,7 +132,7 @@ fn service_codes(record: &Record) -> [Code; 3] {
 fn only_drops_of_a_saturated_runner_are_excused() {
     let failed = [Code::AvailabilityTooLow, Code::RecoveryTooSlow, Code::Ok];
     assert_eq!(codes_with_drops(8500.0, 6000.0), failed);
-    assert_eq!(codes_with_drops(8500.0, 6500.0), failed, "the system caused most of them");
+    assert_eq!(codes_with_drops(8500.0, 6300.0), failed, "the system caused most of them");
     assert_eq!(codes_with_drops(7000.0, 7000.0), [Code::RunnerBusy, Code::RunnerBusy, Code::Ok]);
     assert_eq!(codes_with_drops(8500.0, 8500.0), [Code::RunnerBusy; 3]);
 }
@@ -209,17 +209,17 @@ fn average_of_an_aborted_drill_does_not_pass() {
 
 #[test]
 fn drops_just_after_a_stall_are_excused() {
-    let recovery = |dropped: f64| {
+    let code = |dropped: f64| {
         let mut record = with_timeouts([6000.0, 6300.0], [6000.0, 7500.0]);
         record.dropped = vec![ms(dropped); 5];
         // Otherwise the burst would excuse all later errors.
         let mut run = firedrill_record::history::run::Run::from(record);
         run.tolerated_stall = Duration::from_secs(2);
-        let check = serde_json::from_str(r#"{"recovery": {"within": "1s"}}"#).unwrap();
+        let check = serde_json::from_str(r#"{"availability": {"at_least": "100%"}}"#).unwrap();
         let judged = crate::judge_all(&run, &[check], crate::Budget::default(), &|_| None);
         judged.cases.last().unwrap().finding.code
     };
-    assert_eq!([7550.0, 8600.0].map(recovery), [Code::RunnerBusy, Code::RecoveryTooSlow]);
+    assert_eq!([7550.0, 8600.0].map(code), [Code::RunnerBusy, Code::AvailabilityTooLow]);
 }
 
 #[test]

@@ -3,17 +3,18 @@
 //!
 //! The history, comparisons and baselines use only these figures of each result.
 
+use super::recoveries::slowest;
+pub use super::recoveries::{longest, recoveries, recoveries_in};
 use crate::claims::figures::FAULTS;
 pub use crate::claims::figures::{Figure, KeyFigures, Metric};
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::MessageCheck;
 use crate::service_levels::availability::Availability;
-use crate::service_levels::recovery::Recovery;
-pub use crate::service_levels::recovery::RecoveryTime;
+pub use crate::service_levels::recovery::{ListedOutage, Recoveries, RecoveryTime};
 use crate::spec::{self, Since, When};
 use crate::times::heals::Heals;
 use crate::times::load::{Load, Point};
-use crate::times::service;
+use crate::times::outages::{Rule, gaps};
 use crate::{Case, CaseKind, Code, RunCheck, Scope, Spec, Verdict};
 use firedrill_record::history::run::{NodeChange, Run};
 use firedrill_record::history::{Record, Time};
@@ -25,20 +26,23 @@ const LATENCY_RESOLUTION_MS: f64 = 0.5;
 impl KeyFigures {
     /// Measures the figures. `cases` is the judgement of `checks`.
     pub fn measure(record: &Record, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
-        KeyFigures::with_times(
-            record,
-            checks,
-            cases,
-            &Recovery(recovery_rule(checks)).times(record, &Heals::default()),
-        )
+        let recoveries = Recoveries::measure(record, &Heals::default(), &recovery_rule(checks));
+        KeyFigures::with_times(record, checks, cases, &recoveries.times)
     }
 
     /// Like [`KeyFigures::measure`], with the further facts of a run.
     pub fn of_run(run: &Run, checks: &[RunCheck], cases: &[Case]) -> KeyFigures {
-        let rule = recovery_rule(checks);
-        let steps = crate::faults::deploys::in_steps(run, &run.record, rule.from);
-        let times = Recovery(rule).times(steps.as_ref().unwrap_or(&run.record), &Heals::of(run));
-        let mut figures = KeyFigures::with_times(&run.record, checks, cases, &times);
+        KeyFigures::with_recoveries(run, checks, cases, &recoveries(run, &recovery_rule(checks)))
+    }
+
+    /// Like [`KeyFigures::of_run`], for a caller that already has the run's [`recoveries`].
+    pub fn with_recoveries(
+        run: &Run,
+        checks: &[RunCheck],
+        cases: &[Case],
+        recoveries: &Recoveries,
+    ) -> KeyFigures {
+        let mut figures = KeyFigures::with_times(&run.record, checks, cases, &recoveries.times);
         figures.set_condition(FAULTS, faults(&run.record, &run.changes));
         figures
     }
@@ -47,7 +51,7 @@ impl KeyFigures {
         record: &Record,
         checks: &[RunCheck],
         cases: &[Case],
-        times: &[Option<RecoveryTime>],
+        times: &[Result<RecoveryTime, u64>],
     ) -> KeyFigures {
         let judged = || checks.iter().zip(cases.iter().filter(|c| c.kind == CaseKind::Check));
         let mut figures = KeyFigures::default();
@@ -82,13 +86,13 @@ impl KeyFigures {
         &mut self,
         record: &Record,
         rule: &spec::Recovery,
-        times: &[Option<RecoveryTime>],
+        times: &[Result<RecoveryTime, u64>],
     ) {
         let from = if rule.from == Since::Heal { "the heal" } else { "the injection" };
         let spec::Recovery { window, success, rate, .. } = rule;
         let definition = format!("from {from}, window {window}, success {success}, rate {rate}");
         self.set_condition("recovery", definition);
-        self.set(Metric::Recovery, slowest(times.iter().map(|time| time.map(|time| time.figure))));
+        self.set(Metric::Recovery, longest(times));
         for fault in record.faults.iter().filter(|_| record.faults.len() > 1) {
             let own = times.iter().flatten().filter(|time| time.fault == fault.number());
             self.recovery_by_fault.push(slowest(own.map(|time| Some(time.figure))));
@@ -194,31 +198,30 @@ pub fn recovery_rule(checks: &[RunCheck]) -> spec::Recovery {
 
 /// The recovery times by this rule, in the order of the faults. Leaves out those that the record does not show.
 pub fn recovery_times(record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    Recovery(rule.clone()).times(record, &Heals::default()).into_iter().flatten().collect()
+    Recoveries::measure(record, &Heals::default(), rule).times.into_iter().flatten().collect()
 }
 
 /// Like [`recovery_times`], for a part of a run's record, with the further facts of that run.
 pub fn recovery_times_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Vec<RecoveryTime> {
-    Recovery(rule.clone()).times(record, &Heals::of(run)).into_iter().flatten().collect()
+    Recoveries::measure(record, &Heals::of(run), rule).times.into_iter().flatten().collect()
 }
 
 /// The longest recovery time by this rule, in milliseconds. `None`: that of some fault is unknown.
 pub fn longest_recovery(record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    let times = Recovery(rule.clone()).times(record, &Heals::default()).into_iter();
-    slowest(times.map(|time| Some(time?.figure)))
+    longest(&Recoveries::measure(record, &Heals::default(), rule).times)
 }
 
 /// Like [`longest_recovery`], with the further facts of a run.
 pub fn longest_recovery_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Option<Figure> {
-    let times = Recovery(rule.clone()).times(record, &Heals::of(run)).into_iter();
-    slowest(times.map(|time| Some(time?.figure)))
+    longest(&Recoveries::measure(record, &Heals::of(run), rule).times)
 }
 
-/// The last answer before each outage, and the first one after it or the end of the load.
+/// The times in which no client was served: the last answer before each, and the first one after it or the end of the
+/// load. [`recoveries`] also lists partial outages.
 pub fn outages(record: &Record) -> Vec<(Time, Time)> {
     let Some(load) = Load::from_record(record) else { return vec![] };
-    let all = service::outages(&load, service::Rule::default().window);
-    all.iter().map(|outage| (outage.from, outage.answered)).collect()
+    let all = gaps::find(&load, Rule::default().window, std::time::Duration::ZERO);
+    all.iter().map(|gap| (gap.from, gap.answered)).collect()
 }
 
 /// A recovery time that the workload's operations do not show: that of a restore, or of subscribers.
@@ -231,17 +234,6 @@ pub fn other_recovery(case: &Case) -> Option<Figure> {
     let resolution = figure("interruption_resolution_ms").unwrap_or_default();
     let ended_by_heal = case.finding.code == Code::EndedByHeal;
     Some(Figure { value, resolution, at_least, ended_by_heal })
-}
-
-/// An unknown time may be the longest, unless another one never ended.
-fn slowest(times: impl Iterator<Item = Option<Figure>>) -> Option<Figure> {
-    let times: Vec<Option<Figure>> = times.collect();
-    let order = |a: &&Figure, b: &&Figure| {
-        a.at_least.cmp(&b.at_least).then_with(|| a.value.total_cmp(&b.value))
-    };
-    let slowest = *times.iter().flatten().max_by(order)?;
-    let ended_by_heal = times.iter().flatten().any(|time| time.ended_by_heal);
-    (slowest.at_least || !times.contains(&None)).then_some(Figure { ended_by_heal, ..slowest })
 }
 
 /// The time until a probe was good again, if the check measures that.
@@ -333,6 +325,7 @@ mod tests {
         let never = Figure { at_least: true, ..fast };
         assert_eq!(slowest([Some(slow), Some(fast)].into_iter()), Some(slow));
         assert_eq!(slowest([Some(slow), None].into_iter()), None);
-        assert_eq!(slowest([Some(slow), None, Some(never)].into_iter()), Some(never));
+        let over = Figure { at_least: true, ..slow };
+        assert_eq!(slowest([Some(slow), None, Some(never)].into_iter()), Some(over));
     }
 }

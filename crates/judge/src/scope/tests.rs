@@ -48,7 +48,7 @@ fn each_kind_of_operation_is_judged_alone() {
     assert_eq!(code(&run, availability, Scope::All), Code::Ok);
     assert_eq!(code(&run, availability, of("elements")), Code::AvailabilityTooLow);
     assert_eq!(code(&run, "availability: {at_least: 100%}", of("insert")), Code::Ok);
-    assert_eq!(code(&run, "recovery: {within: 5s}", of("elements")), Code::RecoveryTooSlow);
+    assert_eq!(code(&run, "recovery: {within: 5s}", of("elements")), Code::NotRecovered);
     assert_eq!(code(&run, "recovery: {within: 12s}", of("elements")), Code::EndedByHeal);
     assert_eq!(code(&run, "recovery: {within: 1s}", of("insert")), Code::Ok);
     for check in [availability, "latency: {p99: 1s}", "recovery: {within: 5s}"] {

@@ -2,17 +2,16 @@
 //!
 //! - *Steady*: from the start of the load to the start of the first injection.
 //! - *Faulted*: from the start of an injection until service was back for one window after the heal, by the default
-//!   rule of `service`. If service does not return, the phase ends with its last
-//!   failed or slow operation before the next fault or the end of the load.
+//!   rule of `outages`, or else until the next fault or the end of the load.
 //! - *Recovered*: the remaining time, including later outages.
 //!
 //! If faults overlap, the faulted phase takes precedence. Without operations, the faulted phase ends with the heal.
 
-use crate::service_levels::recovery::PartialOutage;
 use crate::spec::When;
 use crate::times::intervals::Intervals;
 use crate::times::load::{Load, Point};
-use crate::times::service::{self, Rule, ServiceReturn};
+use crate::times::outages::owners::begins_by;
+use crate::times::outages::{Outages, PartialOutage, Rule};
 use crate::times::window::{Window, first_injection};
 use crate::{Code, Measurement};
 use firedrill_record::history::{FaultSpan, Record, Time};
@@ -31,8 +30,9 @@ pub struct Timeline {
 impl Timeline {
     /// Determines the phases of a load.
     pub fn from_load(load: &Load) -> Timeline {
-        let mut phases = Timeline::with_rule(load, Rule::default());
-        let narrow = Timeline::with_rule(load, Rule { success: 0.5, rate: 0.5, ..Rule::default() });
+        let mut phases = Timeline::from_outages(&Outages::find(load, Rule::default()));
+        let half = Rule { success: 0.5, rate: 0.5, ..Rule::default() };
+        let narrow = Timeline::from_outages(&Outages::of_whole_load(load, half));
         if phases.faulted.total() > narrow.faulted.total() + Rule::default().window {
             phases.narrow = Some(Box::new(narrow));
         }
@@ -59,35 +59,29 @@ impl Timeline {
         if !point.is_ok() && is_broken() { When::Faulted } else { self.phase(point.at()) }
     }
 
-    fn with_rule(load: &Load, rule: Rule) -> Timeline {
-        let outages = service::outages(load, rule.window);
-        let (mut spans, mut is_back) = (vec![], true);
-        for fault in &load.record.faults {
-            let Some(injected) = &fault.injected else { continue };
-            let end = fault.healed.as_ref().map_or(load.ended_at, |healed| {
-                let next = load.next_fault(healed.effective);
-                let found = service::first_back(load, &outages, healed.effective, next, &rule);
-                is_back &= next < load.ended_at || !is_down(load, &rule, healed.effective, found);
-                // Service also had time to return before the next fault, unless another one kept it down.
-                let had_time = next.since(healed.effective) >= 3 * rule.window
-                    && Window::of(load.record, fault)
-                        .is_some_and(|w| w.last_overlapping_heal().is_none());
-                is_back &= !had_time || !matches!(found, ServiceReturn::NotBack { .. });
-                match found {
-                    ServiceReturn::Back { at, .. } => at,
-                    ServiceReturn::NoOperations => next,
-                    // The successes after the last sign of an outage would dilute the phase.
-                    ServiceReturn::NotBack { .. } | ServiceReturn::TooShort => {
-                        let points = load.between(healed.effective, next);
-                        let is_prompt = |point: &&Point| {
-                            point.is_ok() && point.returned() < point.at() + rule.window / 2
-                        };
-                        let first = points.iter().rev().take_while(is_prompt).last();
-                        first.map_or(next, Point::at).max(healed.effective)
-                    }
-                }
-            });
-            spans.push(injected.issued..end);
+    fn from_outages(outages: &Outages) -> Timeline {
+        let Outages { load, rule, .. } = outages;
+        let mut spans = vec![];
+        let mut is_back = true;
+        for window in Window::all(load.record) {
+            let Some(heal) = &window.fault.healed else {
+                spans.push(window.injected.issued..load.ended_at);
+                continue;
+            };
+            let next = load.next_fault(heal.effective);
+            let back = first_return(outages, heal.effective, next);
+            spans.push(window.injected.issued..back);
+
+            let stays_down = back > heal.effective && back + rule.window > next;
+            if next >= load.ended_at {
+                let may_continue = PartialOutage::find(load, rule, heal.effective, next).is_some();
+                is_back &= !stays_down && !may_continue;
+            } else {
+                // Service had time to return before the next fault, unless another one kept it down.
+                let had_time = next.since(heal.effective) >= 3 * rule.window
+                    && window.last_overlapping_heal().is_none();
+                is_back &= !(had_time && stays_down);
+            }
         }
         Timeline {
             first_fault: load.first_fault,
@@ -139,16 +133,17 @@ impl Timeline {
     }
 }
 
-/// Whether service may still be down at the end of the load. `found`: its first return after the heal.
-fn is_down(load: &Load, rule: &Rule, healed: Time, found: ServiceReturn) -> bool {
-    match found {
-        ServiceReturn::Back { at, .. } => {
-            PartialOutage::find(load, rule, [healed, at, load.ended_at])
-                .is_some_and(|outage| !outage.has_ended)
+/// The first time since a heal after which no outage began for a window, or else the `next` fault.
+fn first_return(outages: &Outages, healed: Time, next: Time) -> Time {
+    let mut back = healed;
+    for outage in outages.all.iter().filter(|outage| outage.start.at < next) {
+        let is_of_next_fault = next < outages.load.ended_at && outage.noticed_at > next;
+        let follows = !is_of_next_fault && begins_by(outage, back, outages.rule.window);
+        if follows || outage.start.at <= back {
+            back = back.max(outage.end.at.min(next));
         }
-        ServiceReturn::NotBack { .. } => true,
-        ServiceReturn::TooShort | ServiceReturn::NoOperations => false,
     }
+    back
 }
 
 /// Returns a fault that a check of this phase judges, and that no operation has met.

@@ -14,6 +14,7 @@
 //! [`LoadSpan`]: firedrill_record::history::LoadSpan
 
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::operations::NEVER;
 use crate::times::intervals::Intervals;
@@ -26,7 +27,7 @@ const TIMEOUT_SHARE: f64 = 0.9;
 /// Whether an operation timed out or found no worker.
 pub fn is_unanswered(load: &Load, point: &Point) -> bool {
     let timeout = load.record.header.workload.timeout.0;
-    let has_waited = point.returned().since(point.at()) >= timeout.mul_f64(TIMEOUT_SHARE);
+    let has_waited = point.duration() >= timeout.mul_f64(TIMEOUT_SHARE);
     point.is_dropped() || !point.is_ok() && !timeout.is_zero() && has_waited
 }
 
@@ -68,6 +69,10 @@ impl<'a> Point<'a> {
             Point::Dropped(due) => *due,
         }
     }
+    /// Returns how long it was in flight.
+    pub fn duration(&self) -> Duration {
+        self.returned().since(self.at())
+    }
     /// Whether it succeeded.
     pub fn is_ok(&self) -> bool {
         matches!(self, Point::Started(o) if o.outcome.is_ok() && o.returned.is_some())
@@ -95,8 +100,6 @@ pub struct Load<'a> {
     stalls: Intervals,
     /// The times of the quiet stalls.
     pub quiet: Intervals,
-    /// When the operations were due that these have left without an answer.
-    pub left_out: Vec<Time>,
     /// When the first fault's injection started; the end of the load if there was none.
     pub first_fault: Time,
     /// The share of operations that succeeded in the steady state; 1 if there was none.
@@ -123,7 +126,7 @@ impl<'a> Load<'a> {
         let dropped = dropped.map(|due| Point::Dropped(*due));
         let mut points: Vec<_> = operations.map(Point::Started).chain(dropped).collect();
         points.retain(|p| until.is_none_or(|until| p.due() <= until));
-        points.sort_unstable_by_key(|p| (p.at(), p.returned()));
+        points.sort_by_key(|p| (p.at(), p.returned()));
         let (first, last) = (points.first()?.at(), points.last()?.at());
         let started_at = record.load.map_or(first, |l| l.began);
         let ended_at = until.or(record.load.and_then(|l| l.ended)).unwrap_or(last);
@@ -135,7 +138,6 @@ impl<'a> Load<'a> {
             ended_at,
             stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
             quiet: Intervals::default(),
-            left_out: vec![],
             points,
             answers: vec![],
             first_fault,
@@ -144,14 +146,30 @@ impl<'a> Load<'a> {
             curve: record.planned_rate(),
         };
         load.leave_out_quiet_stalls();
-        // A history of more than 2^32 operations does not fit into memory anyway.
-        let indexes = 0..u32::try_from(load.points.len()).unwrap_or(u32::MAX);
-        load.answers = indexes.filter(|&i| load.points[i as usize].is_ok()).collect();
-        load.answers.sort_unstable_by_key(|&i| (load.points[i as usize].returned(), i));
+        load.answers = sorted_answers(&load.points);
         load.rate =
             load.curve.as_ref().map_or(load.rate, |curve| curve.mean(started_at, first_fault));
         load.measure_steady();
         Some(load)
+    }
+
+    /// Returns the latest part of a running load. Its steady state lies earlier, and had this share of successes.
+    pub fn of_tail(record: &'a Record, steady_ratio: f64) -> Option<Load<'a>> {
+        let load = Load::until(record, None)?;
+        Some(Load { first_fault: load.started_at, steady_ratio, ..load })
+    }
+
+    /// Returns the load of some of its operations. The rate and the steady state remain those of all.
+    pub fn select(&self, is_kept: impl Fn(&Point) -> bool) -> Load<'a> {
+        let points = Vec::from_iter(self.points.iter().copied().filter(is_kept));
+        Load {
+            answers: sorted_answers(&points),
+            points,
+            stalls: self.stalls.clone(),
+            quiet: self.quiet.clone(),
+            curve: self.curve.clone(),
+            ..*self
+        }
     }
 
     fn leave_out_quiet_stalls(&mut self) {
@@ -166,9 +184,7 @@ impl<'a> Load<'a> {
         };
         let all = self.stalls.iter().chain(stalls::blind(self.record).iter()).collect();
         self.quiet = stalls::quiet(self.record, &all, is_calm);
-        let unanswered =
-            self.points.extract_if(.., |point| !point.is_ok() && self.quiet.contains(point.due()));
-        self.left_out = unanswered.map(|point| point.due()).collect();
+        self.points.retain(|point| point.is_ok() || !self.quiet.contains(point.due()));
     }
 
     /// Measures the steady state. Excludes operations that were in flight at the first fault.
@@ -236,6 +252,16 @@ impl<'a> Load<'a> {
         let all = self.record.faults.iter().filter_map(issued);
         all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
     }
+}
+
+/// The indexes of the successful points, in the order of their returns.
+fn sorted_answers(points: &[Point]) -> Vec<u32> {
+    // A history of more than 2^32 operations does not fit into memory anyway.
+    let indexes = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
+    let mut answers = Vec::from_iter(indexes.filter(|&i| points[i as usize].is_ok()));
+    // They are nearly in order, which only the stable sort makes use of.
+    answers.sort_by_key(|&i| points[i as usize].returned());
+    answers
 }
 
 /// Returns when the injection started, if it did.

@@ -3,13 +3,12 @@
 //! May use `spec`.
 
 pub(crate) mod client_delay;
-pub(crate) mod disturbances;
 pub(crate) mod heals;
 pub(crate) mod intervals;
 pub(crate) mod load;
 pub(crate) mod member_status;
+pub(crate) mod outages;
 pub(crate) mod proxy_errors;
 pub(crate) mod saturation;
-pub(crate) mod service;
 pub(crate) mod stalls;
 pub(crate) mod window;

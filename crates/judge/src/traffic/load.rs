@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::times::load::{Load, Point};
-use crate::times::service::Rule;
+use crate::times::outages::Rule;
 use crate::times::window::{Window, first_injection};
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Run;

@@ -126,9 +126,9 @@ fn first_tile_is_the_failed_check() {
     let mut report = RunReport { headlines, ..fixtures::failed() };
     let labels =
         |report: &RunReport| Vec::from_iter(tiles::tiles(report).into_iter().map(|t| t.label));
-    assert_eq!(labels(&report), ["Outage", "Data loss"]);
+    assert_eq!(labels(&report), ["Recovery time", "Data loss"]);
     report.cases.insert(0, CaseReport::new("linearizable", Status::Fail, "stale"));
-    assert_eq!(labels(&report), ["linearizable", "Data loss", "Outage"]);
+    assert_eq!(labels(&report), ["linearizable", "Data loss", "Recovery time"]);
 }
 
 #[test]

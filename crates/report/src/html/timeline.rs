@@ -4,17 +4,15 @@ use serde::Serialize;
 
 use super::axis::Axis;
 use super::lane::{Bar, Lane};
-use super::rates::load_time;
 use super::row::{Row, active_time};
 use super::{Page, load, nodes, people, probes, summary};
 use crate::Status;
 use crate::causes::first_clause;
-use firedrill_core::status::OUTAGE_MIN;
 use firedrill_judge::key_figures::{self, Metric, RecoveryTime};
 use firedrill_judge::spec::Since;
 use firedrill_record::history::LoadClock;
 use firedrill_record::history::run::Run;
-use firedrill_record::history::{FaultSpan, Record, Stage};
+use firedrill_record::history::{FaultSpan, Stage};
 
 /// An interval has about this many operations, so that the charts show more than chance.
 const OPERATIONS_PER_INTERVAL: f64 = 20.0;
@@ -40,14 +38,14 @@ pub(super) fn timeline(page: Page, run: &Run, limit: usize, is_live: bool) -> Op
     let axis = axis(run)?;
     let faults = run.record.faults.iter().filter_map(|fault| fault_bar(&axis, fault));
     let faults: Vec<Bar> = faults.collect();
-    let outages = merged(outages(&axis, &run.record));
+    let outages = merged(outages(&axis, page, run));
     let bands = merged(faults.iter().map(|bar| (bar.left, bar.left + bar.width)).collect());
     let recoveries = page.report.recoveries.iter().map(|time| recovery_bar(&axis, time));
     let lanes = |label, bars| Lane::captioned(label, bars).into_iter().take(limit).map(Row::Lane);
     let mut charts = load::charts(&axis, page, run, is_live).into_iter().map(Row::Chart);
     let mut rows = Vec::from_iter(charts.next());
     rows.extend(lanes("Faults", faults));
-    rows.extend(lanes("Service", recoveries.collect()));
+    rows.extend(lanes("Recovery time", recoveries.collect()));
     rows.extend(super::runbooks::lanes(&axis, run).take(limit).map(Row::Lane));
     rows.extend(lanes("Problems", problems(&axis, page, run)));
     let marks = page.diagnosis.map(|found| super::diagnosis::marks(&axis, found));
@@ -95,20 +93,15 @@ fn fault_bar(axis: &Axis, fault: &FaultSpan) -> Option<Bar> {
     Some(Bar::new(axis, active_time(fault)?, "fault", &text))
 }
 
-/// The outages in percent of the axis. Those after the last operation are left out, because nothing shows them.
-fn outages(axis: &Axis, record: &Record) -> Vec<(f64, f64)> {
-    let end = load_time(record).map_or(0.0, |(_, end)| end);
-    // On a busy machine, short gaps are frequent. They count only next to a change.
-    let changes = || record.faults.iter().flat_map(|f| [&f.injected, &f.healed]).flatten();
-    let all = key_figures::outages(record).into_iter().filter(|(from, to)| {
-        to.since(*from) >= OUTAGE_MIN
-            || changes()
-                .any(|change| *from <= change.effective + OUTAGE_MIN && change.issued <= *to)
+/// The outages in percent of the axis.
+fn outages(axis: &Axis, page: Page, run: &Run) -> Vec<(f64, f64)> {
+    let by_default_rule = || key_figures::recoveries(run, &key_figures::recovery_rule(&[])).outages;
+    let all = page.report.outages.clone().unwrap_or_else(by_default_rule);
+    let bands = all.iter().map(|outage| {
+        let from = axis.position(outage.start_s[1]);
+        (from, axis.position(outage.end_s[1]).max(from + OUTAGE_WIDTH_MIN))
     });
-    let all = all.map(|(from, to)| (from.as_secs_f64(), to.as_secs_f64()));
-    let all = all.filter(|(from, to)| *to < end || end - from > axis.step);
-    let all = all.map(|(from, to)| (axis.position(from), axis.position(to)));
-    all.map(|(from, to)| (from, to.max(from + OUTAGE_WIDTH_MIN))).collect()
+    bands.collect()
 }
 
 fn merged(mut all: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
@@ -123,14 +116,10 @@ fn merged(mut all: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
 
 fn recovery_bar(axis: &Axis, time: &RecoveryTime) -> Bar {
     let length = Metric::Recovery.format(time.figure.value);
-    let (name, since) = match time.since {
-        Since::Heal => ("recovery", "the heal of fault"),
-        _ if time.served_percent.is_some() => ("degraded", "fault"),
-        _ => ("outage", "fault"),
-    };
+    let since = if time.since == Since::Heal { "the heal of fault" } else { "fault" };
     let over = if time.figure.at_least { "over " } else { "" };
     let share = time.served_percent.map(|share| format!(", {share}% served")).unwrap_or_default();
-    let text = format!("{name} {over}{length} after {since} {}{share}", time.fault);
+    let text = format!("{over}{length} after {since} {}{share}", time.fault);
     Bar::new(axis, (time.from_s, time.from_s + time.figure.value / 1e3), "recovery", &text)
 }
 

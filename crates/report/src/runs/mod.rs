@@ -88,14 +88,7 @@ impl From<&RunReport> for RunSummary {
             unplanned: report.is_unplanned(),
             coverage: report.coverage.clone(),
             reason: report.reason(),
-            headline_values: report
-                .headlines
-                .iter()
-                .map(|figure| match figure.served_percent {
-                    Some(_) => format!("{} degraded", figure.value),
-                    None => figure.value.clone(),
-                })
-                .collect(),
+            headline_values: report.headlines.iter().map(|figure| figure.value.clone()).collect(),
             left_behind: report.left_behind.clone(),
             page: report.page.clone(),
             key_figures: report.key_figures.clone(),

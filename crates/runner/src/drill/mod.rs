@@ -64,6 +64,7 @@ mod status;
 mod steady_state;
 mod step;
 pub mod subscribers;
+mod tail;
 mod timeline;
 pub mod traffic;
 pub(crate) mod tryout;

@@ -1,5 +1,5 @@
 //! Emits each operation, and keeps the statistics for the live view, the steady state and the guards.
-//! Memory use depends on the length of the time windows and the number of keys, not on the number of operations.
+//! Memory use depends on the rate and the number of keys, not on the length of the drill.
 
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::live_checker::Sender;
+use super::tail::{Attempt, Tail};
 use crate::events::Bus;
 use crate::exchanges::Exchanges;
 use firedrill_core::event::{EventKind, Progress};
@@ -19,7 +20,7 @@ use firedrill_record::history::calls::{Value, value_of};
 use firedrill_record::history::deliveries;
 use firedrill_record::history::file::Invocation;
 use firedrill_record::history::geography::GeographyFact;
-use firedrill_record::history::{Call, DelaySource, Outcome, Reply, Stage, Steady, Time};
+use firedrill_record::history::{Call, DelaySource, Outcome, Record, Reply, Stage, Steady, Time};
 use firedrill_record::inventory::{NodeId, Region};
 use firedrill_record::quantity::Ratio;
 use firedrill_workload::final_reads::Acknowledged;
@@ -33,9 +34,6 @@ pub const WINDOW_MAX: Duration = Duration::from_secs(600);
 const KEPT_WRITES: usize = 2_000;
 /// How long latencies are kept.
 const LATENCY_WINDOW: Duration = Duration::from_secs(1);
-
-/// Failures of one kind of operation are an outage if none succeeds for this time.
-const KIND_OUTAGE: Duration = Duration::from_millis(500);
 
 /// Records operations and keeps statistics of the load.
 #[derive(Debug)]
@@ -71,29 +69,9 @@ struct Figures {
     acknowledged: Acknowledged,
     /// The values of these writes, if they are kept.
     values: Option<Vec<Value>>,
-    kinds: BTreeMap<u32, KindStatus>,
-}
-
-/// The latest outcomes of one kind of operation, by the times at which the operations were due.
-#[derive(Debug, Default)]
-struct KindStatus {
-    success: Time,
-    failure: Time,
-    /// The latest success that ended an outage of this kind.
-    recovered_at: Time,
-}
-
-impl KindStatus {
-    fn add_outcome(&mut self, due: Time, is_ok: bool) {
-        if !is_ok {
-            self.failure = self.failure.max(due);
-        } else if due > self.success {
-            if self.failure > self.success && due.since(self.success) > KIND_OUTAGE {
-                self.recovered_at = due;
-            }
-            self.success = due;
-        }
-    }
+    /// For each kind of operation that has had an outcome, when its latest success was due.
+    kinds: BTreeMap<u32, Option<Time>>,
+    tail: Tail,
 }
 
 /// Operations by outcome.
@@ -164,10 +142,7 @@ impl Monitor {
 
     /// Whether all operations of some kind have failed so far.
     pub(super) fn has_failing_kind(&self) -> bool {
-        self.figures()
-            .kinds
-            .values()
-            .any(|kind| kind.success == Time::ZERO && kind.failure > Time::ZERO)
+        self.figures().kinds.values().any(Option::is_none)
     }
 
     /// Also keeps the figures of each of these regions.
@@ -223,23 +198,19 @@ impl Monitor {
         Steady { from: now - window, to: now, success: ratio, rate: returned, held }
     }
 
-    /// Whether each kind of operation has succeeded after `origin` and after its last failure, and has had no outage
-    /// after `stable`.
-    pub fn has_each_kind_recovered(&self, origin: Time, stable: Time) -> bool {
-        let has_recovered = |kind: &KindStatus| {
-            kind.success >= origin.max(kind.failure) && kind.recovered_at <= stable
-        };
-        let kinds = &self.figures().kinds;
-        kinds.len() < 2 || kinds.values().all(has_recovered)
+    /// Whether each kind of operation has succeeded since this time.
+    pub(super) fn has_each_kind_succeeded(&self, since: Time) -> bool {
+        self.figures().kinds.values().all(|success| *success >= Some(since))
     }
 
-    /// When the latest outage of one kind of operation began, or ended if it is over.
-    pub(super) fn last_change_of_a_kind(&self) -> Time {
-        let change = |kind: &KindStatus| match kind.failure > kind.success {
-            true => kind.success,
-            false => kind.recovered_at,
-        };
-        self.figures().kinds.values().map(change).max().unwrap_or_default()
+    /// The latest operations until `now`, less the lag.
+    pub(super) fn tail(&self, now: Time) -> Record {
+        let now = now - self.lag();
+        let figures = self.figures();
+        let in_flight = figures.in_flight.values();
+        let in_flight =
+            in_flight.map(|(call, .., at)| Attempt::unserved(Some(call.kind()), *at, now));
+        figures.tail.to_record(in_flight, now)
     }
 
     /// Whether an operation that started in this time is still in flight.
@@ -395,9 +366,12 @@ impl Sink for Monitor {
         }
         let mut figures = self.figures();
         // Final reads do not count as load.
-        let Some((call, process, node, _)) = figures.in_flight.remove(&id) else { return };
-        figures.kinds.entry(call.kind()).or_default().add_outcome(intended, is_ok);
+        let Some((call, process, node, invoked)) = figures.in_flight.remove(&id) else { return };
+        let kind = call.kind();
+        figures.tail.add(Attempt { kind: Some(kind), due: intended, invoked, returned: at, is_ok });
+        let last_success = figures.kinds.entry(kind).or_default();
         if is_ok {
+            *last_success = Some(intended).max(*last_success);
             figures.acknowledged.add(&call);
             figures.values.iter_mut().for_each(|values| values.extend(value_of(&call)));
             figures.acknowledged.remove(&call, value);
@@ -424,7 +398,9 @@ impl Sink for Monitor {
     fn dropped(&self, intended: Time) {
         self.bus.emit_at(intended, EventKind::Dropped);
         let at = self.clock.now() - self.lag();
-        self.figures().count(at, Counts { dropped: 1, ..Counts::default() }, None);
+        let mut figures = self.figures();
+        figures.tail.add(Attempt::unserved(None, intended, at));
+        figures.count(at, Counts { dropped: 1, ..Counts::default() }, None);
     }
 
     fn dropped_in(&self, region: u32, intended: Time) {
@@ -521,14 +497,14 @@ pub(super) mod tests {
             let start = Invocation { process, node, intended: due, invoked: due, stage, call };
             monitor.returned(monitor.invoked(start), due, due, outcome);
         };
-        let has_recovered = |stable| monitor.has_each_kind_recovered(second(2), second(stable));
+        let has_recovered = || monitor.has_each_kind_succeeded(second(2));
         send(1, 1, Outcome::Ok(Reply::Done));
         send(0, 3, Outcome::Ok(Reply::Done));
-        assert!(!has_recovered(3), "request 1 was not sent after the origin");
+        assert!(!has_recovered(), "request 1 was not sent after the origin");
         send(1, 4, Outcome::Fail("refused".into()));
-        assert!(!has_recovered(4));
+        assert!(!has_recovered());
         send(1, 6, Outcome::Ok(Reply::Done));
-        assert_eq!([has_recovered(5), has_recovered(6)], [false, true]);
+        assert!(has_recovered());
     }
 
     #[tokio::test(start_paused = true)]

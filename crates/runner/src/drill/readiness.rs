@@ -180,8 +180,7 @@ impl Readiness<'_> {
         now: Time,
     ) -> Option<Duration> {
         let Options { recovery: checks, steady, .. } = self.options;
-        let rate = |to, window| self.rate.planned(to, window);
-        recovery::remaining(checks, self.monitor, steady, &rate, faults, end, now)
+        recovery::remaining(checks, self.monitor, steady, faults, end, now)
     }
 
     /// Whether a `recovery` check needs the outcome of operations that hang at the planned `end` of the load.

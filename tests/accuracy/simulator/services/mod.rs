@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, regions, releases, runbooks, and shops. They share their platform. Most
-//! also share their faults, which never overlap.
+//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, and shops. They share their
+//! platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -12,6 +12,7 @@ pub mod devices;
 pub mod disks;
 pub mod gateways;
 pub mod monitoring;
+pub mod outages;
 mod platform;
 pub mod regions;
 pub mod releases;

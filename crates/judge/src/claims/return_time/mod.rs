@@ -49,8 +49,6 @@ pub struct Seen<T> {
     down_until: Time,
     /// When it was back at the latest, to stay. The error says why nothing shows that.
     back_by: Result<Time, Code>,
-    /// Whether it worked at the end of a time that was too short to be back.
-    last_state: Option<bool>,
     /// What the check needs for its sentences and figures.
     detail: T,
 }
@@ -181,12 +179,12 @@ impl<'a> Period<'a> {
 impl<T> Seen<T> {
     /// It came back between these times.
     pub fn back(down_until: Time, back_by: Time, detail: T) -> Seen<T> {
-        Seen { down_until, back_by: Ok(back_by), last_state: None, detail }
+        Seen { down_until, back_by: Ok(back_by), detail }
     }
 
     /// It was not seen to come back. `doubt`: the code unless it was down for longer than the limit.
     pub fn not_back(down_until: Time, doubt: Code, detail: T) -> Seen<T> {
-        Seen { down_until, back_by: Err(doubt), last_state: None, detail }
+        Seen { down_until, back_by: Err(doubt), detail }
     }
 
     /// Nothing shows whether it was down.
@@ -194,23 +192,12 @@ impl<T> Seen<T> {
         Seen::not_back(Time::ZERO, doubt, detail)
     }
 
-    /// The time was too short for it to be back. `last_state`: whether it worked at the end.
-    pub fn briefly(last_state: Option<bool>, detail: T) -> Seen<T> {
-        Seen { last_state, ..Seen::nothing(Code::TooShort, detail) }
-    }
-
     /// Whether it worked at the `end` of the observation. `None`: nothing shows that.
     fn is_up(&self, end: Time) -> Option<bool> {
         match self.back_by {
             Ok(at) => Some(at <= end),
-            Err(_) => self.last_state.or((self.down_until > Time::ZERO).then_some(false)),
+            Err(_) => (self.down_until > Time::ZERO).then_some(false),
         }
-    }
-
-    /// Changes the detail.
-    pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Seen<U> {
-        let Seen { down_until, back_by, last_state, detail } = self;
-        Seen { down_until, back_by, last_state, detail: change(detail) }
     }
 }
 

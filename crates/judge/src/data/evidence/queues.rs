@@ -7,7 +7,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::operations::{NEVER, client_operations, latest_effect, reply};
-use crate::service_levels::recovery::WAIT;
+use crate::times::outages::NOTICEABLE;
 use crate::times::window::Window;
 use firedrill_consistency::queue;
 use firedrill_record::history::{Call, Key, Operation, Record, Reply, Time};
@@ -44,7 +44,7 @@ fn find(record: &Record, window: Window) -> Vec<Survivor> {
         if let Some(Reply::Value(Some(element))) = reply(operation) {
             taken.insert((key, *element));
         }
-        let has_waited = operation.returned.unwrap_or(NEVER).since(operation.invoked) > WAIT;
+        let has_waited = operation.returned.unwrap_or(NEVER).since(operation.invoked) > NOTICEABLE;
         if operation.invoked < window.end() && (has_waited || !operation.outcome.is_ok()) {
             disturbed.insert(key);
         }

@@ -2,7 +2,8 @@
 
 use super::{Deploy, text};
 use crate::spec::Since;
-use crate::times::disturbances;
+use crate::times::load::Load;
+use crate::times::outages::{NOTICEABLE, Outages, Rule, Symptom};
 use firedrill_record::history::deploys::DeployStep;
 use firedrill_record::history::run::Run;
 use firedrill_record::history::{Change, FaultSpan, Record, Time};
@@ -38,13 +39,28 @@ pub fn in_steps(run: &Run, record: &Record, since: Since) -> Option<Record> {
             rollback.chunk_by(together).skip(1).map(|steps| span(steps, steps[0].from, None)),
         );
     }
-    for (id, at) in disturbances::command_starts(record) {
-        let own =
-            faults.iter_mut().filter(|fault| fault.id == id).flat_map(|fault| &mut fault.injected);
-        own.for_each(|change| (change.issued, change.effective) = (at, at));
-    }
+    start_commands_at_their_effect(&mut faults, record);
     faults.sort_by_key(|fault| fault.id);
     (faults != record.faults).then(|| Record { faults, ..record.clone() })
+}
+
+/// Moves the slow injection of each fault `command` to the start of the first outage meanwhile, or else to its end.
+fn start_commands_at_their_effect(faults: &mut [FaultSpan], record: &Record) {
+    let commands = faults.iter_mut().filter(|fault| fault.fault == "command");
+    let mut slow = Vec::from_iter(commands.filter_map(|fault| fault.injected.as_mut()));
+    slow.retain(|change| change.effective.since(change.issued) > NOTICEABLE);
+    if slow.is_empty() {
+        return;
+    }
+    let Some(load) = Load::from_record(record) else { return };
+    let outages = Outages::find(&load, Rule::default());
+    for change in slow {
+        let mut later = outages.noticeable().filter(|outage| outage.end.at > change.issued);
+        if let Some(outage) = later.find(|outage| outage.symptom != Symptom::StrayErrors) {
+            change.effective = outage.start.at.clamp(change.issued, change.effective);
+        }
+        change.issued = change.effective;
+    }
 }
 
 /// Returns a record in which a deploy without a rollback lasts until the end of the load, because the new version does.

@@ -104,7 +104,8 @@ fn each_outage_of_the_way_back_has_its_own_limit() {
         (2.0, &[(30.0, 33.0), (34.5, 38.0)], [RecoveryTooSlow; 2]),
         (2.0, &[(47.0, 48.0), (55.0, 56.0)], [RecoveryTooSlow; 2]),
         (2.0, &[(45.3, 46.0), (55.0, 56.0)], [RecoveryTooSlow, Ok]),
-        (2.0, &[(57.0, 99.0)], [NotRecovered; 2]),
+        (2.0, &[(53.0, 99.0)], [NotRecovered; 2]),
+        (2.0, &[(57.0, 99.0)], [Code::TooShort; 2]),
     ] {
         let mut run = drill(
             latency,

@@ -3,7 +3,7 @@
 use super::text;
 use super::traffic::follows_leader;
 use crate::times::load::{Load, Point};
-use crate::times::service::Rule;
+use crate::times::outages::Rule;
 use crate::times::window::Window;
 use crate::traffic::{busy_at_times, whole_groups};
 use firedrill_record::history::run::{GroupRecord, NodeState, Run};

@@ -175,14 +175,14 @@ fn recoveries() -> Vec<Finding> {
 #[test]
 fn recovery_is_described() {
     insta::assert_snapshot!(summaries(&recoveries()), @r"
-ok: outage 1.000 s (988 ms to 1.012 s), allowed 5s
-recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.488 s to 1.512 s), allowed 1s
-too-uncertain: fault 1: kill n1: outage 1.000 s (988 ms to 1.012 s), too uncertain for a verdict; a higher `rate` gives a finer resolution, allowed 1s
-too-uncertain: fault 1: kill n1: outage 400 ms (0 ms to 2.412 s), too uncertain for a verdict, because the injection took 2.000 s, allowed 1s
-not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 1s
-too-short: fault 1: kill n1: not back after 1.000 s, when the load ended; the last window below the requirement starts at 9.000 s, allowed 5s
+ok: outage 1.000 s (990 ms to 1.002 s), allowed 5s
+recovery-too-slow: fault 1: kill n1: outage 1.500 s (1.490 s to 1.512 s), allowed 1s
+too-uncertain: fault 1: kill n1: outage 1.000 s (990 ms to 1.012 s), allowed 1s; that is too uncertain for a verdict, because there are too few samples for reads: raise `rate`, or the `weight` of a request
+too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.402 s), allowed 1s; that is too uncertain for a verdict, because the injection took 2.000 s
+not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended, allowed 1s
+too-short: fault 1: kill n1: not back after 1.000 s, when the load ended, allowed 5s; that is too short for a verdict
 no-fault: no fault in the plan: nothing to recover from
-ended-by-heal: fault 1: kill n1: outage 3.500 s (3.488 s to 3.512 s), allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+ended-by-heal: fault 1: kill n1: still down after 2.000 s, when firedrill restarted n1; back 1.500 s later, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
 ");
 }
 

@@ -122,11 +122,11 @@ fn recorded_histories_are_described() {
     queue--taken-from-where-nothing-was-put
         element 7 of k0 was taken, and never enqueued
     recovery--back-too-late
-        fault 1: kill n1: outage 1.240 s (1.218 s to 1.262 s), allowed 1s
+        fault 1: kill n1: outage 1.240 s (1.220 s to 1.242 s), allowed 1s
     recovery--flapping-does-not-count-as-back
-        fault 1: kill n1: degraded 3.020 s (2.998 s to 3.042 s) with 49% of all operations served, allowed 2s
+        fault 1: kill n1: outage 3.020 s (3.000 s to 3.022 s) with 49% of all operations served, allowed 2s
     recovery--the-heal-disturbs-longer-than-the-fault
-        fault 1: kill n1: outage 500 ms (478 ms to 522 ms); after the heal 2.500 s, allowed 2s
+        fault 1: kill n1: after the heal, from 7.000 s: outage 2.500 s (2.480 s to 2.520 s), allowed 2s
     redundancy--back-too-late-after-the-second-heal
         fault 2: isolate n3 (dc3) | n1, n2: all members caught up 2.787 s (2.276 s to 3.297 s) after the heal, allowed 2s; the last was n1, behind: it reports etcdserver: no leader
     redundancy--member-without-its-data-never-joins-again

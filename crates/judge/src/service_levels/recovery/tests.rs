@@ -6,7 +6,7 @@ use crate::blame::{Blame, Relation};
 use crate::fixtures::{add, done, kill, ms, record, whole};
 use crate::spec::{Recovery, Since};
 use crate::times::heals::Heals;
-use crate::{Code, Finding, Scope, ScopedCheck, Spec};
+use crate::{Code, Finding, Scope, ScopedCheck, Spec, key_figures};
 use firedrill_record::history::FaultSpan;
 use firedrill_record::history::run::{NodeChange, NodeState, Run};
 use firedrill_record::history::traffic::{FaultScope, FaultedLink, Party};
@@ -42,7 +42,7 @@ fn judge(record: &Record, seconds: u64) -> Finding {
 fn service_is_back_when_its_rare_request_is() {
     let record = mix(200, 6000.0..16_000.0);
     insta::assert_snapshot!(judge(&record, 5).summary, @r"
-    fault 1: kill n1: degraded 10.005 s (9.003 s to 11.007 s) for request 2 of the mix with 99% of all operations served, allowed 5s
+    fault 1: kill n1: still down after 10.000 s for request 2 of the mix with 99% of all operations served, when firedrill restarted n1; back 5.0 ms later, allowed 5s
     ");
     let record = mix(200, 6000.0..14_000.0);
     let codes = [5, 8, 10].map(|limit| judge(&record, limit).code);
@@ -54,7 +54,7 @@ fn rare_writes_that_never_return_fail() {
     let record = drill("register", &Call::Write { key: 0, value: 1 }, 200, 6000.0..30_000.0);
     let finding = judge(&record, 5);
     assert_eq!(finding.code, Code::NotRecovered);
-    assert!(finding.summary.contains("not back for writes"), "{}", finding.summary);
+    assert!(finding.summary.contains("not back after 24.000 s for writes"), "{}", finding.summary);
 }
 
 #[test]
@@ -75,10 +75,10 @@ fn kind_without_a_success_after_the_fault_never_passes() {
 }
 
 #[test]
-fn single_late_failure_of_a_rare_kind_is_inconclusive() {
-    for at in [13_000.0, 25_000.0] {
-        let finding = judge(&mix(200, at..at + 500.0), 5);
-        assert_eq!(finding.code, Code::TooUncertain, "{finding:?}");
+fn single_late_failure_of_a_rare_kind_counts_for_the_time_between_its_neighbors() {
+    for at in [12_000.0, 24_000.0] {
+        let codes = [200, 600].map(|every| judge(&mix(every, at..at + 500.0), 5).code);
+        assert_eq!(codes, [Code::Ok, Code::TooUncertain], "{at}");
     }
 }
 
@@ -130,11 +130,11 @@ fn outage_during_a_slow_heal_counts() {
     record.faults[0].healed.as_mut().unwrap().effective = ms(22_000.0);
     assert_eq!(judge(&record, 2).code, Code::RecoveryTooSlow);
     let summary = judge(&record, 8).summary;
-    assert!(summary.contains("after a heal 5."), "{summary}");
+    assert!(summary.contains("after the heal 5."), "{summary}");
 }
 
 #[test]
-fn late_outage_after_a_heal_fails_only_if_it_stays() {
+fn late_outage_after_a_heal_fails_only_beyond_the_limit() {
     // The load ends at 30 s. All operations fail in these times, or a tenth of them.
     let codes = |[from, to]: [f64; 2]| {
         let full = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(from..to)));
@@ -143,11 +143,11 @@ fn late_outage_after_a_heal_fails_only_if_it_stays() {
     };
     assert_eq!(codes([26_000.0, 27_000.0]), [Code::Ok; 2]);
     assert_eq!(codes([28_300.0, 29_200.0]), [Code::TooShort; 2]);
-    assert_eq!(codes([28_300.0, 30_000.0]), [Code::NotRecovered; 2]);
+    assert_eq!(codes([28_300.0, 30_000.0]), [Code::TooShort; 2]);
     assert_eq!(codes([29_500.0, 30_000.0]), [Code::TooShort; 2]);
     assert_eq!(codes([23_000.0, 29_200.0]), [Code::NotRecovered; 2]);
     insta::assert_snapshot!(judge(&mix(2, 28_000.0..30_000.0), 5).summary, @r"
-    fault 1: kill n1: outage 0 ms (0 ms to 2.0 ms); after the heal another outage for the last 1.995 s before the next fault or the load's end, allowed 5s
+    fault 1: kill n1: after the heal, from 28.005 s: not back after 1.995 s for request 2 of the mix with 49% of all operations served, when the load ended, allowed 5s; that is too short for a verdict
     ");
 }
 
@@ -164,7 +164,7 @@ fn later_outage_is_no_part_of_a_recovery_after_the_heal() {
     assert_eq!(code(&[[23_000.0, 26_000.0]]), Code::RecoveryTooSlow);
     assert_eq!(code(&[[18_500.0, 19_000.0]]), Code::RecoveryTooSlow, "not back for long");
     assert_eq!(code(&[[21_000.0, 21_500.0], [26_000.0, 26_500.0]]), Code::RecoveryTooSlow);
-    assert_eq!(code(&[[28_500.0, 30_000.0]]), Code::NotRecovered);
+    assert_eq!(code(&[[28_500.0, 30_000.0]]), Code::TooShort);
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn outage_that_only_the_heal_ends_has_no_upper_bound() {
     let all_kinds = with_outages(mix(2, 0.0..0.0), std::slice::from_ref(&(6000.0..16_000.0)));
     for mut record in [all_kinds, mix(2, 6000.0..16_000.0), mix(200, 6000.0..16_000.0)] {
         let codes = [5, 15].map(|limit| judge(&record, limit).code);
-        assert_eq!(codes, [Code::RecoveryTooSlow, Code::EndedByHeal]);
+        assert_eq!(codes, [Code::NotRecovered, Code::EndedByHeal]);
         record.faults[0].fault = "restart".into();
         assert_eq!(judge(&record, 15).code, Code::Ok);
     }
@@ -358,9 +358,86 @@ fn reads_of_a_cache_do_not_hide_that_writes_wait() {
     for write in waiting.filter(|o| (ms(6000.0)..ms(8000.0)).contains(&o.invoked)) {
         write.returned = Some(ms(8000.0));
     }
-    let finding = judge(&record, 5);
-    assert!(finding.figures["recovery_ms"] + finding.figures["recovery_resolution_ms"] >= 2000.0);
+    assert_eq!((judge(&record, 5).figures["recovery_ms"] / 100.0).round(), 20.0);
     let finding = judge(&record, 1);
-    assert_eq!(finding.code, Code::TooUncertain);
-    assert!(finding.summary.contains("writes waited that long"), "{}", finding.summary);
+    assert_eq!(finding.code, Code::RecoveryTooSlow);
+    assert!(finding.summary.contains("for writes"), "{}", finding.summary);
+}
+
+/// A load of 50 s at 20/s, with a fault from 5 s to 35 s. `answer` gets the time since the injection in ms, and returns
+/// the wait for a success.
+fn pattern(answer: impl Fn(u32) -> Option<u32>) -> Record {
+    let mut record = record("register");
+    whole(&mut record, 50_000.0);
+    record.header.workload.rate = Rate::per_second_of(20.0).unwrap();
+    record.faults.push(kill(0, ms(5000.0), ms(35_000.0)));
+    for at in (0..50_000_u32).step_by(50) {
+        let wait = at.checked_sub(5000).map_or(Some(0), &answer);
+        let outcome = wait.map_or(Outcome::Fail("status 503".into()), |_| done());
+        let returned = ms(f64::from(at + wait.unwrap_or(0) + 2));
+        add(&mut record, at, Call::Read { key: 0 }, ms(f64::from(at)), returned, outcome);
+    }
+    record
+}
+
+fn failing(fails: impl Fn(u32) -> bool) -> Record {
+    pattern(|at| if fails(at) { None } else { Some(0) })
+}
+
+#[test]
+fn rows_of_the_manual_have_their_figures() {
+    let records = [
+        failing(|at| at < 2000 || [18_000, 18_300, 25_000].contains(&at)),
+        failing(|at| at < 2000 || (18_000..18_500).contains(&at)),
+        failing(|at| at < 2000 || (8000..22_000).contains(&at)),
+        failing(|at| at < 2000 || at < 30_000 && (1500..2000).contains(&(at % 4000))),
+        failing(|at| at < 30_000 && at % 1000 == 0),
+        failing(|at| at % 10_000 == 4000),
+        pattern(|at| Some(if at < 30_000 { 1500 - at % 1500 } else { 0 })),
+        pattern(|at| Some(12_000_u32.saturating_sub(at))),
+        failing(|at| at < 32_400),
+        failing(|at| !(2000..43_300).contains(&at)),
+    ];
+    let findings = records.map(|record| judge(&record, 10));
+    let lines = findings.map(|finding| format!("{}: {}", finding.code, finding.summary));
+    insta::assert_snapshot!(lines.join("\n"), @r"
+ok: outage 2.000 s (1.950 s to 2.002 s), allowed 10s
+ok: outage 2.000 s (1.950 s to 2.002 s), later 500 ms, allowed 10s
+recovery-too-slow: fault 1: kill n1: later, from 13.000 s: outage 14.000 s (13.950 s to 14.050 s), allowed 10s
+not-recovered: fault 1: kill n1: not stable: 8 outages in 30.000 s with 81% of all operations served, allowed 10s
+recovery-too-slow: fault 1: kill n1: outage 29.050 s (29.000 s to 29.052 s) with 94% of all operations served, allowed 10s
+ok: outage 0 ms (0 ms to 2.0 ms), allowed 10s
+ok: outage 1.450 s (1.300 s to 1.502 s), longest wait 1.450 s, allowed 10s
+recovery-too-slow: fault 1: kill n1: outage 12.000 s (11.950 s to 12.002 s), allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.000 s, when firedrill restarted n1; back 2.400 s later, allowed 10s
+too-short: fault 1: kill n1: after the heal, from 48.300 s: not back after 1.700 s, when the load ended, allowed 10s; that is too short for a verdict
+");
+}
+
+#[test]
+fn check_key_figure_list_and_blame_have_the_same_outage() {
+    let run = Run::from(failing(|at| at < 2000 || (8000..22_000).contains(&at)));
+    let rule = Recovery::within(Span::secs(10));
+    let finding = judge(&run.record, 10);
+    let all = key_figures::recoveries(&run, &rule);
+    assert_eq!(finding.figures["recovery_ms"], 14_000.0);
+    assert_eq!(key_figures::longest(&all.times).unwrap().value, 14_000.0);
+    let periods = Vec::from_iter(all.outages.iter().map(|outage| outage.period()));
+    assert_eq!(periods, [(ms(5000.0), ms(7000.0)), (ms(13_000.0), ms(27_000.0))]);
+    let check = ScopedCheck::new(Spec::Recovery(rule), Scope::All, None);
+    assert_eq!(Blame::of(&run, Some(&check), &finding).periods, [[ms(13_000.0), ms(27_000.0)]]);
+}
+
+#[test]
+fn further_outage_that_lasts_until_the_heal_never_passes() {
+    let code = |from| judge(&failing(|at| (from..30_500).contains(&at)), 10).code;
+    assert_eq!([25_000, 15_000].map(code), [Code::EndedByHeal, Code::NotRecovered]);
+}
+
+#[test]
+fn clients_that_slow_down_are_not_served() {
+    let mut record = drill("register", &Call::Read { key: 0 }, 2, 0.0..0.0);
+    let slow = ms(6000.0)..ms(14_000.0);
+    record.operations.retain(|o| !slow.contains(&o.invoked) || o.process % 2 == 0);
+    assert_eq!([5, 10].map(|limit| judge(&record, limit).code), [Code::RecoveryTooSlow, Code::Ok]);
 }

@@ -1,11 +1,17 @@
-//! The recovery times as data, for charts and for comparisons between runs.
+//! The outages and the recovery times as data, for reports and for comparisons between runs.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AfterHeal, FaultResult, Recovery, RecoveryOutcome, Uncertainty, millis};
+use super::result::{Downtime, Ending, FaultResult};
+use super::service::Service;
+use super::text;
 use crate::claims::figures::Figure;
-use crate::spec::Since;
+use crate::spec::{self, Since};
 use crate::times::heals::Heals;
+use crate::times::load::Load;
+use crate::times::outages::{Edge, Outage, Outages, Symptom};
 use firedrill_record::history::{Record, Time};
 
 /// How long service took to come back after an injection or a heal.
@@ -21,53 +27,144 @@ pub struct RecoveryTime {
     /// Its length, in milliseconds.
     #[serde(rename = "ms")]
     pub figure: Figure,
-    /// The percentage of the operations that succeeded in this time, if the service was only *degraded*. `None`: it
-    /// was an outage.
+    /// The percentage of the operations that succeeded in this time. `None`: hardly any did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub served_percent: Option<u8>,
+    /// If the service was down until firedrill healed a fault: the time until that heal, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_heal_ms: Option<f64>,
+}
+
+/// An outage in the list of a run. Its times are seconds since the start of the drill.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ListedOutage {
+    /// The number of the fault that it belongs to, from 1. `None`: it came before all faults.
+    pub fault: Option<u64>,
+    /// Whether it follows the injection or the heal.
+    pub since: Option<Since>,
+    /// The region whose users it has hit, if the run has regions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// The kind of operation that came back later than the others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// Its start: the earliest time, the best estimate, and the latest time.
+    pub start_s: [f64; 3],
+    /// The same for its end. If it is `open`, the latest time is the end of the load.
+    pub end_s: [f64; 3],
+    /// Whether the load ended before the service had been back for a window.
+    pub open: bool,
+    /// Whether its operations only waited, and then succeeded.
+    pub wait: bool,
+    /// The number of separate outages that count as this one, because the service was not stable.
+    pub parts: usize,
+    /// See [`RecoveryTime::served_percent`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub served_percent: Option<u8>,
 }
 
-impl Recovery {
-    /// The time of each fault, and that after its heal if the heal disturbed the service. `None`: it is unknown.
-    pub(crate) fn times(&self, record: &Record, heals: &Heals) -> Vec<Option<RecoveryTime>> {
-        let results = self.results(record, heals).unwrap_or_default();
-        let times = |result| std::iter::once(self.time(result)).chain(after_heal(result).map(Some));
-        results.iter().flat_map(times).collect()
-    }
+/// The outages of a load by one rule, and the recovery times that follow from them.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Recoveries {
+    /// The outages, in order.
+    pub outages: Vec<ListedOutage>,
+    /// The first time of each fault, and the longest other one after its injection and after its heal. An error has the
+    /// number of a fault whose time is unknown.
+    pub times: Vec<Result<RecoveryTime, u64>>,
+    /// The same with times that count from the injection, even if the rule has `from: heal`.
+    pub from_injection: Vec<Result<RecoveryTime, u64>>,
+}
 
-    fn time(&self, result: &FaultResult) -> Option<RecoveryTime> {
-        let figure = match &result.outcome {
-            RecoveryOutcome::Back { uncertainty: Some(Uncertainty::NoSuccess(_)), .. } => {
-                return None;
-            }
-            RecoveryOutcome::NotBack { waited, .. } => unfinished(millis(*waited)),
-            _ => {
-                result.recovery().map(|(time, margin)| Figure::new(millis(time), millis(margin)))?
-            }
-        };
-        let figure = Figure { ended_by_heal: result.helped_by.is_some(), ..figure };
-        let time = recovery_time(result, self.0.from, result.origin, figure);
-        Some(RecoveryTime { served_percent: result.served, ..time })
+impl ListedOutage {
+    /// The best estimates of its start and its end.
+    pub fn period(&self) -> (Time, Time) {
+        (time(self.start_s[1]), time(self.end_s[1]))
     }
 }
 
-fn after_heal(result: &FaultResult) -> Option<RecoveryTime> {
-    let resolution = result.recovery().map_or(0.0, |(_, resolution)| millis(resolution));
-    let figure = match result.after_heal.as_ref()? {
-        AfterHeal::Back(time) if !time.is_zero() => Figure::new(millis(*time), resolution),
-        AfterHeal::NotBack(waited) | AfterHeal::CutOff { waited, has_ended: false } => {
-            unfinished(millis(*waited))
+impl RecoveryTime {
+    /// Its start and its end.
+    pub fn period(&self) -> (Time, Time) {
+        (time(self.from_s), time(self.from_s + self.figure.value / 1e3))
+    }
+}
+
+fn time(seconds: f64) -> Time {
+    Time((seconds * 1e9).round() as u64)
+}
+
+impl Recoveries {
+    pub(crate) fn measure(record: &Record, heals: &Heals, rule: &spec::Recovery) -> Recoveries {
+        let Some(load) = Load::from_record(record) else { return Recoveries::default() };
+        let service = Service::new(&load, heals, rule);
+        let times = |since| service.results(since).iter().flat_map(times_of_fault).collect();
+        let mut outages = vec![];
+        for outage in service.outages.noticeable() {
+            if outage.end.at <= load.first_fault && outage.symptom != Symptom::StrayErrors {
+                outages.push(listed(&service.outages, outage));
+            }
         }
-        _ => return None,
+        outages.extend(service.owned.iter().map(|owned| ListedOutage {
+            fault: Some(record.faults[owned.owner.fault].number()),
+            since: Some(owned.owner.change),
+            parts: owned.parts,
+            ..listed(&service.outages, &owned.outage)
+        }));
+        Recoveries { outages, times: times(rule.from), from_injection: times(Since::Injection) }
+    }
+}
+
+fn times_of_fault(result: &FaultResult) -> Vec<Result<RecoveryTime, u64>> {
+    let fault = result.fault.number();
+    let mut times = match &result.first {
+        Err(_) | Ok(Downtime { ending: Ending::NoSuccess(_), .. }) => vec![Err(fault)],
+        Ok(first) => vec![Ok(recovery_time(fault, first))],
     };
-    Some(recovery_time(result, Since::Heal, result.disturbed_at?, figure))
+    // An outage without an end neither hides a longer one, nor is hidden by it.
+    let groups =
+        result.later.chunk_by(|one, next| one.since == next.since && next.most().is_some());
+    let longest = groups.filter_map(|group| group.iter().max_by_key(|time| time.length));
+    times.extend(longest.map(|time| Ok(recovery_time(fault, time))));
+    times
 }
 
-fn unfinished(ms: f64) -> Figure {
-    Figure { at_least: true, ..Figure::new(ms, 0.0) }
+fn recovery_time(fault: u64, time: &Downtime) -> RecoveryTime {
+    let millis = |span: Duration| span.as_secs_f64() * 1e3;
+    RecoveryTime {
+        fault,
+        since: time.since,
+        from_s: time.from.as_secs_f64(),
+        figure: Figure {
+            value: millis(time.length),
+            resolution: time.resolution().map_or(0.0, millis),
+            at_least: time.most().is_none(),
+            ended_by_heal: time.doubts.help.is_some(),
+        },
+        served_percent: time.served_percent,
+        until_heal_ms: time.doubts.down_until_heal().map(millis),
+    }
 }
 
-fn recovery_time(result: &FaultResult, since: Since, from: Time, figure: Figure) -> RecoveryTime {
-    let (fault, from_s) = (result.fault.number(), from.as_secs_f64());
-    RecoveryTime { fault, since, from_s, figure, served_percent: None }
+fn listed(outages: &Outages, outage: &Outage) -> ListedOutage {
+    let Load { record, ended_at, .. } = outages.load;
+    let seconds = |edge: Edge| [edge.earliest, edge.at, edge.latest].map(|at| at.as_secs_f64());
+    let mut end = outage.end;
+    end.earliest = end.earliest.max(outage.start.at);
+    if outage.is_open() {
+        end.latest = end.at.max(*ended_at);
+    }
+    ListedOutage {
+        fault: None,
+        since: None,
+        region: None,
+        kind: outage.lagging_kind().map(|kind| text::kind(&record.header.workload.model, kind)),
+        start_s: seconds(outage.start),
+        end_s: seconds(end),
+        open: outage.is_open(),
+        wait: outage.symptom == Symptom::Wait,
+        parts: 1,
+        served_percent: outages.served_percent(outage.start.at, end.at),
+    }
 }

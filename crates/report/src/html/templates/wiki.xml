@@ -8,7 +8,7 @@
 {% if report.headlines %}
 <table><tbody>
 {% for figure in report.headlines %}
-<tr><th>{{ "Degraded" if figure.served_percent else figure.label }}</th><td>{{ figure.value }}</td><td>{% for limit in figure.limits %}<p>{{ limit.status }}: {{ limit.text }}</p>{% endfor %}</td></tr>
+<tr><th>{{ "Recovery time" if figure.label == "Outage" else figure.label }}</th><td>{{ figure.value }}</td><td>{% for limit in figure.limits %}<p>{{ limit.status }}: {{ limit.text }}</p>{% endfor %}</td></tr>
 {% endfor %}
 </tbody></table>
 {% endif %}

@@ -1,0 +1,76 @@
+//! The outages and the recovery times of a run, as the check `recovery` sees them: with the steps of deploys, and for
+//! each region.
+
+use super::regions;
+use crate::claims::figures::Figure;
+use crate::faults::deploys::in_steps;
+use crate::service_levels::recovery::{Recoveries, RecoveryTime};
+use crate::spec::{self, Since};
+use crate::times::heals::Heals;
+use firedrill_record::history::Record;
+use firedrill_record::history::run::Run;
+
+/// A recovery time, or the number of a fault whose time is unknown.
+type Entry = Result<RecoveryTime, u64>;
+
+/// Measures a run. With regions, it lists the outages of each, and a fault has the times of its slowest region.
+pub fn recoveries(run: &Run, rule: &spec::Recovery) -> Recoveries {
+    if run.geography.regions.is_empty() {
+        return recoveries_in(run, &run.record, rule);
+    }
+    let mut all = Recoveries::default();
+    let mut parts = vec![];
+    for (region, part) in regions::split(run) {
+        let mut own = recoveries_in(&part, &part.record, rule);
+        own.outages.iter_mut().for_each(|outage| outage.region = Some(region.name.clone()));
+        all.outages.append(&mut own.outages);
+        parts.push(own);
+    }
+    all.outages.sort_by_key(|outage| outage.period());
+    for fault in run.record.faults.iter().map(|fault| fault.number()) {
+        all.times.extend(of_slowest(parts.iter().map(|own| &own.times), fault));
+        all.from_injection.extend(of_slowest(parts.iter().map(|own| &own.from_injection), fault));
+    }
+    all
+}
+
+/// Measures the record of a run, or a part of it, as one load.
+pub fn recoveries_in(run: &Run, record: &Record, rule: &spec::Recovery) -> Recoveries {
+    let heals = Heals::of(run);
+    let Some(steps) = in_steps(run, record, Since::Injection) else {
+        return Recoveries::measure(record, &heals, rule);
+    };
+    let mut all = Recoveries::measure(&steps, &heals, rule);
+    if rule.from == Since::Heal {
+        let whole_deploys = in_steps(run, record, Since::Heal);
+        all.times =
+            Recoveries::measure(whole_deploys.as_ref().unwrap_or(record), &heals, rule).times;
+    }
+    all
+}
+
+/// The entries of a fault in the region where it had the longest time.
+fn of_slowest<'a>(regions: impl Iterator<Item = &'a Vec<Entry>>, fault: u64) -> Vec<Entry> {
+    let is_own = |entry: &Entry| entry.map_or_else(|number| number, |time| time.fault) == fault;
+    let regions = regions.map(|entries| Vec::from_iter(entries.iter().copied().filter(is_own)));
+    let rank = |own: &Vec<Entry>| longest(own).map(|time| (time.at_least, time.value as u64));
+    regions.max_by_key(rank).unwrap_or_default()
+}
+
+/// The longest of these times, in milliseconds. `None`: that of some fault is unknown.
+pub fn longest(times: &[Entry]) -> Option<Figure> {
+    slowest(times.iter().map(|time| Some(time.ok()?.figure)))
+}
+
+/// The longest time, which is a lower bound if any is. An unknown time may be the longest, unless another one never
+/// ended.
+pub(super) fn slowest(times: impl Iterator<Item = Option<Figure>>) -> Option<Figure> {
+    let times = Vec::from_iter(times);
+    let known = || times.iter().flatten();
+    let at_least = known().any(|time| time.at_least);
+    if times.contains(&None) && !at_least {
+        return None;
+    }
+    let longest = known().max_by(|one, other| one.value.total_cmp(&other.value))?;
+    Some(Figure { at_least, ended_by_heal: known().any(|time| time.ended_by_heal), ..*longest })
+}

@@ -1,0 +1,133 @@
+//! The outages of a load.
+
+use std::time::Duration;
+
+use super::errors::{self, Allowance};
+use super::gaps::{self, Gap};
+use super::kinds::{Kind, LateAnswer};
+use super::outage::{Outage, Source, Symptom, join_overlapping};
+use super::rule::{Rule, STRAGGLERS_MAX};
+use crate::operations::NEVER;
+use crate::spec;
+use crate::times::intervals::Intervals;
+use crate::times::load::{Load, Point};
+use firedrill_record::history::{Record, Time};
+
+/// Fewer successes than this may have been in flight when an outage began or ended.
+const SERVED_MIN: usize = 5;
+
+/// A load with its outages.
+pub struct Outages<'a> {
+    pub load: &'a Load<'a>,
+    pub rule: Rule,
+    /// In the order of their starts. They do not overlap, except that stray errors may lie in a wait.
+    pub all: Vec<Outage>,
+    /// The times in which no client at all was served.
+    pub gaps: Vec<Gap>,
+    kinds: Vec<Kind<'a>>,
+}
+
+impl<'a> Outages<'a> {
+    /// Finds the outages of all operations together, and those of each kind.
+    pub fn find(load: &'a Load<'a>, rule: Rule) -> Outages<'a> {
+        Outages::with_kinds(load, rule, Kind::all(load))
+    }
+
+    /// Finds only the outages of all operations together.
+    pub fn of_whole_load(load: &'a Load<'a>, rule: Rule) -> Outages<'a> {
+        Outages::with_kinds(load, rule, vec![])
+    }
+
+    fn with_kinds(load: &'a Load<'a>, rule: Rule, kinds: Vec<Kind<'a>>) -> Outages<'a> {
+        let gaps = gaps::find(load, rule.window, Duration::ZERO);
+        let mut all = errors::find(load, &rule, Allowance::of_load(load, &rule), Source::Share);
+        all.extend(errors::shortfalls(load, &rule));
+        all.extend(gaps.iter().filter_map(|gap| gap.to_outage(load, &rule, Source::AllKinds)));
+        all.extend(kinds.iter().flat_map(|kind| kind.outages(&rule, &gaps)));
+
+        // Stray errors must not tie two waits together, so each joins the other outages in a turn of its own.
+        for symptom in [Symptom::Wait, Symptom::StrayErrors] {
+            let waiting = Vec::from_iter(all.extract_if(.., |outage| outage.symptom == symptom));
+            join_overlapping(&mut all);
+            all.extend(waiting);
+        }
+        all.sort_by_key(|outage| outage.start.at);
+
+        for outage in &mut all {
+            if outage.symptom != Symptom::Wait && outage.end.at + rule.window > load.ended_at {
+                outage.end.latest = NEVER;
+            }
+        }
+        Outages { load, rule, all, gaps, kinds }
+    }
+
+    /// The outages without the pauses of a busy machine, which are a matter for `latency`.
+    pub fn noticeable(&self) -> impl Iterator<Item = &Outage> {
+        self.all.iter().filter(|outage| !outage.is_wait_below(self.rule.window / 2))
+    }
+
+    /// Until when an outage had certainly lasted before a change at `bound`, which may have caused later failures.
+    pub fn down_until(&self, outage: &Outage, bound: Time) -> Time {
+        if outage.last_sign < bound && outage.end.at <= bound || bound >= self.load.ended_at {
+            return outage.end.earliest;
+        }
+        let is_sign = |point: &&Point| {
+            let has_failed = !point.is_ok() && point.returned() <= bound;
+            let has_hung = point.at() + self.rule.window / 2 < point.returned().min(bound);
+            (has_failed || has_hung) && !self.load.has_met_stall(point)
+        };
+        let last = self.load.between(outage.start.at, bound).iter().rfind(is_sign);
+        last.map_or(Time::ZERO, Point::at).min(outage.end.earliest)
+    }
+
+    /// Whether the errors of an interval stay within `success`, for all operations and for each kind. Leaves out the
+    /// operations in the times of `excluded`.
+    pub fn tolerates_errors(&self, from: Time, to: Time, excluded: &Intervals) -> bool {
+        let count = |load: &Load| {
+            let sent = load.between(from, to).iter();
+            let counted = sent.filter(|p| p.returned() <= to && !excluded.contains(p.at()));
+            (counted.clone().filter(|point| !point.is_ok()).count(), counted.count())
+        };
+        let (failures, operations) = count(self.load);
+        self.rule.tolerates(failures, operations, self.load.steady_ratio)
+            && self.kinds.iter().all(|kind| {
+                let (failures, operations) = count(&kind.load);
+                failures <= STRAGGLERS_MAX
+                    || failures as f64 <= kind.allowed_failures(operations as f64, &self.rule)
+            })
+    }
+
+    /// The latest [`LateAnswer`] of any kind.
+    pub fn late_answer(&self, back: Time, deadline: Time) -> Option<LateAnswer> {
+        let answers = self.kinds.iter().filter_map(|kind| kind.late_answer(back, deadline));
+        answers.max_by_key(|answer| answer.at)
+    }
+
+    /// Whether each kind has an operation that was invoked and served in this interval.
+    pub fn was_each_kind_served(&self, from: Time, to: Time) -> bool {
+        self.kinds.iter().all(|kind| kind.was_served(from, to))
+    }
+
+    /// The percentage of the operations of an interval that succeeded in it. `None`: hardly any client was served.
+    pub fn served_percent(&self, from: Time, to: Time) -> Option<u8> {
+        let due = self.load.between(from, to);
+        let count = due.iter().filter(|point| point.is_ok() && point.returned() <= to).count();
+        let unserved: Duration = self.gaps.iter().map(|gap| gap.within(from, to)).sum();
+        let percent = (100 * count / due.len().max(1)).min(99);
+        let is_partial =
+            count >= SERVED_MIN && percent >= 10 && unserved < to.since(from).mul_f64(0.75);
+        is_partial.then_some(percent as u8)
+    }
+}
+
+/// Returns the start of an outage that a running load has not shown to be over. `tail` has its latest operations, and
+/// `steady` is the share of successes in its steady state.
+pub fn ongoing_outage(tail: &Record, check: &spec::Recovery, steady: f64) -> Option<Time> {
+    let load = Load::of_tail(tail, steady)?;
+    // The tail does not have the planned rate.
+    let outages = Outages::find(&load, Rule { rate: 0.0, ..Rule::from_spec(check) });
+    // An operation of a good window may still fail, so one window is not enough.
+    let recent = load.ended_at - 2 * outages.rule.window;
+    let mut failing = outages.all.iter().filter(|outage| outage.symptom != Symptom::Wait);
+    failing.rfind(|outage| outage.end.at > recent).map(|outage| outage.start.at)
+}

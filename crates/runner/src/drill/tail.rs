@@ -1,0 +1,77 @@
+//! The latest operations of a running load, in which the judge looks for an ongoing outage.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use firedrill_record::history::{Call, LoadSpan, Operation, Outcome, Record, Reply, Time};
+use firedrill_record::quantity::Rate;
+
+/// An operation that has waited for this long may be hanging.
+pub(super) const HANGING: Duration = Duration::from_millis(250);
+/// The number of operations that are kept at any rate, and the most that a record gets. The runner judges them at
+/// each tick, which must not delay the load.
+const OPERATIONS: usize = 4_000;
+/// The time that is kept at any rate: twice a long `window`.
+const TIME: Duration = Duration::from_secs(10);
+
+/// An operation, reduced to what shows an outage.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Attempt {
+    /// `None`: it was dropped.
+    pub kind: Option<u32>,
+    pub due: Time,
+    pub invoked: Time,
+    pub returned: Time,
+    pub is_ok: bool,
+}
+
+/// The attempts in the order of their outcomes.
+#[derive(Debug, Default)]
+pub(super) struct Tail(VecDeque<Attempt>);
+
+impl Tail {
+    pub fn add(&mut self, attempt: Attempt) {
+        self.0.push_back(attempt);
+        while self.0.len() > OPERATIONS && self.0[0].returned + TIME < attempt.returned {
+            self.0.pop_front();
+        }
+    }
+
+    /// Returns a sample as a record that ends `now`. An attempt that is still in flight counts as a failure if it has
+    /// taken twice as long as nearly all successes.
+    pub fn to_record(&self, in_flight: impl Iterator<Item = Attempt>, now: Time) -> Record {
+        let step = self.0.len().div_ceil(OPERATIONS).max(1);
+        let mut attempts = Vec::from_iter(self.0.iter().step_by(step).copied());
+        let began = attempts.first().map_or(Time::ZERO, |first| first.invoked);
+
+        let successes = attempts.iter().filter(|attempt| attempt.is_ok);
+        let mut latencies = Vec::from_iter(successes.map(|one| one.returned.since(one.invoked)));
+        latencies.sort_unstable();
+        let slow = latencies.get(latencies.len() * 99 / 100).copied().unwrap_or_default();
+        let hanging = in_flight.filter(|one| now.since(one.invoked) > HANGING.max(2 * slow));
+        attempts.extend(hanging.step_by(step));
+
+        let operations = attempts.iter().copied().filter_map(Attempt::to_operation).collect();
+        let mut record = Record::of_operations("requests", operations);
+        let dropped = attempts.iter().filter(|attempt| attempt.kind.is_none());
+        record.dropped = dropped.map(|attempt| attempt.due).collect();
+        record.load = Some(LoadSpan { began, ended: Some(now) });
+        let rate = attempts.len() as f64 / now.since(began).as_secs_f64();
+        record.header.workload.rate = Rate::per_second_of(rate).unwrap_or(Rate::ONE);
+        record
+    }
+}
+
+impl Attempt {
+    /// An attempt that had no success at this time.
+    pub fn unserved(kind: Option<u32>, due: Time, now: Time) -> Attempt {
+        Attempt { kind, due, invoked: due, returned: now, is_ok: false }
+    }
+
+    fn to_operation(self) -> Option<Operation> {
+        let call = Call::Read { key: 0 }.for_request(self.kind?);
+        let outcome = if self.is_ok { Outcome::Ok(Reply::Done) } else { Outcome::Fail("".into()) };
+        let operation = Operation::new(0, call, self.invoked, Some(self.returned), outcome);
+        Some(Operation { intended: self.due, ..operation })
+    }
+}
