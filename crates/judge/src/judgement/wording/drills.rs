@@ -182,7 +182,7 @@ too-uncertain: fault 1: kill n1: outage 400 ms (390 ms to 2.402 s), allowed 1s; 
 not-recovered: fault 1: kill n1: not back after 7.000 s, when the load ended, allowed 1s
 too-short: fault 1: kill n1: not back after 1.000 s, when the load ended, allowed 5s; that is too short for a verdict
 no-fault: no fault in the plan: nothing to recover from
-ended-by-heal: fault 1: kill n1: still down after 2.000 s, when firedrill restarted n1; back 1.500 s later, allowed 5s; but nothing shows service before firedrill healed fault 1, so the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
+ended-by-heal: fault 1: kill n1: still down after 2.000 s, when firedrill restarted n1; back 1.500 s later, allowed 5s; the system may never recover by itself: let that fault last longer than 5s, or use `from: heal`
 ");
 }
 

@@ -138,6 +138,11 @@ impl Writer<'_> {
                 partial.last_failure,
                 if help.is_some() { "let the fault last longer" } else { "`recover`" }
             ),
+            (Code::EndedByHeal, Some(help), _) if help.down_for.is_some() => format!(
+                "; the system may never recover by itself: let that fault last longer than {}, or \
+                 use `from: heal`",
+                self.check.within
+            ),
             (Code::EndedByHeal, Some(help), _) => {
                 describe::ended_by_heal(help.fault, self.check.within)
             }

@@ -6,7 +6,7 @@
 //! answers all waiting operations is a gap, while uniformly late answers (a slow link) are not.
 //!
 //! A gap must be longer than those of the steady state, and longer than a run of random failures. A stall of the runner
-//! is no part of it, because without operations nothing shows whether the service works.
+//! is not part of it, because without operations nothing shows whether the service works.
 
 use std::time::Duration;
 
