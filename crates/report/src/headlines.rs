@@ -190,8 +190,7 @@ fn outage_of_clients(
         Some(down) if rule.from == Since::Injection => {
             let after = (figure.value - down).max(0.0);
             let note = format!("{UNTIL_HEAL}; back {} later", time(after));
-            // A short fault must not hide a long restart.
-            OutageText::over(if after > down { figure.value } else { down }, note)
+            OutageText::over(worst.lower_bound_ms().unwrap_or(down), note)
         }
         _ => OutageText::measured(figure, occasion(worst, recoveries), record),
     };

@@ -8,6 +8,7 @@ use firedrill_judge::key_figures::{
     Figure, KeyFigures, Metric, longest, recoveries_in, recovery_rule,
 };
 use firedrill_judge::regions::{self, Side};
+use firedrill_judge::spec::Since;
 use firedrill_record::history::run::Run;
 
 /// What the users of one region have experienced.
@@ -19,6 +20,9 @@ pub struct RegionReport {
     pub entries: Vec<String>,
     /// The longest time from an injection until its service was back.
     pub outage_ms: Option<Figure>,
+    /// If only a heal has ended that outage: the time that it would have exceeded without the heal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outage_over_ms: Option<f64>,
     /// The share of its operations that succeeded.
     pub availability_percent: Option<f64>,
     /// The median latency of these.
@@ -34,10 +38,16 @@ impl RegionReport {
             let recoveries = recoveries_in(&part, &part.record, &rule);
             let figures = KeyFigures::with_recoveries(&part, &[], &[], &recoveries);
             let value = |metric| figures.get(metric).map(|figure| figure.value);
+            let times = recoveries.from_injection.iter().flatten();
+            let worst = times.max_by(|one, other| one.figure.value.total_cmp(&other.figure.value));
             RegionReport {
                 name: region.name.clone(),
                 entries: region.entries.iter().map(|entry| entry.name.clone()).collect(),
                 outage_ms: longest(&recoveries.from_injection),
+                outage_over_ms: match rule.from {
+                    Since::Injection => worst.and_then(|time| time.lower_bound_ms()),
+                    Since::Heal => None,
+                },
                 availability_percent: value(Metric::Availability),
                 latency_p50_ms: value(Metric::LatencyP50),
                 latency_p99_ms: value(Metric::LatencyP99),
@@ -56,6 +66,7 @@ impl RegionReport {
             }
             Figure { value, .. } => millis(value),
         });
+        let outage = self.outage_over_ms.map(|time| format!("over {}", millis(time))).or(outage);
         let availability =
             self.availability_percent.map(|share| format!("{}%", (share * 100.0).floor() / 100.0));
         [outage, availability, self.latency_p50_ms.map(millis), self.latency_p99_ms.map(millis)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::{assemble, reports};
 use firedrill_judge::{self as check, Budget, CaseKind, Code, RunCheck, Spec, Verdict};
@@ -33,9 +34,14 @@ pub struct Snapshot {
     pub checks: Vec<LiveCheck>,
     /// The start and the end of each outage.
     pub outages: Vec<(Time, Time)>,
+    /// The length so far of an outage that is not over, which may hit only some users. Zero: there is none.
+    pub ongoing_outage: Duration,
     /// See [`heal_warnings`].
     pub heal_warnings: BTreeMap<u32, String>,
 }
+
+/// The record may be this far behind the drill, which looks like the start of an outage.
+const RECORD_LAG: Duration = Duration::from_secs(2);
 
 /// Whether a check takes little time, and says something before the final reads.
 fn is_quick(check: &RunCheck) -> bool {
@@ -116,10 +122,12 @@ pub fn snapshot(folder: &Path, scenario: &Scenario, now: Time) -> Option<Snapsho
         (vec![], Inventory::default(), vec![]);
     run.actions.retain(|action| is_public(&action.kind));
     let blind_timeline = if scenario.blind { render(&report, &run) } else { String::new() };
-    // The record is a moment behind `now`, so only an outage with an end is certain.
     let ended = report.outages.iter().flatten().filter(|outage| !outage.open);
     let outages = ended.map(|outage| outage.period()).collect();
-    Some(Snapshot { timeline, blind_timeline, checks, outages, heal_warnings })
+    let open = report.outages.iter().flatten().filter(|outage| outage.open);
+    let lengths = open.map(|outage| outage.period()).map(|(from, to)| to.since(from));
+    let ongoing_outage = lengths.filter(|length| *length > RECORD_LAG).max().unwrap_or_default();
+    Some(Snapshot { timeline, blind_timeline, checks, outages, ongoing_outage, heal_warnings })
 }
 
 /// Whether people who must not know the faults may see this action.

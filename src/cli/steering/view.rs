@@ -140,6 +140,8 @@ fn service_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
         let is_failing = probes.contains(" FAILS: ");
         return vec![card("Probes", if is_failing { "failing" } else { "" }, probes, is_failing)];
     };
+    // The time since the last success needs no snapshot, so it shows a full outage sooner.
+    let outage = outage.max(snapshot.ongoing_outage);
     let time =
         if outage.is_zero() { "none".into() } else { format!("{:.1} s", outage.as_secs_f64()) };
     let last = snapshot.outages.iter().rfind(|(from, to)| to.since(*from) >= OUTAGE_MIN);
@@ -155,8 +157,7 @@ fn service_cards(state: &State, snapshot: &Snapshot) -> Vec<Value> {
     };
     let regions =
         progress.regions.iter().map(|(name, own)| success(&format!("Region {name}"), own));
-    let current =
-        card("Current outage", &time, "time without a successful operation", !outage.is_zero());
+    let current = card("Current outage", &time, "for all or some users", !outage.is_zero());
     [current].into_iter().chain(last).chain([success("Success", progress)]).chain(regions).collect()
 }
 

@@ -85,6 +85,13 @@ impl ListedOutage {
 }
 
 impl RecoveryTime {
+    /// If only a heal has ended the outage: the milliseconds that it would have exceeded without the heal.
+    pub fn lower_bound_ms(&self) -> Option<f64> {
+        let down = self.until_heal_ms?;
+        // A short fault must not hide a long restart.
+        Some(if self.figure.value > 2.0 * down { self.figure.value } else { down })
+    }
+
     /// Its start and its end.
     pub fn period(&self) -> (Time, Time) {
         (time(self.from_s), time(self.from_s + self.figure.value / 1e3))
