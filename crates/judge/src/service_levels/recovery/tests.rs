@@ -441,3 +441,24 @@ fn clients_that_slow_down_are_not_served() {
     record.operations.retain(|o| !slow.contains(&o.invoked) || o.process % 2 == 0);
     assert_eq!([5, 10].map(|limit| judge(&record, limit).code), [Code::RecoveryTooSlow, Code::Ok]);
 }
+
+#[test]
+fn operations_that_hang_next_to_served_ones_count_but_slow_ones_do_not() {
+    // Every second operation goes to a bad server until this time, and then takes this long.
+    let half = |until: u32, time: fn(u32) -> u32| {
+        pattern(|at| Some(if at < until && at % 100 == 0 { time(at) } else { 0 }))
+    };
+    let records =
+        [half(30_000, |at| 30_000 - at), half(2000, |at| 30_000 - at), half(30_000, |_| 2000)];
+    let findings = records.map(|record| judge(&record, 10));
+    assert_eq!(findings.each_ref().map(|one| one.code), [Code::NotRecovered, Code::Ok, Code::Ok]);
+    assert_eq!(findings.map(|one| (one.figures["recovery_ms"] / 1e3).round()), [30.0, 2.0, 0.0]);
+}
+
+#[test]
+fn range_of_a_partial_outage_follows_the_distance_of_its_errors() {
+    let finding = |until| judge(&failing(|at| at < until && at % 400 == 0), 10);
+    assert_eq!(finding(30_000).code, Code::NotRecovered);
+    assert_eq!(finding(4000).code, Code::Ok);
+    assert!((400.0..2000.0).contains(&finding(4000).figures["recovery_resolution_ms"]));
+}

@@ -30,7 +30,7 @@ const RELIABLE_SHARE: f64 = 0.02;
 
 /// One kind of operation in a load.
 pub struct Kind<'a> {
-    number: u32,
+    pub number: u32,
     /// Its operations.
     pub load: Load<'a>,
     /// The average time between two of them.

@@ -7,6 +7,7 @@ use super::gaps::{self, Gap};
 use super::kinds::{Kind, LateAnswer};
 use super::outage::{Outage, Source, Symptom, join_overlapping};
 use super::rule::{Rule, STRAGGLERS_MAX};
+use super::{hangs, partial};
 use crate::operations::NEVER;
 use crate::spec;
 use crate::times::intervals::Intervals;
@@ -41,6 +42,7 @@ impl<'a> Outages<'a> {
     fn with_kinds(load: &'a Load<'a>, rule: Rule, kinds: Vec<Kind<'a>>) -> Outages<'a> {
         let gaps = gaps::find(load, rule.window, Duration::ZERO);
         let mut all = errors::find(load, &rule, Allowance::of_load(load, &rule), Source::Share);
+        all.extend(hangs::find(load, &rule));
         all.extend(errors::shortfalls(load, &rule));
         all.extend(gaps.iter().filter_map(|gap| gap.to_outage(load, &rule, Source::AllKinds)));
         all.extend(kinds.iter().flat_map(|kind| kind.outages(&rule, &gaps)));
@@ -78,6 +80,12 @@ impl<'a> Outages<'a> {
         };
         let last = self.load.between(outage.start.at, bound).iter().rfind(is_sign);
         last.map_or(Time::ZERO, Point::at).min(outage.end.earliest)
+    }
+
+    /// See [`partial::follow`]. Only the operations of a lagging kind show when that kind was back.
+    pub fn follow_errors(&self, outage: &mut Outage, bound: Time) {
+        let kind = self.kinds.iter().find(|kind| Some(kind.number) == outage.lagging_kind());
+        partial::follow(kind.map_or(self.load, |kind| &kind.load), &self.rule, outage, bound);
     }
 
     /// Whether the errors of an interval stay within `success`, for all operations and for each kind. Leaves out the

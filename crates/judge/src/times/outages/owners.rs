@@ -61,7 +61,14 @@ pub fn assign(outages: &Outages, heals: &Heals, check: &spec::Recovery) -> Vec<O
     }
 
     let mut waits = Vec::from_iter(all.extract_if(.., |one| one.role == Role::ShortWait));
-    join_close(&mut all, QUIET.max(check.window.0));
+    let quiet = QUIET.max(check.window.0);
+    join_close(&mut all, quiet);
+    // Only now does a partial outage have enough errors to show its rate.
+    for OwnedOutage { outage, .. } in &mut all {
+        let next = owners.iter().find(|owner| owner.issued > outage.last_sign);
+        outages.follow_errors(outage, next.map_or(outages.load.ended_at, |next| next.issued));
+    }
+    join_close(&mut all, quiet);
     let of_each_owner = all.chunk_by(|one, next| one.owner == next.owner);
     let mut all = Vec::from_iter(of_each_owner.flat_map(join_unstable));
 

@@ -1,7 +1,10 @@
-//! Tells whether a partial outage has ended. If only some operations fail, a few successes do not show that.
+//! Tells whether and when a partial outage has ended. If only some operations fail, a few successes do not show that.
 
+use super::errors::SCATTERED_MAX;
+use super::outage::{Outage, Symptom};
 use super::rule::{Rule, STRAGGLERS_MAX};
-use crate::times::load::Load;
+use crate::operations::NEVER;
+use crate::times::load::{Load, Point};
 use firedrill_record::history::Time;
 
 /// The failure rate is estimated from at least this many distances between failures. A single one is mostly chance.
@@ -12,6 +15,10 @@ const FULL_OUTAGE: usize = 5;
 /// An outage has ended if it would have spared the later operations with at most this probability. Comparisons in
 /// `statistics` allow the same.
 const CHANCE_MAX: f64 = 0.005;
+/// The range of an end has the times that are at least this likely, compared with the best estimate.
+const LIKELIHOOD_MIN: f64 = 0.02;
+/// The failure rate at the end of an outage is that of at most this many failures.
+const RECENT_FAILURES: usize = 20;
 
 /// Failures after which too few operations succeeded to show that they have ended.
 #[derive(Debug, Clone, Copy)]
@@ -51,4 +58,47 @@ impl PartialOutage {
             && (1.0 - share).powf(successes as f64) > CHANCE_MAX;
         may_continue.then(|| PartialOutage { share, last_failure: points[*last].at() })
     }
+}
+
+/// Moves the end of a partial outage to where its failure rate has most likely ended, and widens the range of that end.
+/// Failures after `bound` have another cause.
+pub fn follow(load: &Load, rule: &Rule, outage: &mut Outage, bound: Time) {
+    let allowed = rule.error_share(load.steady_ratio).max(CHANCE_MAX);
+    let Some(share) = recent_share(load.between(outage.start.at, outage.end.at)) else { return };
+    if outage.symptom == Symptom::Wait || outage.is_open() || share < 3.0 * allowed {
+        return;
+    }
+    // How much likelier the operations since the best estimate are if the outage continues.
+    let mut likelihood = 1.0;
+    for pair in load.between(outage.end.at, NEVER).windows(2) {
+        let [point, next] = pair else { break };
+        if !point.is_ok() && point.returned() <= bound && !load.has_met_stall(point) {
+            likelihood *= share / allowed;
+        } else {
+            likelihood *= (1.0 - share) / (1.0 - allowed);
+        }
+        if likelihood > 1.0 {
+            likelihood = 1.0;
+            outage.end.earliest = outage.last_sign; // the last failure may be a stray one
+            outage.last_sign = point.at();
+            outage.end.at = next.at();
+        }
+        if likelihood < CHANCE_MAX {
+            break;
+        } else if likelihood >= LIKELIHOOD_MIN {
+            outage.end.latest = outage.end.latest.max(next.at());
+        }
+    }
+}
+
+/// The share of failures among the last of these operations. `None`: they are too few to show a rate, or they all came
+/// in a few rows.
+fn recent_share(points: &[Point]) -> Option<f64> {
+    let failed = (0..points.len()).rev().filter(|at| !points[*at].is_ok());
+    let recent = Vec::from_iter(failed.take(RECENT_FAILURES));
+    let rows = recent.chunk_by(|later, earlier| *later == earlier + 1).count();
+    if recent.len() <= SCATTERED_MAX || rows <= DISTANCES_MIN {
+        return None;
+    }
+    Some((recent.len() - 1) as f64 / (recent.first()? - recent.last()?) as f64)
 }
