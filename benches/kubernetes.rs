@@ -68,6 +68,7 @@ impl Namespace {
             pull_policy: "IfNotPresent".into(),
             upcoming: vec![],
             loses_zones: false,
+            fenced: [].into(),
             needs_traffic: false,
             commands: Commands::default(),
             guard: None,

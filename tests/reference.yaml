@@ -95,6 +95,11 @@ sites/clusters:
   place: root
   images: [patroni]
   wrapper: ../tests/lab/with-sites kubernetes kubernetes
+  drills:
+    healthy: {}
+    needs-lost-cluster:
+      set: ["faults.0.failover.0={run: [kubectl, --context=east, --namespace=chat, scale, --replicas=0, statefulset/db]}"]
+      fails: [runbook-failed]
 sites/engines:
   place: root
   images: [patroni]
@@ -102,7 +107,8 @@ sites/engines:
   drills:                   # the rows of both databases
     healthy: {}
     both-write:
-      set: ["faults.0.inject={datacenter-partition: {zone: east}}", "faults.0.failover.0={wait: 1s}"]
+      set: ["faults.0.inject={datacenter-partition: {zone: east}}", "faults.0.failover.0={wait: 1s}",
+            "faults.0.failback.0={stop: east-db, in: east-db, until: [ops, follow, 198.19.0.12]}"]
       fails: [data-loss-too-high]
 applications/ioredis/partition:
   drills:

@@ -5,7 +5,7 @@
 #
 #   tests/lab/with-sites kubernetes kubernetes firedrill run scenarios/sites/clusters.yaml
 name: clusters
-description: The runbook brings the chat back in the other cluster within 15 s.
+description: The runbook brings the chat back in the other cluster within 15 s, and then returns it.
 labels: {system: chat}
 
 target:
@@ -46,9 +46,22 @@ faults:
     for: 20s
     inject: {datacenter-loss: {zone: east}}
     failover:
-      - {name: fence, run: [kubectl, --context=east, --namespace=chat, scale, --replicas=0, deployment/api, statefulset/db]}
+      - {name: fence, stop: [east-api/all, east-db/all]}
       - {name: promote, in: west-db/all, run: [pg_ctl, promote], until: [ops, is-primary]}
       - {name: point west at its database, in: west-api/all, run: [ops, use, db]}
+    failback:
+      # No command can run in a pod that is down, so the database rewinds itself when it starts.
+      - {name: rejoin, start: east-db/all, in: east-db/all, until: [ops, is-following], timeout: 2m}
+  - after: previous
+    inject:
+      switchover:
+        moves: db/leader
+        steps:
+          - {stop: west-db/all}
+          - {name: promote, in: east-db/all, run: [pg_ctl, promote]}
+          - {name: point west at east, in: west-api/all, run: [ops, use, 198.19.0.11]}
+          - {name: rejoin, start: west-db/all, in: west-db/all, until: [ops, is-following], timeout: 2m}
+          - {start: east-api/all}
 
 checks:
   - recovery: {within: 15s}

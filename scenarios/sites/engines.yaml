@@ -5,7 +5,7 @@
 #
 #   tests/lab/with-sites docker docker firedrill run scenarios/sites/engines.yaml
 name: engines
-description: The runbook brings the chat back on the other Docker host within 15 s.
+description: The runbook brings the chat back on the other Docker host within 15 s, and then returns it.
 labels: {system: chat}
 
 target:
@@ -39,6 +39,20 @@ faults:
       - {name: fence, stop: [east-api, east-db]}
       - {name: promote, in: west-db, run: [pg_ctl, promote], until: [ops, is-primary]}
       - {name: point west at its database, in: west-api, run: [ops, use, db]}
+    failback:
+      - {name: rewind, in: east-db, run: [ops, follow, 198.19.0.12]}
+      - {start: east-db, in: east-db, until: [ops, is-following], timeout: 1m}
+  - after: previous
+    inject:
+      switchover:
+        moves: db/leader
+        steps:
+          - {stop: west-db}
+          - {name: promote, in: east-db, run: [pg_ctl, promote]}
+          - {name: point west at east, in: west-api, run: [ops, use, 198.19.0.11]}
+          - {name: follow, in: west-db, run: [ops, follow, 198.19.0.11]}
+          - {start: west-db, in: west-db, until: [ops, is-following], timeout: 1m}
+          - {start: east-api}
 
 checks:
   - recovery: {within: 15s}

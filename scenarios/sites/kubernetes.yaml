@@ -3,11 +3,11 @@
 #
 #   kubectl create namespace chat
 #   kubectl -n chat create configmap programs --from-file scenarios/chat-api --from-file scenarios/datacenters/ops
-#   kubectl -n chat create configmap site --from-literal PRIMARY= --from-literal DATABASE=db
+#   kubectl -n chat create configmap site --from-literal PRIMARY= --from-literal DATABASE=db --from-literal PEER=ADDRESS
 #   kubectl apply -f scenarios/sites/kubernetes.yaml
 #
-# In the standby's site, PRIMARY and DATABASE are the address of the primary's site. PostgreSQL asks for no password
-# here: let a load balancer forward to the node ports only in a private network.
+# PEER is the address of the other site. In the standby's site, so are PRIMARY and DATABASE. PostgreSQL asks for no
+# password here: let a load balancer forward to the node ports only in a private network.
 apiVersion: v1
 kind: Service
 metadata: {name: api, namespace: chat}
@@ -62,7 +62,7 @@ spec:
   template:
     metadata: {labels: {app: db}}
     spec:
-      terminationGracePeriodSeconds: 1
+      terminationGracePeriodSeconds: 5
       # PostgreSQL refuses a data folder that its group may write to, so only a new volume is changed.
       securityContext: {fsGroup: 5432, fsGroupChangePolicy: OnRootMismatch}
       containers:
@@ -73,6 +73,8 @@ spec:
           envFrom: [{configMapRef: {name: site}}]
           env: [{name: PGDATA, value: /var/lib/postgresql/data}]
           ports: [{containerPort: 5432}]
+          # After SIGTERM, it would wait for its clients, and be killed before its standby has the last writes.
+          lifecycle: {preStop: {exec: {command: [pg_ctl, stop, --mode=fast]}}}
           readinessProbe: {tcpSocket: {port: 5432}, periodSeconds: 2}
           volumeMounts:
             - {name: programs, mountPath: /usr/local/bin/ops, subPath: ops}

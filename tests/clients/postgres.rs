@@ -269,3 +269,19 @@ mod long {
         assert_eq!(replica, Some(Outcome::Ok(Reply::Value(Some(7)))));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn primary_is_found_if_the_server_hides_its_log_and_a_refusal_is_kept() {
+    let Some(pair) = Pair::start() else { return };
+    pair.psql(
+        0,
+        "CREATE USER guest PASSWORD 'guest'; REVOKE ALL ON pg_stat_wal_receiver FROM PUBLIC",
+    );
+    let password = Some(firedrill::secret::Secret::literal("guest"));
+    let login = Login { user: "guest".into(), password, ..Login::default() };
+    let driver = pair.driver_with(login, Model::Set, 10 * SECOND);
+    assert_eq!((driver.leader().await, driver.refusal()), (Some("n1".into()), None));
+    pair.psql(0, "REVOKE ALL ON FUNCTION pg_is_in_recovery FROM PUBLIC");
+    assert_eq!(driver.leader().await, None);
+    assert!(driver.refusal().unwrap().contains("permission denied for function pg_is_in_recovery"));
+}

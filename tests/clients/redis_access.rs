@@ -55,7 +55,7 @@ async fn client_logs_in_to_servers_and_sentinels() {
     tokio::join!(
         refused(&group, wrong_password, &["r1: login refused: WRONGPASS", "`username`"]),
         refused(&group, no_login, &["r1: login refused: NOAUTH", "`username`"]),
-        refused(&group, weak, &["r1: NOPERM", "the client needs ROLE"]),
+        refused(&group, weak, &["r1: NOPERM", "the client needs INFO"]),
         refused(&group, no_sentinel, &["s1: login refused: NOAUTH", "`sentinel: {username"]),
     );
 
@@ -119,4 +119,14 @@ async fn client_uses_tls_for_servers_and_sentinels() {
     refused(&group, Options::default(), &["r1: the server expects TLS; set `tls`"]).await;
     refused(&expired, right.clone(), &["expired", "the server needs a new certificate"]).await;
     refused(&plain, right, &["r1: the server does not use TLS on this port"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn primary_is_found_without_the_command_role() {
+    let extra = Extra { servers: "rename-command ROLE \"\"", ..Extra::default() };
+    let Some(group) = Group::with(2, 0, TempDir::new().unwrap(), &extra) else { return };
+    let driver = group.driver(10 * SECOND);
+    driver.prepare().await.unwrap();
+    assert_eq!(driver.primaries().await, Some(vec!["r1".into()]));
+    member_statuses(&driver, "r1 full, r2 full").await;
 }

@@ -2,7 +2,7 @@
 //! context, and rootless Podman. Also tests an engine with `userns-remap`. Each test has its own engine.
 
 use firedrill_testkit::containers::remote_engine::Remote;
-use firedrill_testkit::containers::{Nodes, docker, limits};
+use firedrill_testkit::containers::{IMAGE, Nodes, docker, limits};
 
 /// Clients reach the nodes at ports that the engine chooses.
 const PUBLISHED: &str = "--publish 7000";
@@ -96,6 +96,55 @@ mod long {
                         `nowhere`, set in DOCKER_CONTEXT): ssh: connect to host 198.18.0.2 port 2223: \
                         Connection refused";
         assert_eq!(printed.matches(expected).count(), 1, "{printed}");
+    }
+
+    #[test]
+    fn sixteen_containers_are_drilled_through_a_default_sshd() {
+        let Some(engine) = Remote::start(&[]) else { return };
+        let nodes = nodes_with("  - {at: 600ms, for: 1s, inject: {partition: {isolate: n3}}}\n");
+        let label =
+            format!("--label com.docker.compose.project={}", nodes.project.as_ref().unwrap());
+        for number in 4..=16 {
+            docker(&format!(
+                "run --detach {label} --label com.docker.compose.service=idle{number} {IMAGE} agent-idle"
+            ));
+        }
+        let ports = "ports: {client: {n1: 7000, n2: 7000, n3: 7000}";
+        nodes
+            .home
+            .write("s.yaml", &nodes.home.read("s.yaml").replace("ports: {client: 7000", ports));
+        let over_ssh = [("DOCKER_HOST", "ssh://root@198.18.0.2:2222")];
+        engine.drill("runner", &nodes.home, &over_ssh).end().expect(0, &["idle16"]);
+        let log = std::fs::read_to_string(engine.path("sshd.log")).unwrap();
+        assert!(!log.contains("MaxStartups"), "{log}");
+    }
+
+    #[test]
+    fn context_in_the_scenario_has_the_certificates_for_the_drill_and_its_heal() {
+        let Some(engine) = Remote::start(&[]) else { return };
+        let nodes = nodes_with("  - {at: 600ms, for: 1h, inject: {kill: {nodes: n1}}}\n");
+        let (settings, certificates) = (nodes.home.path(".docker"), engine.path("certs"));
+        let files = ["ca", "cert", "key"]
+            .map(|name| format!("{name}={}/{name}.pem", certificates.display()));
+        docker(&format!(
+            "--config {} context create east --docker host=tcp://198.18.0.2:2376,{}",
+            settings.display(),
+            files.join(",")
+        ));
+        let mut scenario: serde_json::Value =
+            serde_yaml::from_str(&nodes.home.read("s.yaml")).unwrap();
+        scenario["target"]["docker"]["context"] = "east".into();
+        nodes.home.write("s.yaml", &scenario.to_string());
+        let of_another_site = [("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/nowhere")];
+        let mut drill = engine.drill("runner", &nodes.home, &of_another_site);
+        drill.wait_for("fault 1: injected");
+        let folder = nodes.home.run_folder();
+        nodes.home.kill_all(drill);
+        std::fs::remove_dir_all(folder).unwrap();
+        let mut heal = engine.on_host("runner", firedrill_testkit::binary());
+        heal.args(["heal", "--engine", "context://east"]).env("DOCKER_CONFIG", settings);
+        heal.current_dir(nodes.home.path(".")).env("FIREDRILL_STATE_DIR", nodes.home.path("other"));
+        nodes.home.run_command(heal).expect(0, &["started"]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ fn is_running(container: &str) -> bool {
 }
 
 #[test]
-fn fence_outlasts_ctrl_c_and_sigkill_and_the_remaining_steps_are_named_once() {
+fn fence_outlasts_ctrl_c_and_sigkill_and_is_named_while_it_holds() {
     if !engine() {
         return;
     }
@@ -27,16 +27,36 @@ fn fence_outlasts_ctrl_c_and_sigkill_and_the_remaining_steps_are_named_once() {
         );
         let mut drill = home.start("run s.yaml");
         drill.wait_for("`decide` has started").signal(signal);
-        let progress = ["done: failover `fence`", "remaining: failback `start n1`"];
+        let progress = ["has stopped during failover step `decide`", "fenced: n1"];
         if signal == Signal::INT {
             drill.end().expect(4, &progress).expect(4, &["its heal brings back n1, n2"]);
         } else {
             home.assert_nothing_left();
             home.run("heal --machine").expect(4, &progress);
         }
-        home.run("heal --machine").expect(0, &[]);
-        assert_eq!(containers.map(|id| is_running(&id)), [false, true]);
+        for (command, code) in [("heal --machine", 0), ("status --engine", 0), ("run s.yaml", 3)] {
+            home.run(command).expect(code, &["still fenced: container"]);
+        }
+        assert_eq!(containers.each_ref().map(|id| is_running(id)), [false, true]);
+        docker(&format!("start {}", containers[0]));
+        let fence = format!("still fenced: container {}", nodes.project.as_ref().unwrap());
+        assert!(!home.run("status").out.contains(&fence));
     }
+}
+
+#[test]
+fn ctrl_c_during_the_opening_wait_leaves_nothing() {
+    if !engine() {
+        return;
+    }
+    let nodes = Nodes::running("");
+    nodes.scenario(
+        "  - {at: 2s, for: 1s, inject: {kill: {nodes: n1}}, failover: [{wait: 1h}, {stop: n1}]}\n",
+    );
+    let mut drill = nodes.home.start("run s.yaml");
+    drill.wait_for("`wait 1h` has started");
+    drill.interrupt().expect(3, &[]);
+    assert!(is_running(&nodes.container("n1")));
 }
 
 #[test]

@@ -100,6 +100,10 @@ impl Sites {
             serde_yaml::from_str::<Value>(&std::fs::read_to_string(path).unwrap()).unwrap()
         });
         east["target"]["sites"]["west"] = west["target"]["sites"]["west"].clone();
+        if self.kinds[0] != self.kinds[1] {
+            // Its way back needs two sites of one kind.
+            east["faults"].as_array_mut().unwrap().truncate(1);
+        }
         east
     }
 
@@ -164,7 +168,9 @@ impl Sites {
         let (mut drill, mut last, mut longest) = (drill, Instant::now(), Duration::ZERO);
         drill.wait_for("load begins");
         let mut is_first = true;
-        while drill.child.try_wait().unwrap().is_none() && !drill.stderr().contains("load ends") {
+        while drill.child.try_wait().unwrap().is_none()
+            && !drill.stderr().contains("fault 1: healed")
+        {
             if post(1, "x") {
                 (longest, last) =
                     (if is_first { longest } else { longest.max(last.elapsed()) }, Instant::now());
@@ -176,11 +182,21 @@ impl Sites {
         let outage = figure(&self.home, "recovery", "fault1_longest_outage_ms") / 1e3;
         println!("outage: {outage} s, and {longest:?} for the outside client");
         assert!(outage < longest.as_secs_f64() + 1.5 && longest.as_secs_f64() < outage + 2.0);
-        assert_eq!(query(1, "SELECT pg_is_in_recovery()").unwrap(), "f\n");
+        let primary = usize::from(self.kinds[0] != self.kinds[1]);
+        let in_recovery = |site| query(site, "SELECT pg_is_in_recovery()").unwrap();
+        assert_eq!([in_recovery(primary), in_recovery(1 - primary)], ["f\n", "t\n"]);
+    }
+
+    fn fail_if_kubectl_needs_the_lost_cluster(&self) {
+        let steps = "faults.0.failover=[{run: [kubectl, --context=east, get, pods]}]";
+        let output = self.home.run_command(self.command("run s.yaml --yes", &[steps]));
+        output.expect(4, &["it needs the lost cluster"]);
     }
 
     fn fail_if_both_sides_write(&self) {
         let settings = [
+            &format!("faults=[{}]", self.scenario()["faults"][0]),
+            "faults.0.failback=[]",
             &format!("faults.0.inject={PARTITION}"),
             "faults.0.failover.0={wait: 1s}",
             "faults.0.for=8s",
@@ -206,7 +222,13 @@ impl Drop for Sites {
 fn drill_all(kinds: [&'static str; 2]) {
     let Some(sites) = Sites::start(kinds) else { return };
     steer("chat", "");
+    if kinds[0] == "kubernetes" {
+        sites.fail_if_kubectl_needs_the_lost_cluster();
+    }
     sites.pass_with_the_runbook();
+    if kinds[0] == kinds[1] {
+        sites.pass_with_the_runbook();
+    }
     steer("chat", "");
     sites.fail_if_both_sides_write();
     steer("chat", "");

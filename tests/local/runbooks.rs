@@ -178,4 +178,68 @@ faults:
     home.write("s.yaml", scenario);
     home.run("run s.yaml").expect(0, &["ends with 2 primaries"]);
     home.run("run s.yaml --set faults.0.failback=[ls]").expect(1, &["two-primaries"]);
+    let mut silent = home.command("run s.yaml --set");
+    silent.arg(
+        "faults.0.failback=[redis-cli, -u, 'redis://{nodes.n1.client}', client, pause, '600000']",
+    );
+    home.run_command(silent).expect(3, &["cannot be counted: n1"]);
+}
+
+/// The demo store in three zones, of which this one is lost.
+fn home_with_loss(zone: &str, steps: &str) -> Home {
+    let home = Home::new();
+    let scenario = format!(
+        "name: lost
+target: {{local: {{zones: {{dc1: 1, dc2: 1, dc3: 1}}}}}}
+workload: {{client: store, model: set, rate: 20/s, keys: 2}}
+faults: [{{at: 4s, for: 1s, inject: {{datacenter-loss: {{zone: {zone}, how: kill}}}}, {steps}}}]
+recover: 2s
+checks: [lost-writes]
+"
+    );
+    home.write("s.yaml", &scenario);
+    home
+}
+
+#[test]
+fn failover_runs_only_in_the_survivors_of_a_zone() {
+    let home = home_with_loss(
+        "dc1",
+        "failover: [{stop: n1}, {in: all, run: [touch, 'in-{name}']}, {run: [ls]}, {in: n1, run: [touch, in-n1]}]",
+    );
+    home.run("plan s.yaml").expect(0, &["runs in n1, which is lost with its zone"]);
+    home.run("run s.yaml").expect(1, &["n1 is in the lost zone dc1"]);
+    assert_eq!(
+        ["in-n1", "in-n2", "in-n3"].map(|file| home.path(file).exists()),
+        [false, true, true]
+    );
+    let page = std::fs::read_to_string(home.run_folder().join("report.html")).unwrap();
+    assert!(
+        page.contains("such as a power switch") && page.contains("could still reach the lost site")
+    );
+}
+
+#[test]
+fn failover_that_spares_the_leader_is_listed_as_not_tested() {
+    for (leader, is_listed) in [("db1", false), ("db2", true)] {
+        let groups = format!("groups: {{db: {{leader: {{command: [echo, {leader}]}}}}}}");
+        let Some(home) = home_with(&kill("failover: [ls]"), &groups) else { return };
+        home.run("run s.yaml --junit j.xml").expect(0, &[]);
+        assert_eq!(
+            home.read("j.xml").contains(r#"<testcase name="not tested: unmoved-leader""#),
+            is_listed
+        );
+    }
+}
+
+#[test]
+fn heal_behind_a_fence_is_proven_after_the_failback() {
+    for (failback, code, text) in [("[rm, stopped]", 0, "has ended"), ("[ls]", 3, "still active")] {
+        let fault = format!(
+            "{{at: 2s, for: 6s, failback: {failback}, \
+             inject: {{command: {{inject: [touch, stopped], prove: [test, -e, stopped], heal: [ls]}}}}}}"
+        );
+        let Some(home) = home_with(&fault, "") else { return };
+        home.run("run s.yaml -v").expect(code, &["measured after the failback", text]);
+    }
 }

@@ -48,6 +48,8 @@ pub struct CommandEnv {
     /// is that of the whole run, the processes of an unfinished command end with it. `None`: the command
     /// outlives firedrill.
     pub guard: Option<PathBuf>,
+    /// Further environment variables.
+    pub variables: Vec<(String, std::ffi::OsString)>,
 }
 
 /// The end of what a command has written.
@@ -160,6 +162,7 @@ fn output_blocking(
         .map(|(guard, mark)| with_reserve(|| Reaper::start(guard, mark)))
         .transpose()
         .map_err(system_error)?;
+    child.envs(env.variables.iter().cloned());
     mark.map(|mark| child.env(process::RUN, mark));
     env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.

@@ -139,6 +139,8 @@ pub enum EventKind {
     },
     /// A fault was healed, and its absence measured.
     Healed(Box<FaultSpan>),
+    /// The heal of a fault was measured again, after its failback.
+    HealMeasured(Box<FaultSpan>),
     /// The state of a node has changed.
     Node(NodeEvent),
     /// The state of a member at the start or the end of the observation. It is evidence, but no change.

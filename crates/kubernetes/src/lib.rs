@@ -115,6 +115,8 @@ pub struct Options {
     pub upcoming: Vec<Condition>,
     /// Whether a fault may take a whole zone down.
     pub loses_zones: bool,
+    /// The nodes that a runbook may stop or start.
+    pub fenced: std::collections::BTreeSet<NodeId>,
     /// Whether a check needs the traffic of the nodes.
     pub needs_traffic: bool,
     /// The user's commands for Kubernetes nodes, for faults that the Kubernetes API cannot inject.

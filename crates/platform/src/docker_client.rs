@@ -35,6 +35,11 @@ pub fn find(engine: Option<&str>) -> Result<Address, ContextError> {
     Settings { variable: &variable, exists: &|path| path.exists() }.find(engine)
 }
 
+/// Returns the Docker context that an address such as `context://east` names.
+pub fn context_of(address: &str) -> Option<&str> {
+    address.strip_prefix(firedrill_scenario::Docker::CONTEXT_SCHEME)
+}
+
 /// The settings of Docker's client.
 struct Settings<'a> {
     variable: &'a dyn Fn(&str) -> Option<String>,
@@ -71,6 +76,13 @@ struct Endpoint {
 
 impl Settings<'_> {
     fn find(&self, engine: Option<&str>) -> Result<Address, ContextError> {
+        if let Some(name) = engine.and_then(context_of) {
+            let address = match name {
+                NO_CONTEXT => self.local(),
+                name => self.of_context(name, "the scenario")?,
+            };
+            return Ok(Address { is_default: false, ..address });
+        }
         if let Some(host) = engine {
             return Ok(self.with_tls(&with_scheme(host), "`engine` in the scenario", false));
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use firedrill_record::inventory::NodeId;
+use firedrill_scenario::fault::Place;
 use firedrill_scenario::{Diagnostic, Scenario, TargetKind};
 
 /// An error of a target.
@@ -119,7 +120,12 @@ impl Refused {
 
     /// Reports it at the scenario's target.
     pub fn diagnose(self, scenario: &Scenario) -> Vec<Diagnostic> {
-        vec![scenario.sources.diagnose(scenario.target.place, self.why, self.help)]
+        self.diagnose_at(scenario, scenario.target.place)
+    }
+
+    /// Reports it at this place of the scenario.
+    pub fn diagnose_at(self, scenario: &Scenario, place: Place) -> Vec<Diagnostic> {
+        vec![scenario.sources.diagnose(place, self.why, self.help)]
     }
 
     /// The same refusal, as an error of a drill that has begun.

@@ -150,6 +150,10 @@ pub trait Target: Send + Sync {
     fn notices(&self) -> mpsc::UnboundedReceiver<Notice>;
     /// Sets the observer of its sites, if it has any. Called once, before [`Target::start`].
     fn observe_sites(&self, _observer: SiteObserver) {}
+    /// Waits until the site of a node answers, and has caught up with its conditions. Fails while the site is gone.
+    fn await_site<'a>(&'a self, _node: &'a NodeId) -> BoxFuture<'a, Result<(), TargetError>> {
+        async { Ok(()) }.boxed()
+    }
 
     /// Applies the whole condition of a node, and returns when it is in effect. Idempotent.
     ///

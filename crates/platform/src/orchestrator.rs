@@ -1,6 +1,7 @@
 //! A platform such as Kubernetes, whose controllers place, replace and remove nodes, and which routes the clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -37,6 +38,18 @@ pub trait Orchestrator: Send + Sync {
     fn await_rollout<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), RolloutError>>;
     /// The current zones of the nodes, which may have moved since [`crate::Target::start`].
     fn zones(&self) -> BTreeMap<NodeId, String>;
+    /// Whether a node is a pod. Another site may have containers.
+    fn is_pod(&self, _node: &NodeId) -> bool {
+        true
+    }
+    /// The names that `kubectl` on this machine has for the drill's clusters, each with the zones that use it.
+    fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
+        BTreeMap::new()
+    }
+    /// Whether this is the address of a Service that leads to pods of the same cluster.
+    fn is_own_service(&self, _address: IpAddr) -> BoxFuture<'_, bool> {
+        Box::pin(async { false })
+    }
     /// The name of each node's current pod.
     fn pod_names(&self) -> BTreeMap<NodeId, String>;
     /// Those of these nodes whose pods match a label selector. If some of them are ready, only those.

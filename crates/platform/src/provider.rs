@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::state_store::{Scope, StateStore};
+use crate::state_store::{Fenced, Scope, StateStore};
 use crate::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 use firedrill_core::condition::{Condition, Port};
 use firedrill_record::history::spared::Spared;
@@ -119,6 +119,10 @@ pub trait Platform: Any + Debug + Send + Sync {
     /// A name for the node that all drills in the scope agree on. `None`: the node is in another scope, or belongs to
     /// this drill alone.
     fn lock_name(&self, _scope: &Scope, _node: &NodeId) -> Option<String> {
+        None
+    }
+    /// What stays down after the drill if a step `stop` names this node, and where that is.
+    fn fenced_object(&self, _node: &NodeId) -> Option<(Scope, Fenced)> {
         None
     }
     /// The names that a drill locks on this machine, because no scope can hold their locks.

@@ -173,7 +173,10 @@ impl Restore {
     pub fn by_hand(&self) -> String {
         let docker = match (&self.pin, &self.engine) {
             (Some(pin), _) => pin.client(),
-            (None, Some(engine)) => format!("docker --host {engine}"),
+            (None, Some(engine)) => match crate::docker_client::context_of(engine) {
+                Some(name) => format!("docker --context {name}"),
+                None => format!("docker --host {engine}"),
+            },
             (None, None) => "docker".to_string(),
         };
         match &self.what {

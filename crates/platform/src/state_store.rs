@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use crate::restore_kubernetes::Which;
+use crate::restore_kubernetes::{Kind, Which};
 
 /// Where the state is.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,6 +62,23 @@ impl std::fmt::Display for Scope {
     }
 }
 
+/// What the step `stop` of a runbook keeps down on a platform.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Fenced {
+    /// The container with this name.
+    Container(String),
+    /// All pods of a controller.
+    Controller {
+        /// Its kind.
+        kind: Kind,
+        /// Its name.
+        name: String,
+        /// Its number of pods before the drill.
+        replicas: usize,
+    },
+}
+
 /// Why a store cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -98,8 +115,12 @@ pub trait StateStore: Debug + Send + Sync {
     fn own_entry(&self, _id: &str) -> Option<String> {
         None
     }
-    /// Creates or replaces an entry, or with `None` removes it. An ID has only letters and digits.
+    /// Creates or replaces an entry, or with `None` removes it. An ID has only letters, digits and hyphens.
     fn set_entry<'a>(&'a self, id: &'a str, text: Option<&'a str>) -> Stored<'a, ()>;
+    /// Whether a fenced object of this scope exists, and is still down.
+    fn is_down<'a>(&'a self, _fenced: &'a Fenced) -> Stored<'a, bool> {
+        Box::pin(async { Ok(false) })
+    }
     /// Ends the drills that the platform runs, except those on these hosts, and describes each.
     fn end_other_drills<'a>(&'a self, _hosts: &'a [String]) -> Stored<'a, Vec<String>> {
         Box::pin(async { Ok(vec![]) })

@@ -49,7 +49,15 @@ fn suite(run: &RunReport, name: &str, class: &str) -> TestSuite {
     for (case, name) in run.cases.iter().zip(unique(&names, |name, n| format!("{name} ({n})"))) {
         suite.add_test_case(test_case(run, case, class, &name));
     }
-    // Jenkins and GitLab do not show the properties.
+    // GitLab shows only test cases.
+    for entry in &run.not_tested {
+        let mut status = TestCaseStatus::skipped();
+        status.set_message(label(&entry.summary)).set_description(plain(&entry.describe()));
+        let mut case = TestCase::new(format!("not tested: {}", label(&entry.code)), status);
+        case.set_classname(class).set_time(duration(0.0));
+        suite.add_test_case(case);
+    }
+    // Jenkins does not show the properties.
     let not_tested = run.not_tested.iter().map(|entry| {
         let hint = explain::find(&entry.code).map(|entry| entry.hint("  ").join("\n") + "\n");
         format!("not tested: {}\n{}", entry.describe(), hint.unwrap_or_default())

@@ -3,6 +3,7 @@
 
 use firedrill_judge::deploys::VERSIONS_CASE_SUFFIX;
 use firedrill_judge::{CaseKind, DISKS_CASE_SUFFIX};
+use firedrill_record::history::runbook::UNFINISHED;
 
 use super::cases::{self, mark};
 use super::causes::first_clause;
@@ -254,12 +255,18 @@ fn verdict(run: &RunReport, name: &str, is_full: bool, colour: Colour) -> Vec<St
         lines.extend(wrap("not tested  ", &one_line(&brief.unwrap_or_else(|| entry.describe()))));
         lines.extend(explanation.iter().flat_map(|entry| entry.hint("            ")));
     }
-    if !run.left_behind.is_empty() {
+    let (runbooks, changes): (Vec<_>, Vec<_>) =
+        run.left_behind.iter().partition(|text| text.starts_with(UNFINISHED));
+    for state in runbooks {
+        lines.push(colour.paint(BAD, "NOT RESTORED:"));
+        lines.extend(wrap("  ", &one_line(state)));
+    }
+    if !changes.is_empty() {
         let again = run.folder.as_deref().map(|folder| shell_quote(&one_line(folder)));
         let again = again.map(|folder| format!("to try again, run `firedrill heal {folder}`; "));
         let how = format!("NOT RESTORED: {}to restore by hand:", again.unwrap_or_default());
         lines.push(colour.paint(BAD, &how));
-        lines.extend(run.left_behind.iter().map(|left| format!("  {}", one_line(left))));
+        lines.extend(changes.iter().map(|left| format!("  {}", one_line(left))));
     }
     let undelivered = run.undelivered.iter();
     let undelivered = undelivered.map(|reason| format!("not notified: {}", one_line(reason)));

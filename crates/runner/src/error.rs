@@ -259,6 +259,8 @@ pub(crate) enum GroupError {
     Interrupted,
     #[error("no leader is known")]
     NoLeader,
+    #[error("a server refuses to tell its role; {0}")]
+    RoleRefused(String),
     #[error(
         "the workload's client finds the leader {0}, which is not in the group; give the group \
          a `client`"

@@ -52,7 +52,9 @@ impl Recorder {
             EventKind::Observed(entry) => self.observe(entry),
             EventKind::Sample(sample) => history.sample(&sample),
             EventKind::Steady(steady) => history.steady(steady),
-            EventKind::Admitted(fault) | EventKind::Healed(fault) => history.fault(&fault),
+            EventKind::Admitted(fault)
+            | EventKind::Healed(fault)
+            | EventKind::HealMeasured(fault) => history.fault(&fault),
             EventKind::Injected { fault, conditions } => {
                 history.fault(&fault);
                 let changes = changes::of_fault(&fault, &conditions.unwrap_or_default());

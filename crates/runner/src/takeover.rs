@@ -15,6 +15,7 @@ use crate::shared::RunEntries;
 use crate::watchdog::{Runner, State};
 use crate::{Providers, journal, metrics, reports, runs, secrets};
 use firedrill_core::runtime::Runtime;
+use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::shell::quote_path;
 use firedrill_report::notify::{Fault, Kind, Notice, Publication};
 use firedrill_report::{RunReport, Status};
@@ -41,7 +42,7 @@ pub fn watch(providers: &Providers, folder: &Path, lease: Duration, log: fn(&str
     for what in &left {
         log(&format!("not restored: {what}"));
     }
-    if !left.is_empty() {
+    if !is_only_unfinished(&left) {
         let folder = quote_path(folder);
         log(&format!("to try again: firedrill heal {folder}; or restore it by hand"));
     }

@@ -10,8 +10,8 @@ use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
 use firedrill_report::plain;
-use firedrill_runner::shared::{Change, DrillEntry, State, Store};
-use firedrill_target::state_store::StoreError;
+use firedrill_runner::shared::{Change, DrillEntry, Fence, State, Store};
+use firedrill_target::state_store::{Scope, StoreError};
 
 /// The result for one store: lines of text, and the same as JSON.
 type Answer = Result<(Vec<String>, Value), StoreError>;
@@ -89,8 +89,19 @@ pub fn status(args: &StatusArgs) -> Result<Exit, CliError> {
             (document["faults"], document["left"]) = (json!([]), left.into());
             documents.push(document);
         }
-        Ok((lines, json!({"halt": halt, "drills": drills, "dead": documents})))
+        let mut fences = describe_fences(std::slice::from_ref(store)).await;
+        if store.scope == Scope::Machine && !fences.is_empty() {
+            let targets = shown.iter().filter(|other| other.scope != Scope::Machine).cloned();
+            let at_targets = describe_fences(&Vec::from_iter(targets)).await;
+            fences.retain(|fence| !at_targets.contains(fence));
+        }
+        lines.extend(fences.iter().map(|fence| format!("still fenced: {fence}")));
+        Ok((lines, json!({"halt": halt, "drills": drills, "dead": documents, "fenced": fences})))
     })
+}
+
+async fn describe_fences(stores: &[Store]) -> Vec<String> {
+    Fence::holding(&crate::providers(), stores).await.iter().map(Fence::to_string).collect()
 }
 
 /// Describes what a dead drill has left, except for what another entry in the stores `shown` lists.

@@ -135,7 +135,7 @@ impl Job<'_> {
             let mut heal = vec!["heal".to_string(), "--machine".into()];
             match &target {
                 Target::Local(_) | Target::External(_) | Target::Sites(_) => {}
-                Target::Docker(spec) => heal.push(match &spec.engine {
+                Target::Docker(spec) => heal.push(match &spec.address() {
                     Some(address) => format!("--engine={}", text("`engine`", address)?),
                     None => "--engine".into(),
                 }),

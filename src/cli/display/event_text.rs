@@ -106,6 +106,9 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::Healed(fault) if fault.fault != "switchover" => {
             describe_change("healed", fault, fault.healed.as_ref()?)
         }
+        EventKind::HealMeasured(fault) => {
+            describe_change("measured after the failback", fault, fault.healed.as_ref()?)
+        }
         EventKind::Node(event) | EventKind::GroupMember { event, is_change: true, .. } => {
             describe_node(event)
         }

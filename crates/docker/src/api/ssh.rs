@@ -1,8 +1,9 @@
 //! Connects to an engine over SSH as Docker's own client does: each connection is a process `ssh HOST docker system
 //! dial-stdio`, whose standard input and output carry HTTP.
 //!
-//! Starting that program takes longer than most requests, so idle connections are reused. All share the login of the
-//! first one (`ControlMaster` in ssh_config(5)), because sshd rejects many logins at a time.
+//! Starting that program takes longer than most requests, so idle connections are reused. A default sshd rejects more
+//! than ten logins at a time (`MaxStartups`), and more than ten sessions of one login (`MaxSessions`). So logins happen
+//! one after another, and a few connections share each (`ControlMaster` in ssh_config(5)).
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Error, ErrorKind, Read, Result, Write};
@@ -11,6 +12,7 @@ use std::pin::Pin;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use bollard::{API_DEFAULT_VERSION, BollardRequest, Docker as Api};
 use hyper::body::{Body, Incoming};
@@ -19,24 +21,31 @@ use hyper::header::{HOST, HeaderValue};
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::process::{ChildStdin, ChildStdout};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
+use tokio::process::{ChildStderr, ChildStdin, ChildStdout};
 
 use crate::error::SshError;
 use firedrill_core::runtime;
 
 /// The maximum number of idle connections.
 const IDLE_MAX: usize = 4;
+/// The connections that share a login. Its own session and those that are still closing count for sshd, too.
+const CONNECTIONS_PER_LOGIN: usize = 6;
+/// How long `ssh` may take to explain a broken connection.
+const MESSAGE_TIMEOUT: Duration = Duration::from_millis(500);
 /// A request that any engine answers, and that changes nothing.
 const PING: &[u8] = b"GET /_ping HTTP/1.1\r\nHost: docker\r\n\r\n";
 
 /// The open connections whose login others share, by address. Each ends with this process, which holds its input.
-static LOGINS: Mutex<BTreeMap<String, Login>> = Mutex::new(BTreeMap::new());
+static LOGINS: Mutex<BTreeMap<String, HostLogins>> = Mutex::new(BTreeMap::new());
+
+/// Each host has its own lock, so that one that is off delays no other.
+type HostLogins = Arc<Mutex<Vec<Login>>>;
 
 struct Login {
     ssh: Child,
-    /// The socket over which other processes share the login.
-    socket: PathBuf,
+    /// The socket over which other processes share the login. Each of their connections holds a reference.
+    socket: Arc<PathBuf>,
 }
 
 /// Returns a client for the engine at an `ssh://` address. `timeout`: the timeout of an API call, in seconds. Does not
@@ -115,17 +124,17 @@ impl Remote {
         ssh
     }
 
-    /// Returns the socket of a login to share. Logs in if there is none. Blocks.
-    fn login(&self) -> Result<PathBuf> {
-        let mut logins = LOGINS.lock();
-        if let Some(login) = logins.get_mut(&self.address) {
-            if login.ssh.try_wait()?.is_none() {
-                return Ok(login.socket.clone());
-            }
-            logins.remove(&self.address);
+    /// Returns the socket of a login to share. Logs in if none has room. Blocks.
+    fn login(&self) -> Result<Arc<PathBuf>> {
+        let of_host = LOGINS.lock().entry(self.address.clone()).or_default().clone();
+        let mut logins = of_host.lock();
+        logins.retain_mut(|login| matches!(login.ssh.try_wait(), Ok(None)));
+        let has_room = |login: &&Login| Arc::strong_count(&login.socket) <= CONNECTIONS_PER_LOGIN;
+        if let Some(login) = logins.iter().find(has_room) {
+            return Ok(login.socket.clone());
         }
         let name = format!("firedrill-ssh-{:016x}", rand::random::<u64>());
-        let socket = std::env::temp_dir().join(name);
+        let socket = Arc::new(std::env::temp_dir().join(name));
         let path = format!("ControlPath={}", socket.display());
         let keep = ["-M", "-o", "ControlPersist=no", "-o", "ServerAliveInterval=15", "-o", &path];
         let mut ssh = self.dial(&keep).stderr(Stdio::piped()).spawn().map_err(SshError::Spawn)?;
@@ -137,30 +146,26 @@ impl Remote {
                 stderr.read_to_string(&mut output)?;
             }
             ssh.wait()?;
-            let lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
-            let stderr: Vec<String> = lines.map(String::from).collect();
-            return Err(Error::from(match stderr.is_empty() {
-                true => SshError::NoAnswer { host: self.host.clone() },
-                false => SshError::Failed { stderr },
-            }));
+            let silence = SshError::NoAnswer { host: self.host.clone() };
+            return Err(failure(&output).unwrap_or(silence).into());
         }
-        logins.insert(self.address.clone(), Login { ssh, socket: socket.clone() });
+        logins.push(Login { ssh, socket: socket.clone() });
         Ok(socket)
     }
 
-    /// Opens a connection to the engine.
-    async fn connect(&self) -> Result<Connection> {
+    /// Opens a connection to the engine. Also returns the messages of its `ssh`.
+    async fn connect(&self) -> Result<(Connection, ChildStderr)> {
         let remote = self.clone();
         let login = tokio::task::spawn_blocking(move || remote.login()).await;
         let socket = login.map_err(Error::other)??;
         let mut ssh = tokio::process::Command::from(self.dial(&["-S", &text(&socket)]));
         let mut ssh =
-            ssh.stderr(Stdio::null()).kill_on_drop(true).spawn().map_err(SshError::Spawn)?;
-        let (input, output) = (ssh.stdin.take(), ssh.stdout.take());
-        let (Some(input), Some(output)) = (input, output) else {
+            ssh.stderr(Stdio::piped()).kill_on_drop(true).spawn().map_err(SshError::Spawn)?;
+        let pipes = (ssh.stdin.take(), ssh.stdout.take(), ssh.stderr.take());
+        let (Some(input), Some(output), Some(stderr)) = pipes else {
             return Err(ErrorKind::BrokenPipe.into());
         };
-        Ok(Connection { input, output, _ssh: ssh })
+        Ok((Connection { input, output, _ssh: ssh, _login: socket }, stderr))
     }
 
     /// Sends a request over an idle connection, or else over a new one.
@@ -191,13 +196,32 @@ impl Remote {
                 },
             }
         }
-        let (mut sender, connection) = handshake(TokioIo::new(self.connect().await?)).await?;
+        let (stream, stderr) = self.connect().await?;
+        let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
         // `attach` turns the connection into a plain stream.
         runtime::spawn(connection.with_upgrades());
-        let response = sender.send_request(request).await?;
+        let response = match sender.send_request(request).await {
+            Ok(response) => response,
+            Err(error) => return Err(read_failure(stderr).await.map_or(error.into(), Into::into)),
+        };
         idle.release(sender);
         Ok(response)
     }
+}
+
+/// Returns what `ssh` has said about a broken connection.
+async fn read_failure(mut stderr: ChildStderr) -> Option<Error> {
+    let mut output = vec![];
+    // The shared login may keep the pipe open.
+    let _ = tokio::time::timeout(MESSAGE_TIMEOUT, stderr.read_to_end(&mut output)).await;
+    failure(&String::from_utf8_lossy(&output)).map(Error::from)
+}
+
+/// `None`: `ssh` has printed nothing.
+fn failure(output: &str) -> Option<SshError> {
+    let lines = output.lines().map(str::trim).filter(|line| !line.is_empty());
+    let stderr: Vec<String> = lines.map(String::from).collect();
+    if stderr.is_empty() { None } else { Some(SshError::Failed { stderr }) }
 }
 
 /// The connections of one client that wait for a request.
@@ -250,6 +274,7 @@ struct Connection {
     input: ChildStdin,
     output: ChildStdout,
     _ssh: tokio::process::Child,
+    _login: Arc<PathBuf>,
 }
 
 impl AsyncRead for Connection {

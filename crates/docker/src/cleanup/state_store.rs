@@ -26,7 +26,8 @@ use crate::cleanup::removal;
 use crate::error::Error;
 use firedrill_agent::control::RUN_LABEL;
 use firedrill_target::api::describe;
-use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
+use firedrill_target::docker_client::context_of;
+use firedrill_target::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
 
 /// Has [`HALT`], or [`DRILL`] followed by an ID.
 const KEY_LABEL: &str = "firedrill.state";
@@ -139,7 +140,19 @@ impl StateStore for EngineStore {
     }
 
     fn pinned(&self) -> Scope {
+        if self.engine.as_deref().and_then(context_of).is_some() {
+            return Scope::Engine(self.engine.clone()); // its address would lack the certificates
+        }
         Scope::Engine(engine::find(self.engine.as_deref()).ok().map(|address| address.host))
+    }
+
+    fn is_down<'a>(&'a self, fenced: &'a Fenced) -> Stored<'a, bool> {
+        Box::pin(async move {
+            let Fenced::Container(name) = fenced else { return Ok(false) };
+            let found = engine::inspect(self.api().await?, name).await;
+            let found = found.map_err(|error| StoreError::Failed(error.to_string()))?;
+            Ok(found.and_then(|container| container.state?.running) == Some(false))
+        })
     }
 
     fn entries(&self) -> Stored<'_, Vec<(String, String)>> {

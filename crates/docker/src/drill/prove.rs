@@ -66,6 +66,15 @@ impl RunningTarget {
         }
         findings.extend(self.prove_version(&state).await);
         findings.extend(member.prove_resource_faults(&state).await);
+        // The limit may kill the container in the middle of the measurements.
+        let pid = state.observed.pid;
+        if state.agents.requested.load.memory_limit.is_some()
+            && findings.iter().any(|finding| !finding.is_confirmed)
+            && member.has_ended(&self.context, &mut state, pid).await
+            && state.is_killed_by_limit()
+        {
+            findings = self.prove_life(member, &mut state).await;
+        }
         let mut current = member.state.lock().await;
         self.find_bypasses(member, &mut current).await;
         let proof = current.agents.conclude(findings, proven);
@@ -88,6 +97,9 @@ impl RunningTarget {
         match state.life {
             Life::Running if state.has_completed => {
                 vec![confirmed(format!("container {name} ended before the drill began"))]
+            }
+            Life::Running if state.is_killed_by_limit() => {
+                vec![confirmed(format!("the memory limit has killed container {name}"))]
             }
             Life::Running if !observed.running => {
                 let down = format!("container {name} is down (exit code {})", observed.exit_code);

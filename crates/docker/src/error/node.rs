@@ -50,6 +50,11 @@ pub(crate) enum NodeError {
          `services`"
     )]
     Completed,
+    #[error(
+        "it is stopped, so it cannot have faults; if an earlier drill has fenced it, as \
+         `firedrill status` shows, let it rejoin first"
+    )]
+    FoundStopped,
     #[error("it is not running, so it cannot crash")]
     NotRunning,
     #[error("cannot start it again: {0}")]

@@ -105,6 +105,15 @@ pub(crate) struct NodeState {
 }
 
 impl NodeState {
+    /// Whether the requested memory limit has ended the container.
+    pub fn is_killed_by_limit(&self) -> bool {
+        let has_limit = self.agents.requested.load.memory_limit.is_some();
+        has_limit
+            && self.life == Life::Running
+            && !self.observed.running
+            && self.observed.is_oom_killed
+    }
+
     /// Whether no fault keeps it from becoming ready.
     pub fn can_start(&self) -> bool {
         !self.agents.network.links.has_faults() && !self.is_stalled

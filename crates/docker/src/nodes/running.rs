@@ -159,9 +159,13 @@ impl RunningTarget {
             let node_faults = Condition { links, calls, ..condition.clone() };
             let (state, options) = (member.state.lock().await, &self.context.options);
             // The heal would start a container that the drill has found stopped.
-            if (state.has_completed || state.is_found_stopped && !options.is_standby(id))
-                && !node_faults.is_healthy()
-            {
+            if node_faults.is_healthy() {
+                continue;
+            }
+            if state.is_found_stopped && !options.is_standby(id) {
+                return Err(member.error(NodeError::FoundStopped));
+            }
+            if state.has_completed {
                 return Err(member.error(NodeError::Completed));
             }
         }
@@ -198,6 +202,14 @@ impl RunningTarget {
         ports::replace_names(&mut condition.links, id, &self.ports);
         let condition = &condition;
         let mut state = member.state.lock().await;
+        if state.agents.requested.load.memory_limit.is_some()
+            && condition.load.memory_limit.is_none()
+        {
+            member.refresh(&self.context, &mut state).await?;
+            if state.is_killed_by_limit() && !state.observed.restarting {
+                state.life = Life::Killed; // so that the heal starts it
+            }
+        }
         state.agents.request(condition);
         if state.agents.network.agent_exited() {
             // The agent may have ended together with the node. A stopped node cannot have an agent.
@@ -234,7 +246,7 @@ impl RunningTarget {
             let ready = member.await_ready(&self.context, &mut state, can_start, false).await;
             let is_stopped =
                 before == Life::Running && state.agents.has_command && !state.observed.running;
-            if !is_stopped {
+            if !is_stopped && !state.is_killed_by_limit() {
                 ready?;
             }
         }

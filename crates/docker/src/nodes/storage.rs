@@ -165,6 +165,13 @@ impl Member {
     ) -> Result<Output, NodeError> {
         let node =
             context.api.inspect_container(&self.container(), None).await.map_err(Error::from)?;
+        if node.state.and_then(|state| state.running) == Some(true) {
+            // It is only not ready yet. A second container must not use its volumes.
+            let options =
+                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
+            return crate::nodes::execute::execute(&context.api, &self.container(), options, limit)
+                .await;
+        }
         let config = node.config.unwrap_or_default();
         let network =
             node.network_settings.and_then(|settings| settings.networks?.into_keys().min());

@@ -71,6 +71,17 @@ pub(crate) fn proxy_url(which: &Which) -> Option<String> {
     selection(which)?.cluster?.proxy_url.filter(|proxy| !proxy.is_empty())
 }
 
+/// The clusters in the environment's kubeconfig files that have the same API server as this one.
+pub(crate) fn names_for_kubectl(which: &Which) -> Vec<String> {
+    let Some(own) = selection(which).and_then(|found| found.cluster) else { return vec![] };
+    let mut all = Kubeconfig::read().unwrap_or_default().clusters;
+    all.retain(|named| {
+        let Some(other) = &named.cluster else { return false };
+        other.server == own.server && other.proxy_url == own.proxy_url
+    });
+    all.into_iter().map(|named| named.name).collect()
+}
+
 /// Describes the context, cluster and namespace.
 pub fn describe_cluster(which: &Which) -> String {
     let namespace = &which.namespace;

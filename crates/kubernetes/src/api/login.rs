@@ -2,7 +2,7 @@
 //! never renew a certificate, or a token without an expiry.
 //!
 //! Invariant: all connections of a process share the credentials. The plugin runs again only when they are about to
-//! expire, or the API server rejects them.
+//! expire, or the API server rejects them. No request waits for it while the old credentials are valid.
 
 use std::io::IsTerminal;
 use std::process::Stdio;
@@ -23,6 +23,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
 use crate::error::{LoginError, PluginError};
+use firedrill_core::runtime;
 
 /// How long a plugin may take. A user may have to log in with a browser.
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -50,25 +51,28 @@ struct Credentials {
 }
 
 /// The latest credentials of a plugin.
+#[derive(Clone)]
 struct Session {
     credentials: Arc<Credentials>,
     /// When the plugin last ended.
     obtained_at: Instant,
-    /// How long after that the credentials are used. `None`: until the API server rejects them.
-    used_for: Option<Duration>,
+    /// How long after that the credentials are valid. `None`: until the API server rejects them.
+    lifetime: Option<Duration>,
 }
 
 struct Plugin {
     exec: ExecConfig,
-    session: tokio::sync::Mutex<Option<Session>>,
+    session: Mutex<Option<Session>>,
+    /// Held while the plugin runs.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Credentials {
-    /// The time until they have to be renewed.
-    fn used_for(&self) -> Option<Duration> {
+    /// The time until they expire.
+    fn lifetime(&self) -> Option<Duration> {
         let expiry: Timestamp = self.expiration_timestamp.as_ref()?.parse().ok()?;
         let lifetime = Duration::try_from(expiry.duration_since(Timestamp::now()));
-        Some(lifetime.unwrap_or_default().mul_f64(RENEWED_AFTER))
+        Some(lifetime.unwrap_or_default())
     }
 
     fn add_to(&self, user: &mut AuthInfo) {
@@ -84,6 +88,14 @@ impl Credentials {
     }
 }
 
+impl Session {
+    /// Whether this part of its lifetime is over, and the plugin may run again.
+    fn has_used(&self, part: f64) -> bool {
+        let age = self.obtained_at.elapsed();
+        age >= MIN_RUN_INTERVAL && self.lifetime.is_some_and(|all| age >= all.mul_f64(part))
+    }
+}
+
 impl Plugin {
     fn shared(exec: ExecConfig, config: &Config) -> Arc<Plugin> {
         let key = json!([exec, config.cluster_url.to_string()]);
@@ -91,35 +103,63 @@ impl Plugin {
         if let Some((_, plugin)) = plugins.iter().find(|(cached, _)| *cached == key) {
             return plugin.clone();
         }
-        let plugin = Arc::new(Plugin { exec, session: Default::default() });
+        let plugin = Arc::new(Plugin { exec, session: Mutex::default(), turn: Arc::default() });
         plugins.push((key, plugin.clone()));
         plugin
     }
 
     /// The current credentials. Runs the plugin if there are none, if they expire soon, or if they were `rejected`.
     async fn credentials(
-        &self,
+        self: &Arc<Self>,
         rejected: Option<&Arc<Credentials>>,
     ) -> Result<Arc<Credentials>, LoginError> {
-        let mut session = self.session.lock().await;
-        if let Some(Session { credentials, obtained_at, used_for }) = session.as_ref() {
-            let age = obtained_at.elapsed();
-            let is_rejected = rejected.is_some_and(|rejected| Arc::ptr_eq(rejected, credentials));
-            if age < MIN_RUN_INTERVAL || !is_rejected && used_for.is_none_or(|limit| age < limit) {
-                return Ok(credentials.clone());
+        if let Some(session) = self.valid_session(rejected) {
+            if session.has_used(RENEWED_AFTER) {
+                self.renew_in_background();
             }
+            return Ok(session.credentials);
         }
-        let credentials = match (self.run().await, session.as_ref()) {
+        let _turn = self.turn.lock().await;
+        // Another request may have renewed them meanwhile.
+        match self.valid_session(rejected) {
+            Some(session) => Ok(session.credentials),
+            None => self.renew(rejected.is_some()).await,
+        }
+    }
+
+    fn valid_session(&self, rejected: Option<&Arc<Credentials>>) -> Option<Session> {
+        let session = self.session.lock().clone()?;
+        let is_rejected = rejected.is_some_and(|old| Arc::ptr_eq(old, &session.credentials))
+            && session.obtained_at.elapsed() >= MIN_RUN_INTERVAL;
+        if is_rejected || session.has_used(1.0) { None } else { Some(session) }
+    }
+
+    fn renew_in_background(self: &Arc<Self>) {
+        let Ok(turn) = self.turn.clone().try_lock_owned() else { return };
+        let plugin = self.clone();
+        runtime::spawn(async move {
+            let _ = plugin.renew(false).await; // it logs its error, and keeps the old credentials
+            drop(turn);
+        });
+    }
+
+    /// Runs the plugin, and stores its credentials. The caller holds `turn`.
+    async fn renew(&self, is_rejected: bool) -> Result<Arc<Credentials>, LoginError> {
+        let old = self.session.lock().clone();
+        let credentials = match (self.run().await, old) {
             (Ok(credentials), _) => Arc::new(credentials),
             // The old ones may still be valid.
-            (Err(error), Some(old)) if rejected.is_none() => {
+            (Err(error), Some(old)) if !is_rejected => {
                 tracing::warn!("{error}");
-                old.credentials.clone()
+                old.credentials
             }
             (Err(error), _) => return Err(error),
         };
-        let (obtained_at, used_for) = (Instant::now(), credentials.used_for());
-        *session = Some(Session { credentials: credentials.clone(), obtained_at, used_for });
+        *self.session.lock() = Some(Session {
+            credentials: credentials.clone(),
+            obtained_at: Instant::now(),
+            lifetime: credentials.lifetime(),
+        });
         Ok(credentials)
     }
 
@@ -286,12 +326,18 @@ mod tests {
             "clientCertificateData: '$n', clientKeyData: k, expirationTimestamp: '{expiry}'"
         ));
         let clients = [lab.client(), lab.client()];
-        for (seconds, expected) in [(0, "200 1"), (2000, "200 1"), (500, "200 2")] {
+        for (seconds, expected) in [(0, "200 1"), (2000, "200 1")] {
             lab.wait(seconds).await;
             for client in &clients {
                 assert_eq!(call(client).await, expected);
             }
         }
+        lab.wait(500).await;
+        assert_eq!(call(&clients[0]).await, "200 1", "the request does not wait for the plugin");
+        while call(&clients[0]).await == "200 1" {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        assert_eq!(call(&clients[1]).await, "200 2");
     }
 
     #[tokio::test]

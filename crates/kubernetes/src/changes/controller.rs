@@ -182,6 +182,23 @@ pub(crate) async fn scale(
     Err(ChangeError::Conflict(subject(name)))
 }
 
+/// Sets the number of pods for good, as `kubectl scale` does. Returns the earlier number.
+pub(crate) async fn set_replicas(
+    cluster: &Cluster,
+    kind: Kind,
+    name: &str,
+    to: i32,
+) -> Result<i32, ChangeError> {
+    let failed = |error: kube::Error| ChangeError::Api(subject(name), error.into());
+    let before = read_status(cluster, kind, name).await.map_err(failed)?.replicas;
+    let change = Patch::Merge(json!({"spec": {"replicas": to}}));
+    let api = cluster.controllers(kind);
+    api.patch_subresource("scale", name, &managers::patch_params(), &change)
+        .await
+        .map_err(failed)?;
+    Ok(before)
+}
+
 /// Starts a rolling restart of all pods.
 pub(crate) async fn roll_out(cluster: &Cluster, kind: Kind, name: &str) -> Result<(), ChangeError> {
     let annotations = BTreeMap::from([(RESTARTED_AT, timestamp())]);

@@ -12,7 +12,7 @@ use crate::api::cluster::{self, Cluster, Which, is_forbidden, is_missing, is_mis
 use crate::error::ApiError;
 use crate::permissions::{DRILLS_LEASE, HALT_LEASE};
 use firedrill_agent::control::RUN_LABEL;
-use firedrill_target::state_store::{Scope, StateStore, StoreError, Stored};
+use firedrill_target::state_store::{Fenced, Scope, StateStore, StoreError, Stored};
 
 const HALT_ANNOTATION: &str = "firedrill.halt";
 /// Is followed by an ID.
@@ -121,6 +121,17 @@ impl StateStore for NamespaceStore {
             match self.cluster().await?.namespaces().get(&self.which.namespace).await {
                 Err(error) if is_missing(&error) => Err(store_error(error)),
                 _ => Ok(()), // an account that may not look has no role in a mistyped namespace
+            }
+        })
+    }
+
+    fn is_down<'a>(&'a self, fenced: &'a Fenced) -> Stored<'a, bool> {
+        Box::pin(async move {
+            let Fenced::Controller { kind, name, .. } = fenced else { return Ok(false) };
+            match self.cluster().await?.controller(*kind, name).await {
+                Ok(found) => Ok(found.spec.replicas == Some(0)),
+                Err(error) if is_missing(&error) => Ok(false),
+                Err(error) => Err(store_error(error)),
             }
         })
     }

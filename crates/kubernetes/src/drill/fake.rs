@@ -142,6 +142,7 @@ fn target_of(
         pull_policy: String::new(),
         upcoming: vec![],
         loses_zones: false,
+        fenced: [].into(),
         needs_traffic: false,
         commands: Commands::default(),
         guard: None,

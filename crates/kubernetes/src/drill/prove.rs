@@ -70,6 +70,12 @@ pub(crate) async fn prove(target: &RunningTarget, member: &Member) -> Proof {
 
 async fn prove_life(context: &Context, member: &Member, state: &NodeState) -> Vec<Measurement> {
     let PodState { pod, container, machine, .. } = &state.current;
+    if state.is_fenced && !state.current.uid.is_empty() && !state.current.terminating {
+        return vec![refuted(format!(
+            "it has the pod {pod} despite its fence; suspend the operator or GitOps tool that \
+             scales its controller"
+        ))];
+    }
     match state.life {
         Life::Running if state.may_be_absent() || member.is_replaced.load(Ordering::Acquire) => {
             let has_pod = !state.current.uid.is_empty() && container.running;

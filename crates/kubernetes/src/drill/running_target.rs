@@ -15,6 +15,7 @@ use crate::drill::events::EventQueue;
 use crate::error::NodeError;
 use crate::faults::added_pods::AddedPodFaults;
 use crate::faults::cluster::ClusterFaults;
+use crate::faults::fences::Fences;
 use crate::faults::lifecycle::CONNECT_TIMEOUT;
 use crate::faults::network::PodNetwork;
 use crate::nodes::context::Context;
@@ -33,6 +34,7 @@ pub(crate) struct RunningTarget {
     pub network: Arc<PodNetwork>,
     pub added: AddedPodFaults,
     pub cluster_faults: Arc<ClusterFaults>,
+    fences: Fences,
     pub backends: Arc<Backends>,
     pub relays: Arc<RelayKeeper>,
     /// All selected pods, including those that are not nodes.
@@ -66,6 +68,7 @@ impl RunningTarget {
             }),
             network,
             backends,
+            fences: Fences::default(),
             pod_counts: PodCounts::default(),
             event_queue: Mutex::default(),
             started_at: Instant::now(),
@@ -134,6 +137,7 @@ impl RunningTarget {
     ) -> Result<(), TargetError> {
         let member = self.member(id)?;
         let expects_termination = condition.machine.evicts()
+            || condition.is_fenced
             || condition.machine.power != Power::On
             || !condition.controller.is_healthy();
         if expects_termination {
@@ -155,6 +159,9 @@ impl RunningTarget {
         state.expect_refusal = condition.expect_refusal;
         let before = state.life;
         let silenced = member.set_silent(&self.context, &mut state, condition.is_silent).await;
+        let was_fenced = state.is_fenced;
+        let fenced = self.fences.apply(&self.context, member, &mut state, condition).await;
+        let cluster_result = cluster_result.and(fenced);
         let mut life_result = match cluster_result.is_err() && condition.life >= Life::Evicted {
             true => Ok(()), // its next pod could start on a Kubernetes node that the fault excludes
             false => member.set_life(&self.context, &mut state, condition.life).await,
@@ -184,7 +191,7 @@ impl RunningTarget {
         if condition.life == Life::Running
             && !may_be_absent
             && condition.machine.is_healthy()
-            && !member.is_scaled_away(&self.context).await
+            && (was_fenced || !member.is_scaled_away(&self.context).await)
         {
             let mut state = member.state.lock().await;
             member.refresh(&mut state);

@@ -1,6 +1,7 @@
 //! Implements [`Target`] for Kubernetes: starts the watches and the agents, and removes them after the drill.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::agents::capabilities;
-use crate::api::cluster;
+use crate::api::{cluster, kubeconfig};
 use crate::clients::forward;
 use crate::discovery::discover;
 use crate::discovery::discover::ZoneNeed;
@@ -166,7 +167,9 @@ impl Kubernetes {
             if capabilities.len() > state.capabilities.len() {
                 state.capabilities = capabilities;
             }
-            if prefers_agent(&condition) {
+            // A fence kills a node that is cut off.
+            let is_fenced = self.options.fenced.contains(&member.id);
+            if prefers_agent(&condition) || is_fenced && condition.links.has_faults() {
                 member.prepare_kill(&target.context, &mut state).await;
             }
             // In a joined condition, a kill hides a pause. So a node that will be killed may have to be paused, too.
@@ -477,6 +480,27 @@ impl Orchestrator for Kubernetes {
             .values()
             .map(|member| (member.id.clone(), member.sync_zone()))
             .collect()
+    }
+
+    fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let Ok(target) = self.handle.up() else { return BTreeMap::new() };
+        let Context { members, machine_zones, .. } = &*target.context;
+        let mut zones = BTreeSet::from_iter(members.values().map(Member::zone));
+        zones.extend(machine_zones.values().cloned());
+        for id in self.options.pods.sources.iter().filter_map(|source| source.controller()) {
+            if members.values().all(|member| member.origin.controller.as_ref() != Some(&id)) {
+                zones.insert(String::new()); // a cold standby, whose zone is unknown
+            }
+        }
+        let names = kubeconfig::names_for_kubectl(&self.options.cluster);
+        names.into_iter().map(|name| (name, zones.clone())).collect()
+    }
+
+    fn is_own_service(&self, address: IpAddr) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Ok(target) = self.handle.up() else { return false };
+            target.network.services().leads_to_pods(address).await
+        })
     }
 
     fn pod_names(&self) -> BTreeMap<NodeId, String> {

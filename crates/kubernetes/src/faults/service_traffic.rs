@@ -99,6 +99,21 @@ impl Services<'_> {
         self.routing.traffic.get_or_init(|| self.read_service_traffic()).await;
     }
 
+    /// Whether a Service in the drill's namespaces has this address, and selects pods.
+    pub async fn leads_to_pods(&self, address: IpAddr) -> bool {
+        for site in self.context.options.pods.sites() {
+            let listed = self.context.cluster.at(site).services().list(&Default::default()).await;
+            for Service { spec, .. } in listed.into_iter().flatten() {
+                if spec.cluster_ip.parse() == Ok(address)
+                    || spec.cluster_ips.contains(&address.to_string())
+                {
+                    return !spec.selector.is_empty();
+                }
+            }
+        }
+        false
+    }
+
     async fn read_service_traffic(&self) -> ServiceTraffic {
         let (mut all, own) = (ServiceTraffic::default(), self.context.cluster.site());
         for site in self.context.options.pods.sites() {

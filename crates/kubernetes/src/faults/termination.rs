@@ -168,7 +168,7 @@ impl Member {
 
     /// Kills all containers at once. Returns `None` without a running container or if the Kubernetes node is lost, and
     /// an error if one of them had no agent that could do it.
-    async fn kill_containers(
+    pub async fn kill_containers(
         &self,
         context: &Context,
         state: &mut NodeState,

@@ -66,6 +66,8 @@ pub(crate) struct NodeState {
     /// The addresses of clients other than this process.
     pub other_clients: Vec<IpAddr>,
     pub life: Life,
+    /// Whether a runbook has scaled its controller to zero.
+    pub is_fenced: bool,
     /// Its requested faults, and its network agent.
     pub agents: NodeAgents,
     /// The agent among the node's processes.

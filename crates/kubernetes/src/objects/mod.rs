@@ -298,6 +298,7 @@ objects! {
         #[serde(rename = "clusterIPs")]
         cluster_ips: Vec<String>,
         ports: Vec<ServicePort>,
+        selector: std::collections::BTreeMap<String, String>,
     }
     ServicePort {
         name: String,

@@ -1,12 +1,20 @@
 //! The steps of runbooks, and the facts by which a failback is judged.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::Time;
 use crate::inventory::NodeId;
+
+/// The start of the text that describes an unfinished runbook, among the changes that a run has left behind.
+pub const UNFINISHED: &str = "the runbook of fault";
+
+/// Whether a run has left only unfinished runbooks behind. No heal and no command restores them.
+pub fn is_only_unfinished(left_behind: &[String]) -> bool {
+    left_behind.iter().all(|text| text.starts_with(UNFINISHED))
+}
 
 /// A list of steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -76,6 +84,9 @@ pub struct StepRecord {
     pub by: Option<String>,
     /// The nodes that it has fenced.
     pub fenced: Vec<NodeId>,
+    /// Whether it has run a command on firedrill's machine while a zone was lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub could_reach_lost_zone: bool,
 }
 
 impl StepRecord {
@@ -94,11 +105,12 @@ impl StepRecord {
             to,
             by,
             fenced,
+            could_reach_lost_zone: false,
         }
     }
 }
 
-/// The primaries at the end of the load, of a system that began with one.
+/// The primaries of a system at one time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Primaries {
@@ -106,12 +118,15 @@ pub struct Primaries {
     pub group: Option<String>,
     /// The members that act as a primary.
     pub nodes: BTreeSet<NodeId>,
+    /// The members that run, but did not tell their role.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub silent: BTreeSet<NodeId>,
 }
 
 impl Primaries {
     /// Creates an observation.
     pub fn new(group: Option<String>, nodes: BTreeSet<NodeId>) -> Primaries {
-        Primaries { group, nodes }
+        Primaries { group, nodes, silent: BTreeSet::new() }
     }
 }
 
@@ -126,6 +141,8 @@ pub enum RunbookFact {
     Primaries(Primaries),
     /// See [`Runbooks::out_of_reach`].
     OutOfReach(u32),
+    /// See [`Runbooks::leaders`].
+    Leaders(u32, Vec<Primaries>),
 }
 
 /// All such facts of a run.
@@ -134,10 +151,12 @@ pub enum RunbookFact {
 pub struct Runbooks {
     /// The last state of each step, in the order of the plan.
     pub steps: Vec<StepRecord>,
-    /// The primaries of each system.
+    /// The primaries at the end of the load, of each system that began with one.
     pub primaries: Vec<Primaries>,
     /// The faults whose nodes no request could reach, not even through other nodes.
     pub out_of_reach: BTreeSet<u32>,
+    /// For each fault with a failover, the known leaders just before it.
+    pub leaders: BTreeMap<u32, Vec<Primaries>>,
 }
 
 impl Runbooks {
@@ -150,6 +169,7 @@ impl Runbooks {
                 Err(at) => self.steps.insert(at, step),
             },
             RunbookFact::Primaries(primaries) => self.primaries.push(primaries),
+            RunbookFact::Leaders(fault, all) => drop(self.leaders.insert(fault, all)),
             RunbookFact::OutOfReach(fault) => drop(self.out_of_reach.insert(fault)),
         }
     }

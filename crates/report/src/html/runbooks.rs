@@ -48,11 +48,17 @@ pub(super) fn tables(run: &Run) -> Vec<Value> {
     };
     let all = run.record.faults.iter().filter_map(|fault| {
         let steps = run.runbooks.steps.iter().filter(|step| step.fault == fault.id);
+        let has_fence =
+            steps.clone().any(|step| step.phase == Phase::Failover && !step.fenced.is_empty());
+        let has_open_way = steps.clone().any(|step| step.could_reach_lost_zone);
         let rows = Some(Vec::from_iter(steps.map(row))).filter(|rows| !rows.is_empty())?;
         let [injected, healed] = [&fault.injected, &fault.healed]
             .map(|change| utc(change.as_ref().map(|c| c.effective)));
         let (number, what) = (fault.number(), &fault.what);
-        Some(json!({"number": number, "what": what, "from": injected, "to": healed, "rows": rows}))
+        Some(json!({
+            "number": number, "what": what, "from": injected, "to": healed, "rows": rows,
+            "has_fence": has_fence, "has_open_way": has_open_way,
+        }))
     });
     all.collect()
 }

@@ -14,6 +14,7 @@ use firedrill_judge::blame::is_loss;
 use firedrill_judge::{CaseKind, Code};
 use firedrill_record::history::Stage;
 use firedrill_record::history::run::Run;
+use firedrill_record::history::runbook::is_only_unfinished;
 use firedrill_record::shorten;
 
 /// How many drawings of a check a page has.
@@ -140,6 +141,7 @@ pub(super) fn summary(page: Page, limit: usize) -> Value {
         "routine": routine.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "following": following.iter().map(|case| [&case.name, &case.summary]).collect::<Vec<_>>(),
         "not_tested": Vec::from_iter(report.not_tested.iter().map(|gap| explain::find(&gap.code))),
+        "can_heal": !is_only_unfinished(&report.left_behind),
         "heal": report.folder.as_deref().map(firedrill_record::shell::shell_quote),
     })
 }

@@ -87,7 +87,12 @@ fn probe(
         // A program of the configuration file runs in that file's folder.
         let folder = scenario.sources.config_folder(spec.place);
         let folder = folder.filter(|folder| !folder.as_os_str().is_empty()).map(Path::to_path_buf);
-        let env = CommandEnv { folder, run: run.map(String::from), guard: Some(binary.into()) };
+        let env = CommandEnv {
+            folder,
+            run: run.map(String::from),
+            guard: Some(binary.into()),
+            variables: vec![],
+        };
         let argv = source.run.value.clone().into();
         return Ok(Some(Arc::new(Program { argv, timeout: source.timeout.0, env })));
     }

@@ -37,6 +37,8 @@ pub(super) struct Purpose<'a> {
     pub nodes: &'a [NodeId],
     /// Whether they are down.
     pub are_down: bool,
+    /// Further environment variables for a command on this machine.
+    pub variables: &'a [(String, std::ffi::OsString)],
 }
 
 /// Runs commands on this machine, or in the containers of nodes.
@@ -62,7 +64,7 @@ impl CommandRunner<'_> {
 
     /// The purpose of a command for these nodes of the drill, which run.
     pub fn purpose<'a>(&'a self, stage: Stage, nodes: &'a [NodeId]) -> Purpose<'a> {
-        Purpose { stage, target: self.target, nodes, are_down: false }
+        Purpose { stage, target: self.target, nodes, are_down: false, variables: &[] }
     }
 
     /// Runs the commands of `initialize` in order, until one fails.
@@ -163,6 +165,7 @@ impl CommandRunner<'_> {
         purpose: Purpose<'_>,
         env: CommandEnv,
     ) -> Result<String, GroupError> {
+        let env = CommandEnv { variables: purpose.variables.to_vec(), ..env };
         let deadline = Instant::now() + command.timeout.0;
         let remaining = || deadline.saturating_duration_since(Instant::now());
         let (systems, placeholders) = (self.systems, &self.systems.placeholders);
@@ -214,11 +217,16 @@ impl CommandRunner<'_> {
             let nodes = Some(purpose.nodes).filter(|nodes| is_for_each && !nodes.is_empty());
             return Ok(nodes.map_or(vec![None], |nodes| nodes.iter().cloned().map(Some).collect()));
         };
-        Ok(self.select(nodes, leaders)?.into_iter().map(Some).collect())
+        Ok(self.select(nodes, leaders, &[])?.into_iter().map(Some).collect())
     }
 
-    /// The nodes of a selection.
-    pub fn select(&self, nodes: &Nodes, leaders: &Leaders) -> Result<Vec<NodeId>, GroupError> {
+    /// The nodes of a selection, without the `lost` ones if it leaves that choice.
+    pub fn select(
+        &self,
+        nodes: &Nodes,
+        leaders: &Leaders,
+        lost: &[NodeId],
+    ) -> Result<Vec<NodeId>, GroupError> {
         let (inventory, groups) =
             (&self.systems.placeholders.inventory, self.systems.placeholders.groups.iter());
         let groups = &groups.map(|group| (group.name.clone(), group.nodes.clone())).collect();
@@ -231,7 +239,7 @@ impl CommandRunner<'_> {
             clients_in: None,
             draw,
         };
-        Ok(selector.choose(nodes)?)
+        Ok(selector.choose_survivors(nodes, lost)?)
     }
 
     /// Replaces `{backups}`, and the placeholders of the node. In `initialize`, the latter are text unless the command

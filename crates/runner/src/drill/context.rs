@@ -66,7 +66,7 @@ impl Context {
 
     /// The environment of a user's command. The journal finds its processes by `mark`.
     pub fn command_env(&self, mark: &str) -> CommandEnv {
-        CommandEnv { guard: self.guard.clone(), run: Some(mark.into()), folder: None }
+        CommandEnv { guard: self.guard.clone(), run: Some(mark.into()), ..CommandEnv::default() }
     }
 
     /// Runs a future until it is done or the drill is stopped.

@@ -19,8 +19,8 @@ use super::timeline::Timeline;
 use super::traffic::TrafficRecorder;
 use crate::error::{Abort, GroupError};
 use firedrill_core::event::EventKind;
-use firedrill_record::history::Change;
 use firedrill_record::history::runbook::Phase;
+use firedrill_record::history::{Change, FaultSpan};
 use firedrill_record::inventory::{Inventory, NodeId};
 use firedrill_scenario::fault::{Effect, Leaders, Procedure, Spec};
 use firedrill_scenario::plan::PlannedFault;
@@ -42,8 +42,8 @@ enum Kind {
     /// The fault's target nodes could not be determined.
     Unbound(Change),
     Heal(Change),
-    /// A failover or a failback has ended.
-    Steps,
+    /// A failover or a failback has ended. Has the proof of the heal, if that has waited for the failback.
+    Steps(Option<Change>),
 }
 
 /// The parts that carry faults out.
@@ -103,7 +103,9 @@ impl Faults<'_> {
             }
         };
         let inventory = self.inventory.moved(&reconciler.moved_zones());
+        self.runbooks.record_leaders(&fault);
         if let Some(zone) = fault.lost_zone(&effect, &inventory) {
+            self.runbooks.lost_zones.add(id, zone, &effect.victims);
             self.observers.traffic.record_spared(zone, &effect.conditions).await;
         }
         self.observers.traffic.record_resets(id, &effect.conditions);
@@ -142,10 +144,12 @@ impl Faults<'_> {
     /// Runs the failover or the failback of a fault.
     pub async fn run_steps(&self, fault: PlannedFault, phase: Phase) -> CompletedChange {
         let result = self.runbooks.run(&fault, phase).await;
+        let mut proof = None;
         if phase == Phase::Failback {
+            proof = Box::pin(self.reconciler.prove_after_failback(fault.id)).await;
             self.reads.healed.notify_one();
         }
-        CompletedChange { id: fault.id, kind: Kind::Steps, result }
+        CompletedChange { id: fault.id, kind: Kind::Steps(proof), result }
     }
 
     /// Determines the nodes of a fault, which may depend on the current leaders and zones.
@@ -168,6 +172,10 @@ impl Faults<'_> {
     pub async fn heal(&self, fault: PlannedFault) -> CompletedChange {
         let id = fault.id;
         self.context.emit(EventKind::Healing { id });
+        self.runbooks.lost_zones.remove(id);
+        if fault.has_steps(Phase::Failback) && !self.runbooks.commands.ending.is_cancelled() {
+            self.reconciler.expect_failback(id);
+        }
         let change = match Procedure::of(fault.by_runner.as_deref()) {
             Procedure::Conditions | Procedure::Switchover(_) => None,
             Procedure::Surge(_) => Some(self.rate.end_surge(id, self.lift(id).await).await),
@@ -203,7 +211,7 @@ impl Faults<'_> {
         done: CompletedChange,
     ) -> Result<Option<u32>, Abort> {
         let CompletedChange { id, kind, result } = done;
-        let is_change = !matches!(kind, Kind::Steps);
+        let is_change = !matches!(kind, Kind::Steps(_));
         self.record(timeline, id, kind);
         result.map(|()| is_change.then_some(id))
     }
@@ -221,9 +229,20 @@ impl Faults<'_> {
         }
     }
 
+    /// Adds a proof after the failback to the heal of a fault, whose times stay.
+    fn record_late_proof(&self, mut span: FaultSpan, proof: Change) {
+        let Some(heal) = &mut span.healed else { return };
+        heal.evidence.splice(..0, proof.evidence);
+        heal.unproven = heal.unproven.take().or(proof.unproven);
+        self.context.emit(EventKind::HealMeasured(Box::new(span)));
+    }
+
     fn record(&self, timeline: &mut Timeline, id: u32, kind: Kind) {
         match kind {
-            Kind::Steps => {
+            Kind::Steps(proof) => {
+                if let Some((proof, span)) = proof.zip(timeline.span(id)) {
+                    self.record_late_proof(span.clone(), proof);
+                }
                 if let Some(span) =
                     timeline.end_steps(id, self.context.now()).and_then(|()| timeline.span(id))
                 {

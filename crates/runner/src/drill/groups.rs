@@ -10,6 +10,7 @@ mod leader;
 pub(super) mod markers;
 mod placeholders;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -161,7 +162,10 @@ impl System {
     pub async fn leader(&self) -> Result<NodeId, GroupError> {
         let leader = match &self.finder {
             Some(finder) => finder.find().await?,
-            None => self.driver.leader().await.ok_or(GroupError::NoLeader)?,
+            None => self.driver.leader().await.ok_or_else(|| {
+                let refusal = self.driver.leadership().and_then(|client| client.refusal());
+                refusal.map_or(GroupError::NoLeader, GroupError::RoleRefused)
+            })?,
         };
         match self.group.as_ref().is_none_or(|group| group.nodes.contains(&leader)) {
             true => Ok(self.last_leader.lock().insert(leader).clone()),
@@ -170,7 +174,7 @@ impl System {
     }
 
     /// Returns the members that act as a primary. `None`: nothing can tell, or another system's client does.
-    pub async fn primaries(&self) -> Option<std::collections::BTreeSet<NodeId>> {
+    pub async fn primaries(&self) -> Option<BTreeSet<NodeId>> {
         let client = self.driver.leadership().filter(|_| self.has_client());
         let of_client =
             futures::future::OptionFuture::from(client.map(|client| client.primaries())).await;
@@ -182,6 +186,21 @@ impl System {
             .into_iter()
             .collect(),
         )
+    }
+
+    /// The members that have left the latest question for their role unanswered.
+    pub fn silent_nodes(&self) -> BTreeSet<NodeId> {
+        let client = self.driver.leadership();
+        let mut all = client.map(|client| client.silent_nodes()).unwrap_or_default();
+        all.extend(self.finder.iter().flat_map(|finder| finder.silent_nodes()));
+        all.retain(|node| self.group.as_ref().is_none_or(|group| group.nodes.contains(node)));
+        all
+    }
+
+    /// The leader that the drill has seen last. `None`: it has seen none, or watches it as part of another system.
+    pub fn watched_leader(&self) -> Option<NodeId> {
+        self.leader_period()?;
+        self.last_leader.lock().clone()
     }
 
     /// Like [`System::leader`], but asks the members why there is none.
@@ -199,6 +218,7 @@ impl System {
         let deadline = tokio::time::Instant::now() + limit;
         loop {
             match self.leader().await {
+                Err(refusal @ GroupError::RoleRefused(_)) => return Err(refusal),
                 Err(error) if tokio::time::Instant::now() < deadline => {
                     wait::report(error);
                     sleep(PAUSE / 2).await;
@@ -231,11 +251,12 @@ impl System {
                     false => Ok(()),
                 };
                 last = match found {
-                    Ok(()) if !needs_client => return,
+                    Ok(()) if !needs_client => return Ok(()),
                     Ok(()) => match self.unreachable_members().await {
                         Some(error) => error,
-                        None => return,
+                        None => return Ok(()),
                     },
+                    Err(refusal @ GroupError::RoleRefused(_)) => return Err(refusal),
                     Err(error) => error,
                 };
                 wait::report(&last);
@@ -243,7 +264,7 @@ impl System {
             }
         };
         let result = timeout(limit, attempts).await;
-        result.map_err(|_| GroupError::NotReady { limit, last: last.into() })
+        result.map_err(|_| GroupError::NotReady { limit, last: last.into() })?
     }
 
     /// Returns what the client reports about the members, if none of them is healthy.

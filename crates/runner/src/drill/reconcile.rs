@@ -12,6 +12,7 @@
 //!
 //! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 
+mod failbacks;
 mod fences;
 
 use parking_lot::Mutex;
@@ -58,6 +59,8 @@ pub(super) struct Reconciler {
     /// Environment of the user's `inject` commands: their processes are marked as part of the run.
     marked: CommandEnv,
     active: Mutex<BTreeMap<u32, Effect>>,
+    /// The healed faults whose failback has not ended.
+    failing_back: Mutex<BTreeMap<u32, Effect>>,
     /// The faults that have ended, and whose versions stay.
     kept: Mutex<BTreeSet<u32>>,
     pub states: Arc<NodeStates>,
@@ -86,6 +89,8 @@ struct Applied {
     restores: BTreeMap<Restore, Option<u32>>,
     /// Custom faults that were healed, but whose heal is not proven yet.
     healed: Vec<UserCommand>,
+    /// Those whose proof waits for their failback.
+    postponed: Vec<UserCommand>,
     /// The active custom faults that were proven.
     proven: BTreeSet<UserCommand>,
     /// Messages about custom faults that ended before their heal, for the next proof. They do not invalidate it: a
@@ -108,6 +113,7 @@ impl Reconciler {
             journal: context.journal.clone(),
             marked: context.command_env(&context.run),
             active: Mutex::default(),
+            failing_back: Mutex::default(),
             kept: Mutex::default(),
             distances: Mutex::default(),
             states,
@@ -525,6 +531,12 @@ impl Reconciler {
         for custom in healed {
             let line = command::quote(&custom.prove);
             match self.await_proof(&custom, false, until).await {
+                Ok(()) if self.awaits_failback(&custom) => {
+                    measured
+                        .insert(0, format!("`{line}` still reports the fault before the failback"));
+                    state.lock().await.postponed.push(custom);
+                    why = None;
+                }
                 // A lapse, because a repeated measurement does not run the command again.
                 Ok(()) => lapses.push(format!("`{line}` reports that the fault is still active")),
                 Err(_) => measured.insert(0, format!("`{line}` reports that the fault has ended")),

@@ -220,7 +220,12 @@ impl Drill {
         let (target, has_clients) = (self.target.as_ref(), options.load.workload.is_some());
         let (workload, end) = (&options.record.header.workload, CancellationToken::new());
 
-        let runbooks = Runbooks::new(&clients.commands, reconciler, self.scenario());
+        let runbooks = Runbooks::new(
+            &clients.commands,
+            reconciler,
+            options.admission.as_deref(),
+            &self.safety.providers,
+        );
         context.unless_stopped(runbooks.find_programs()).await??;
         options.plan.faults.iter().for_each(|fault| runbook::announce(context, fault));
 
@@ -294,9 +299,9 @@ impl Drill {
             context.emit(EventKind::LoadEnded(LoadSpan { began, ended: Some(context.now()) }));
             *healed = timeline.last_heal();
             faults.review().await;
-            faults.runbooks.note_fences();
+            context.stop.hard.run_until_cancelled(Box::pin(faults.runbooks.note_end())).await;
             if result.is_ok() && healed.is_some() {
-                context.unless_stopped(primaries.count_at_end()).await?;
+                context.unless_stopped(primaries.count_at_end(&faults.runbooks)).await?;
             }
             result
         };

@@ -286,7 +286,8 @@ impl Change {
     fn at_target(undo: &Undo, target: &Scope) -> Option<Change> {
         match (undo, target) {
             (Undo::Platform(PlatformChange::Docker(restore)), Scope::Engine(host))
-                if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref() =>
+                if restore.pin.as_ref().map(|pin| &pin.host) == host.as_ref()
+                    || host.is_some() && restore.engine == *host =>
             {
                 Some(Change::Engine(restore.what.clone()))
             }

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::dead_drills::{Healed, Healer};
 use super::entry::{Change, DrillEntry, State};
+use super::fences::Fence;
 use super::store::Store;
 use crate::error::Refusal;
 use crate::providers::Providers;
@@ -18,7 +19,7 @@ use firedrill_core::runtime::Runtime;
 use firedrill_report::plain;
 use firedrill_scenario::Scenario;
 use firedrill_target::provider::Selection;
-use firedrill_target::state_store::{Scope, StoreError};
+use firedrill_target::state_store::{Fenced, Scope, StoreError};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -131,6 +132,16 @@ impl Handover {
         healed
     }
 
+    /// Names the fences of earlier drills around its containers, or in its namespace.
+    async fn warn_of_fences(&self, providers: &Providers, store: &Store) {
+        for fence in Fence::holding(providers, std::slice::from_ref(store)).await {
+            match &fence.object {
+                Fenced::Container(name) if !self.members.contains(name) => {}
+                _ => tracing::warn!("still fenced: {}", plain(&fence.to_string())),
+            }
+        }
+    }
+
     /// `false`: the user has declined.
     async fn before_planning(
         &mut self,
@@ -188,6 +199,7 @@ pub(crate) fn restore_nodes(
             }
         }
         for store in stores.iter().filter(|store| store.scope != Scope::Machine) {
+            handover.warn_of_fences(providers, store).await;
             if !handover.before_planning(store, rules).await.unwrap_or(true) {
                 return false;
             }

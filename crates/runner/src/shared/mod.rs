@@ -10,6 +10,7 @@
 //! | `registration` | writes the entries of a running drill |
 //! | `dead_drills` | reverts the changes in an entry |
 //! | `handover` | does so before a new drill |
+//! | `fences` | the nodes that runbooks have left stopped |
 //! | `permit` | decides whether a drill may start, and stops it when it no longer may |
 //! | `preflight` | the scenario's own questions before a drill |
 //!
@@ -21,6 +22,7 @@
 
 mod dead_drills;
 mod entry;
+mod fences;
 mod handover;
 mod machine;
 mod permit;
@@ -29,6 +31,7 @@ mod store;
 
 pub use dead_drills::{Healed, Healer};
 pub use entry::{Change, DrillEntry, State};
+pub use fences::Fence;
 pub use handover::HandoverRules;
 pub(crate) use handover::restore_nodes;
 pub(crate) use permit::{Permit, Rules};

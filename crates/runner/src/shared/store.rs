@@ -42,7 +42,7 @@ impl fmt::Display for Halt {
 pub struct Store {
     /// The scope.
     pub scope: Scope,
-    store: Arc<dyn StateStore>,
+    pub(super) store: Arc<dyn StateStore>,
 }
 
 impl Store {
@@ -160,11 +160,11 @@ impl Store {
     }
 }
 
-fn json(value: &impl Serialize) -> String {
+pub(super) fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-async fn limited<T>(request: Stored<'_, T>) -> Result<T, StoreError> {
+pub(super) async fn limited<T>(request: Stored<'_, T>) -> Result<T, StoreError> {
     limited_to(TIMEOUT, request).await
 }
 

@@ -177,10 +177,8 @@ pub enum RuleError {
     OneActionPerStep,
     #[error("`{0}` has no effect without {1}; remove it")]
     UnusedInStep(&'static str, &'static str),
-    #[error(
-        "pods have no `stop` and `start`; use `run` with your own command, such as `kubectl scale`"
-    )]
-    FenceOfPods,
+    #[error("a `context` has its own address; remove either it or `engine`")]
+    BothEngineAndContext,
     #[error("nothing would show its effect; add `moves: GROUP/leader`, or `until` to a step")]
     SwitchoverWithoutEvidence,
     #[error("expected `leader` or `GROUP/leader` in `moves`")]

@@ -64,9 +64,10 @@ pub struct RunbookStep {
     pub wait: Option<Span>,
     /// Show this text, and wait until a person confirms it.
     pub ask: Option<String>,
-    /// Stop these processes or containers. They stay down through the heal, until `start`.
+    /// Stop these processes or containers, or all pods of a Deployment or StatefulSet. They stay down through the heal,
+    /// until `start`.
     pub stop: Option<At<Nodes>>,
-    /// Start these processes or containers, and wait until they are ready.
+    /// Start these nodes, and wait until they are ready.
     pub start: Option<At<Nodes>>,
     /// The time limit of `run` or `ask`, together with `until`. Default: 1h.
     #[serde(
@@ -103,6 +104,11 @@ impl RunbookStep {
         parts.extend(self.actions());
         parts.extend(self.until.iter().map(|until| format!("until {}", until.join(" "))));
         scrub(&parts.join(", ")).into()
+    }
+
+    /// Whether it changes nothing, because it has only `wait` or `until`.
+    pub fn only_waits(&self) -> bool {
+        self.wait.is_some() || self.actions().is_empty()
     }
 
     /// Its selections of nodes.

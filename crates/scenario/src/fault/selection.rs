@@ -60,6 +60,17 @@ impl Selector<'_> {
         self.choose_among(nodes, &self.inventory.ids().cloned().collect::<Vec<_>>())
     }
 
+    /// Selects among the nodes that are not `lost`, as far as the selection leaves a choice and such nodes exist.
+    pub fn choose_survivors(
+        &mut self,
+        nodes: &Nodes,
+        lost: &[NodeId],
+    ) -> Result<Vec<NodeId>, FaultError> {
+        let survivors =
+            Vec::from_iter(self.inventory.ids().filter(|id| !lost.contains(id)).cloned());
+        self.choose_among(nodes, &survivors).or_else(|_| self.choose(nodes))
+    }
+
     /// Selects two disjoint sides. Random selections and `all` use the nodes that the other side leaves.
     pub fn choose_sides(&mut self, sides: &[Nodes; 2]) -> Result<[Vec<NodeId>; 2], FaultError> {
         let all_nodes: Vec<NodeId> = self.inventory.ids().cloned().collect();

@@ -4,6 +4,7 @@
 //! May use `workload`, `fault`, `sections` and `plan`.
 
 mod heals;
+mod lost_zones;
 mod silence;
 #[cfg(test)]
 mod tests;
@@ -48,6 +49,8 @@ pub enum Cause {
     OverlappingHeal,
     /// The workload's clients notice a silent node only after the limit of `recovery` or `reconnect`.
     LateDetection,
+    /// A step of a failover runs in the zone that is lost.
+    StepInLostZone,
 }
 
 /// A reason why a check cannot fail or cannot pass.
@@ -64,8 +67,8 @@ pub struct Warning {
 
 /// Returns the warnings for a plan of a scenario: at most one for each check and cause, about the worst fault.
 pub fn warnings(scenario: &Scenario, plan: &Plan) -> Vec<Warning> {
-    let Some(workload) = scenario.workload.as_ref() else { return vec![] };
-    let mut all = vec![];
+    let mut all = Vec::from_iter(lost_zones::warning(scenario, plan));
+    let Some(workload) = scenario.workload.as_ref() else { return all };
     let mut add = |cause, check, place: Place, text: Option<String>| {
         let message = text.map(|text| format!("{}: {text}", scenario.sources.label(place)));
         all.extend(message.map(|message| Warning { cause, check, message }));

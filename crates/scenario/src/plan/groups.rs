@@ -1,5 +1,7 @@
 //! Checks everything in a scenario that names a group or a node, except for the faults' selections.
 
+use std::collections::BTreeSet;
+
 use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
 use crate::error::{RuleError, SiteError};
@@ -7,7 +9,7 @@ use crate::fault::{Argv, At, Nodes, Place, SeededRng};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
 use firedrill_record::abilities::kind_of;
-use firedrill_record::inventory::Inventory;
+use firedrill_record::inventory::{Inventory, NodeId};
 
 /// Returns why nothing can find the leader that `user` needs.
 pub(super) fn missing_leader_query(
@@ -97,14 +99,9 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
     let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
     let selections = selections().cloned().chain(probed);
-    let steered = fences().map(|nodes| (nodes, true));
-    let steered =
-        steered.chain(commands.iter().filter_map(|one| Some((one.nodes.as_ref()?, false))));
+    let steered = fences().chain(commands.iter().filter_map(|one| one.nodes.as_ref()));
     errors
-        .chain(
-            steered
-                .filter_map(|(nodes, is_fence)| out_of_reach(scenario, inventory, nodes, is_fence)),
-        )
+        .chain(steered.filter_map(|nodes| out_of_reach(scenario, inventory, nodes)))
         .chain(super::scaling::check(scenario))
         .chain(selections.filter_map(|nodes| select(scenario, inventory, &nodes)))
         .collect()
@@ -115,19 +112,39 @@ fn out_of_reach(
     scenario: &Scenario,
     inventory: &Inventory,
     nodes: &At<Nodes>,
-    is_fence: bool,
 ) -> Option<(Place, PlanError)> {
-    let all = super::all_leaders(&nodes.leaders(), inventory, &scenario.members).ok()?;
+    let target = scenario.target.name();
+    let mut all = possible_nodes(scenario, inventory, nodes).into_iter().flatten();
+    let external = all.find(|node| kind_of(&target, node) == "external")?;
+    Some((nodes.place, PlanError::Rule(RuleError::Site(SiteError::NoAccess(external.to_string())))))
+}
+
+/// The nodes of a selection, for each possible leader.
+fn possible_nodes(
+    scenario: &Scenario,
+    inventory: &Inventory,
+    nodes: &Nodes,
+) -> Vec<BTreeSet<NodeId>> {
+    let all =
+        super::all_leaders(&nodes.leaders(), inventory, &scenario.members).unwrap_or_default();
     let choose =
         |leaders| scenario.selector(inventory, leaders, SeededRng::new(0, "trial")).choose(nodes);
-    let target = scenario.target.name();
-    let error =
-        all.iter().flat_map(choose).flatten().find_map(|node| match kind_of(&target, &node) {
-            "external" => Some(RuleError::Site(SiteError::NoAccess(node.to_string()))),
-            "kubernetes" if is_fence => Some(RuleError::FenceOfPods),
-            _ => None,
-        });
-    Some((nodes.place, PlanError::Rule(error?)))
+    all.iter().flat_map(choose).map(BTreeSet::from_iter).collect()
+}
+
+/// Each set of nodes that a step `stop` or `start` may select.
+pub fn possible_fences(scenario: &Scenario, inventory: &Inventory) -> Vec<At<BTreeSet<NodeId>>> {
+    if let Some(site) = &scenario.site {
+        return site.fences.clone();
+    }
+    let mut fences = vec![];
+    for (.., step) in scenario.runbook_steps() {
+        for nodes in step.stop.iter().chain(&step.start) {
+            let sets = possible_nodes(scenario, inventory, nodes);
+            fences.extend(sets.into_iter().map(|value| At { value, place: nodes.place }));
+        }
+    }
+    fences
 }
 
 /// Returns why these nodes cannot be selected.

@@ -43,6 +43,7 @@ pub use crate::error::{BindError, NotAdmitted, PlanError};
 pub use admit::{Unplanned, admit, describe, exceeds_blast_radius};
 pub use build::{FAULTS_MAX, build};
 pub use gate::{Gate, GateCondition};
+pub use groups::possible_fences;
 pub(crate) use possible::all_leaders;
 pub use possible::{PossibleFault, possible_faults, possible_faults_in};
 pub use site::SiteShare;

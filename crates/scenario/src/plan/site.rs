@@ -20,6 +20,8 @@ pub struct SiteShare {
     pub possible_faults: Vec<PossibleFault>,
     /// Its part of [`Scenario::standbys`].
     pub standbys: BTreeSet<NodeId>,
+    /// Its part of [`super::possible_fences`].
+    pub fences: Vec<At<BTreeSet<NodeId>>>,
 }
 
 impl Scenario {

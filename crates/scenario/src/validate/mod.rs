@@ -129,6 +129,9 @@ impl Rules<'_> {
                 ("containers", docker.containers.as_ref().map(|at| at.place)),
             ],
         );
+        if let (Some(context), Some(_)) = (&docker.context, &docker.engine) {
+            self.refuse(context.place, RuleError::BothEngineAndContext);
+        }
         if docker.compose.is_none() && !docker.profiles.is_empty() {
             self.refuse(docker.profiles.place, RuleError::ProfilesWithoutCompose);
         }

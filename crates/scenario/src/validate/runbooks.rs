@@ -9,10 +9,6 @@ impl Rules<'_> {
     pub(super) fn runbooks(&mut self) {
         let (scenario, target) = (self.scenario, &self.scenario.target.value);
         for (_, phase, step) in scenario.runbook_steps() {
-            let fences = step.stop.iter().chain(&step.start);
-            if let Some(nodes) = fences.last().filter(|_| target.abilities().has_orchestrator) {
-                self.refuse(nodes.place, RuleError::FenceOfPods);
-            }
             error_of_step(step).into_iter().for_each(|error| self.refuse(step.place, error));
             let has_nodes = phase != Phase::Switchover || step.nodes.is_some();
             for command in step.commands().iter().flatten() {

@@ -1,6 +1,6 @@
 //! The optional abilities of the target `sites`. Each passes its calls to the sites that have it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
@@ -260,6 +260,21 @@ impl Orchestrator for Sites {
 
     fn zones(&self) -> BTreeMap<NodeId, String> {
         BTreeMap::new() // no node leaves its site
+    }
+
+    fn is_pod(&self, node: &NodeId) -> bool {
+        self.ability(node, Target::orchestrator).is_ok()
+    }
+
+    fn kubectl_clusters(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let mut all = BTreeMap::<_, BTreeSet<_>>::new();
+        for (running, site) in self.sites().iter().zip(&self.between.layout.sites) {
+            let Some(cluster) = running.target.orchestrator() else { continue };
+            for name in cluster.kubectl_clusters().into_keys() {
+                all.entry(name).or_default().insert(site.zone.clone());
+            }
+        }
+        all
     }
 
     fn pod_names(&self) -> BTreeMap<NodeId, String> {

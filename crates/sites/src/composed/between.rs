@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use super::error::Unsupported;
 use super::layout::{Layout, RemoteLinks, cuts_clients};
 use super::leaks::{Caller, Listener, trace};
-use super::paths::Paths;
+use super::names::AddressHistory;
+use super::paths::{Paths, resolve};
 use super::site::RunningSite;
 use super::traffic::{self, Servers};
 use firedrill_agent::control::Agent;
@@ -23,12 +24,15 @@ use firedrill_core::condition::{Condition, Delivery, Gateway, GatewayLinks, Link
 use firedrill_core::runtime;
 use firedrill_record::history::traffic::{Reading, Volume};
 use firedrill_record::inventory::{AddressBook, NodeId};
+use firedrill_scenario::Host;
 use firedrill_target::{Proof, SiteEvent, SiteObserver};
 
 /// How long to wait for a node that is being changed, outside of its own change.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most addresses that are traced during one cut, and during all delays and losses.
 const TRACES_MAX: usize = 20;
+/// How often one round resolves each name, because an answer may have only some of its addresses.
+const LOOKUPS: usize = 4;
 /// Lookups go to the resolver of the node's own site.
 const DNS_PORT: u16 = 53;
 
@@ -52,6 +56,8 @@ pub(super) struct Between {
 struct State {
     /// By node and destination.
     paths: BTreeMap<(NodeId, usize), Paths>,
+    /// By the site of the callers. A site has one if it gets faults at a name.
+    histories: BTreeMap<usize, AddressHistory>,
     requested: BTreeMap<NodeId, RemoteLinks>,
     /// The destinations whose heal a node has yet to measure.
     healed: BTreeMap<NodeId, BTreeSet<usize>>,
@@ -124,6 +130,43 @@ impl Between {
         self.state.lock().paths.insert(key, paths);
     }
 
+    /// Resolves all destinations at a node, for its whole site. Returns whether their known addresses have changed.
+    pub async fn resolve_names(&self, site: usize, node: &NodeId) -> bool {
+        if !self.state.lock().histories.contains_key(&site) {
+            return false;
+        }
+        let Ok(Some(agent)) = timeout(AGENT_TIMEOUT, self.agent(node)).await else { return false };
+        let lookups = self.layout.destinations.iter().map(async |destination| {
+            let names = (0..LOOKUPS).flat_map(|_| &destination.addresses);
+            let answers = join_all(Vec::from_iter(names.map(|name| resolve(&agent, name)))).await;
+            BTreeSet::from_iter(answers.into_iter().flatten().flatten())
+        });
+        let all = join_all(lookups).await;
+
+        let mut own_nodes = self.book.lock().locations();
+        own_nodes.retain(|node, _| self.layout.sites[site].nodes.contains(node));
+        let mut state = self.state.lock();
+        let history = state.histories.entry(site).or_default();
+        let before = history.known();
+        for (to, mut addresses) in all.into_iter().enumerate() {
+            addresses.retain(|one| !own_nodes.values().any(|own| own.hosts.contains(&one.first)));
+            history.add(to, addresses);
+        }
+        history.known() != before
+    }
+
+    /// The faults of a node at all addresses that its destinations have had.
+    pub fn known_gateways(&self, node: &NodeId) -> GatewayLinks {
+        let state = self.state.lock();
+        let history = self.layout.find(node).and_then(|(site, _)| state.histories.get(&site));
+        let mut all = GatewayLinks::new();
+        let Some(history) = history else { return all };
+        for (to, links) in state.requested.get(node).into_iter().flatten() {
+            all.extend(history.of(*to).map(|gateway| (*gateway, *links)));
+        }
+        all
+    }
+
     /// Whether a node of one of these sites has had an answer from the other.
     fn has_path(&self, a: usize, b: usize) -> bool {
         self.state.lock().paths.iter().any(|((node, to), paths)| {
@@ -178,6 +221,12 @@ impl Between {
             }
         });
         join_all(tests).await.into_iter().collect::<Result<(), _>>()?;
+        for (site, to) in pairs {
+            let mut addresses = self.layout.destinations[*to].addresses.iter();
+            if addresses.any(|address| matches!(address.host, Host::Name(_))) {
+                self.state.lock().histories.entry(*site).or_default();
+            }
+        }
         for (a, b) in pairs.iter().map(|(site, to)| (*site, self.layout.destinations[*to].site)) {
             // For a range, only the system's own traffic may show a path.
             let mut addresses = self.layout.addresses_of(a).chain(self.layout.addresses_of(b));
@@ -190,8 +239,8 @@ impl Between {
         Ok(())
     }
 
-    /// Notes the faults that a node gets, and returns them by their addresses. A name is resolved again when a fault
-    /// begins, and not during it: a failover may move it to a server that the fault spares.
+    /// Notes the faults that a node gets, and returns them by the addresses that their destinations have when they
+    /// begin. [`Between::known_gateways`] has the other addresses.
     pub async fn request(
         self: &Arc<Self>,
         node: &NodeId,
@@ -376,11 +425,14 @@ impl Between {
             }
         }
         let (locations, mut state) = (self.book.lock().locations(), self.state.lock());
-        let State { paths, servers, .. } = &mut *state;
+        let State { paths, servers, histories, .. } = &mut *state;
         servers.join(&mut whole, &locations, |caller, to, volume: Volume| {
             let mut own = paths.range_mut((caller.clone(), 0)..=(caller.clone(), usize::MAX));
-            let ((_, at), paths) =
-                own.find(|(_, paths)| paths.gateways.iter().any(|one| one.contains(to)))?;
+            let history = histories.get(&self.layout.find(caller)?.0);
+            let ((_, at), paths) = own.find(|((_, at), paths)| {
+                let others = history.into_iter().flat_map(|history| history.of(*at));
+                paths.gateways.iter().chain(others).any(|one| one.contains(to))
+            })?;
             if volume.received > 0 && paths.answering().next().is_none() {
                 paths.tested.insert(to, Some(Duration::ZERO));
             }
@@ -446,6 +498,12 @@ impl Between {
         });
         let listeners = Vec::from_iter(join_all(listeners).await.into_iter().flatten());
         let found = trace(&caller, address, &listeners, &self.turns).await;
+        if found.is_none()
+            && let Some(cluster) = self.sites[site].target.orchestrator()
+            && cluster.is_own_service(address.ip()).await
+        {
+            return None;
+        }
         let state = &mut self.state.lock();
         let lapse = match found {
             // After the heal, the clients reach the node anyway.
@@ -470,7 +528,7 @@ impl Between {
             None if kind == Kind::Cut => {
                 let text = format!(
                     "site {} used {to} during a cut; if that leads to another site, add it to the \
-                     `gateways` there",
+                     `gateways` there, or to the `nodes` of an external site",
                     self.layout.sites[site].name
                 );
                 state.notes.insert(text.clone()).then(|| self.report(SiteEvent::Note(text)));

@@ -8,6 +8,7 @@ mod between;
 mod error;
 mod layout;
 mod leaks;
+mod names;
 mod paths;
 mod planning;
 mod site;

@@ -140,7 +140,10 @@ async fn connect(
 }
 
 /// `None`: the node cannot resolve the name.
-async fn resolve(agent: &Agent, Address { host, port }: &Address) -> Option<Vec<Gateway>> {
+pub(super) async fn resolve(
+    agent: &Agent,
+    Address { host, port }: &Address,
+) -> Option<Vec<Gateway>> {
     let gateway = |first: IpAddr, last| Gateway { first, last, port: *port };
     match host {
         Host::Range(range) => Some(vec![gateway(range.network(), range.broadcast())]),

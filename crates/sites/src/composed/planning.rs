@@ -17,7 +17,7 @@ use firedrill_scenario::{Diagnostic, Scenario, TargetKind, ZoneLink};
 use firedrill_target::provider::{
     Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection,
 };
-use firedrill_target::state_store::{Scope, StateStore};
+use firedrill_target::state_store::{Fenced, Scope, StateStore};
 use firedrill_target::{Refused, Target, TargetError, ZoneLoss};
 
 /// Provides the target `sites`, with the providers of the other targets.
@@ -300,11 +300,14 @@ impl Platform for SitesPlatform {
             let mut faults = plan::possible_faults_in(whole, &plan.inventory, &share);
             faults.iter_mut().for_each(|fault| fault.nodes = fault.nodes.take().map(own));
             let (standbys, plan) = (own(whole.standbys(&plan.inventory)), self.plan(at, plan));
+            let mut fences = plan::possible_fences(whole, &prepared.plan.inventory);
+            fences.iter_mut().for_each(|fence| fence.value = own(fence.value.clone()));
             let share = plan::SiteShare {
                 name: name.into(),
                 plan: Some(plan.clone()),
                 possible_faults: faults,
                 standbys,
+                fences,
             };
             scenario.site = Some(share.into());
             let platform = inspection.platform.clone();
@@ -349,6 +352,11 @@ impl Platform for SitesPlatform {
             .filter(|(_, store)| known.insert(store.pinned()))
             .map(|(scope, _)| scope.clone())
             .collect()
+    }
+
+    fn fenced_object(&self, node: &NodeId) -> Option<(Scope, Fenced)> {
+        let (site, name) = self.layout.find(node)?;
+        self.platform(site).fenced_object(&name)
     }
 
     fn lock_name(&self, scope: &Scope, node: &NodeId) -> Option<String> {

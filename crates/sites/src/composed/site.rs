@@ -90,6 +90,19 @@ impl RunningSite {
         }
     }
 
+    /// Waits until it is certain whether the site works or is gone.
+    pub async fn await_certainty(&self) -> Result<(), TargetError> {
+        loop {
+            let failure = self.failure().await;
+            let is_gone = self.gone.borrow().is_some();
+            match failure {
+                None if !is_gone => return Ok(()),
+                Some(why) if is_gone => return Err(TargetError::SiteGone(why)),
+                _ => sleep(POLL_INTERVAL / 4).await,
+            }
+        }
+    }
+
     /// Does the work, unless the site is gone or until it is.
     pub async fn unless_gone<T>(&self, work: impl Future<Output = T>) -> Result<T, TargetError> {
         let mut gone = self.gone.subscribe();

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use super::between::Between;
 use super::layout::{Layout, Split, cuts_clients};
 use super::site::{self, RunningSite};
-use firedrill_core::condition::Condition;
+use firedrill_core::condition::{Condition, Life};
 use firedrill_core::runtime;
 use firedrill_record::inventory::{AddressBook, Inventory, Node, NodeId};
 use firedrill_target::provider::RunPaths;
@@ -28,6 +28,9 @@ const LATE_NOTICES: Duration = Duration::from_secs(3);
 /// How long a node's site may take while only a command is in effect there. The command may have switched the site off,
 /// and its own `prove` decides. So neither the start of the fault nor its runbook waits until that is certain.
 const COMMAND_GRACE: Duration = Duration::from_millis(200);
+
+/// The pause between two rounds of lookups. A caller can use a new address of a name for this long.
+const LOOKUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// Whether a command is the only fault of a node.
 fn has_only_commands(condition: &Condition) -> bool {
@@ -117,6 +120,8 @@ impl Sites {
         for at in 0..self.sites().len() {
             let watch = watch(self.between.clone(), at, self.conditions.clone());
             runtime::spawn(self.between.end.clone().run_until_cancelled_owned(watch));
+            let lookups = follow_names(self.between.clone(), at, self.conditions.clone());
+            runtime::spawn(self.between.end.clone().run_until_cancelled_owned(lookups));
         }
         Ok(self.inventory.with_nodes(nodes))
     }
@@ -241,15 +246,62 @@ impl Sites {
     }
 }
 
-/// The latest condition of a node, with its cuts from the silent containers of other sites.
+/// The latest condition of a node, with all addresses of its destinations, and with its cuts from the silent containers
+/// of other sites.
 fn whole_condition(
     between: &Between,
     conditions: &Mutex<BTreeMap<NodeId, Condition>>,
     node: &NodeId,
 ) -> Condition {
     let mut condition = conditions.lock().get(node).cloned().unwrap_or_default();
-    condition.links.gateways.extend(between.silent_gateways(node));
+    let gateways = &mut condition.links.gateways;
+    for (gateway, links) in between.known_gateways(node) {
+        // With two rules for one address, a loss would add up.
+        if !gateways.keys().any(|other| other.includes(&gateway)) {
+            gateways.insert(gateway, links);
+        }
+    }
+    gateways.extend(between.silent_gateways(node));
     condition
+}
+
+/// Applies the latest condition of a node outside of a change, until no change has overtaken it.
+async fn apply_latest(
+    between: &Between,
+    conditions: &Mutex<BTreeMap<NodeId, Condition>>,
+    node: &NodeId,
+) -> Result<(), TargetError> {
+    let Some((at, name)) = between.layout.find(node) else { return Ok(()) };
+    loop {
+        let condition = whole_condition(between, conditions, node);
+        between.sites[at].target.apply(&name, &condition).await?;
+        if condition == whole_condition(between, conditions, node) {
+            return Ok(());
+        }
+    }
+}
+
+/// Lets the nodes of a site take turns to resolve the names of gateways, and extends their faults to new addresses.
+async fn follow_names(
+    between: Arc<Between>,
+    at: usize,
+    conditions: Arc<Mutex<BTreeMap<NodeId, Condition>>>,
+) {
+    let nodes = &between.layout.sites[at].nodes;
+    for resolver in nodes.iter().cycle() {
+        sleep(LOOKUP_PAUSE).await;
+        if !between.resolve_names(at, resolver).await {
+            continue;
+        }
+        let updates = nodes.iter().map(async |node| {
+            let condition = whole_condition(&between, &conditions, node);
+            if condition.life == Life::Running && !condition.links.gateways.is_empty() {
+                let applied = apply_latest(&between, &conditions, node).await;
+                applied.unwrap_or_else(|error| tracing::warn!("{error}"));
+            }
+        });
+        let _ = between.sites[at].unless_gone(join_all(updates)).await;
+    }
 }
 
 /// Reports when a site is gone. When it is back, gives its nodes the conditions that they have missed.
@@ -267,21 +319,16 @@ async fn watch(
         sleep(LATE_NOTICES).await;
         let restore = async |node: &NodeId| {
             let name = node.within(&site.name)?;
-            let latest = || whole_condition(&between, &conditions, node);
-            let mut applied = None;
-            while applied != Some(latest()) {
-                let condition = applied.insert(latest());
-                site.target.apply(&name, condition).await.ok()?;
-            }
-            if !latest().links.has_faults() {
+            apply_latest(&between, &conditions, node).await.ok()?;
+            if !whole_condition(&between, &conditions, node).links.has_faults() {
                 // Its agent has ended with the site, so this is not a lapse.
                 site.target.prove(&name).await;
             }
             site.target.failure(&name).await.is_none().then(|| node.clone())
         };
         let running = join_all(nodes.iter().map(restore)).await;
-        site.gone.send_replace(None);
         between.report(SiteEvent::Back(running.into_iter().flatten().collect()));
+        site.gone.send_replace(None);
     }
 }
 
@@ -366,6 +413,10 @@ impl Target for Sites {
 
     fn observe_sites(&self, observer: SiteObserver) {
         *self.between.observer.lock() = Some(observer);
+    }
+
+    fn await_site<'a>(&'a self, node: &'a NodeId) -> BoxFuture<'a, Result<(), TargetError>> {
+        Box::pin(async { self.find(node)?.0.await_certainty().await })
     }
 
     fn apply<'a>(

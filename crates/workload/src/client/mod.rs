@@ -20,6 +20,7 @@
 
 pub mod access;
 pub mod addresses;
+pub mod answer_times;
 mod catch_up;
 #[cfg(any(feature = "mysql", feature = "postgres", feature = "redis"))]
 mod demotions;
@@ -269,6 +270,14 @@ pub trait Leadership: Send + Sync {
     /// Returns the nodes that act as a primary. `None`: this system elects one leader, or has several by design.
     fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {
         Box::pin(async { None })
+    }
+    /// Returns the servers whose role is unknown, because the latest question has timed out.
+    fn silent_nodes(&self) -> std::collections::BTreeSet<NodeId> {
+        Default::default()
+    }
+    /// Returns the message with which a server has refused to tell its role. Waiting does not change that.
+    fn refusal(&self) -> Option<String> {
+        None
     }
 }
 

@@ -21,11 +21,11 @@ pub enum RedisClientError {
     NoResponse,
     #[error("login refused: {message}; check {options}")]
     LoginRefused { message: String, options: &'static str },
-    #[error("{0}; the client needs ROLE, INFO and the commands of its model")]
+    #[error("{0}; the client needs INFO and the commands of its model")]
     PermissionDenied(String),
     #[error("{0}; in a cluster, the client needs CLUSTER, READONLY and ASKING")]
     ClusterPermissionDenied(String),
-    #[error("an answer to ROLE that names none")]
+    #[error("an answer to ROLE or INFO that names no role")]
     NoRole,
     #[error("{node} did not answer PING or ROLE: {error}")]
     RoleUnavailable { node: NodeId, error: Box<Error> },

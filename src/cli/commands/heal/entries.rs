@@ -8,7 +8,7 @@ use crate::cli::commands::scopes::Scopes;
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, terminal};
 use firedrill_core::runtime::Runtime;
-use firedrill_runner::shared::{DrillEntry, Healer, State, Store};
+use firedrill_runner::shared::{DrillEntry, Fence, Healer, State, Store};
 use firedrill_target::state_store::{Scope, StoreError};
 
 /// An entry, with its store.
@@ -184,6 +184,29 @@ impl Entries {
             }
         }
         Ok(exit)
+    }
+
+    /// The stores that could be read.
+    fn readable_stores(&self) -> Vec<Store> {
+        let is_read = |store: &&Store| self.errors.iter().all(|(scope, _)| *scope != store.scope);
+        self.stores().iter().filter(is_read).cloned().collect()
+    }
+
+    /// Names the fences that still hold, and returns whether there is one.
+    pub fn report_fences(&self) -> bool {
+        let stores = self.readable_stores();
+        let mut all = self.runtime.block_on(Fence::holding(&crate::providers(), &stores));
+        all.retain(|fence| self.only.as_ref().is_none_or(|(run, _)| *run == fence.run));
+        for fence in &all {
+            terminal::say(&format!("still fenced: {}", printable(&fence.to_string())));
+        }
+        !all.is_empty()
+    }
+
+    /// Removes the records of the named run's fences, and returns whether there were any.
+    pub fn forget_fences(&self) -> bool {
+        let Some((run, _)) = &self.only else { return false };
+        self.runtime.block_on(Fence::forget(&self.readable_stores(), run))
     }
 
     /// Names a drill that still runs, and returns whether there is one.

@@ -83,7 +83,9 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         is_of_scenario && matches!(error, StoreError::Forbidden(_))
             || is_replaced && *scope == Scope::Engine(None) && args.scopes.engine.is_none()
     };
-    let is_unknown = folders.is_empty() && entries.found.is_empty();
+    // `--forget` first clears what blocks other drills. It forgets fences only if nothing else is left.
+    let had_fences = args.forget.is_some() && entries.found.is_empty() && entries.forget_fences();
+    let is_unknown = folders.is_empty() && entries.found.is_empty() && !had_fences;
     // A cluster may still have the marks of a run.
     let may_have_marks =
         args.forget.is_none() && (args.cluster_of.is_some() || !args.scopes.namespace.is_empty());
@@ -123,8 +125,10 @@ pub fn heal(args: HealArgs) -> Result<Exit, CliError> {
         (healed, exit) = (healed + count, exit.max(left));
     }
     write_reports(&replayed, "`firedrill heal`");
+    let has_fences = entries.report_fences();
     match run {
         _ if healed > 0 || exit != Exit::Pass => {}
+        _ if has_fences => terminal::say("nothing to heal: firedrill never lifts a fence"),
         Some(run) => terminal::say(&format!("{}: nothing to heal", printable(&run_of(run)))),
         None => {
             let empty = folders.is_empty().then_some(&out).filter(|_| !has_target);

@@ -96,6 +96,9 @@ fn describe(name: &str, how: &LookUp) -> String {
 /// resolver.
 fn judge(text: String, fault: Option<Resolution>, how: &LookUp, is_faulted: bool) -> Measurement {
     match fault {
+        Some(fault) if !is_faulted && !shows_fault(fault, how) => refuted(format!(
+            "{text}, past the fault's rule; with Cilium, set `socketLB.hostNamespaceOnly`"
+        )),
         Some(fault) if !shows_fault(fault, how) => refuted(text),
         Some(_) if !is_faulted => refuted(format!("{text}, but not because of the fault")),
         None if is_faulted => refuted(format!("{text}, still because of a fault")),

@@ -120,6 +120,8 @@ pub(crate) struct ContainerState {
     pub health_output: Option<String>,
     pub pid: i64,
     pub exit_code: i64,
+    /// Whether it has ended as it does without memory. An engine may miss that cause, and report only SIGKILL.
+    pub is_oom_killed: bool,
     pub addresses: BTreeSet<IpAddr>,
     /// Its addresses by network name.
     pub networks: BTreeMap<String, BTreeSet<IpAddr>>,
@@ -430,6 +432,7 @@ fn parse_state(inspected: ContainerInspectResponse) -> ContainerState {
             Some(status) => Some(status == HealthStatusEnum::HEALTHY),
         },
         pid: state.pid.unwrap_or_default(),
+        is_oom_killed: state.oom_killed == Some(true) || state.exit_code == Some(137),
         exit_code: state.exit_code.unwrap_or_default(),
         addresses: by_network.values().flatten().copied().collect(),
         networks: by_network,

@@ -31,7 +31,7 @@ use firedrill_target::provider::{
     Inspection, Platform, Prepared, Provider, Request, RunPaths, Selection, display_path, locate,
     undefined_port,
 };
-use firedrill_target::state_store::{Scope, StateStore};
+use firedrill_target::state_store::{Fenced, Scope, StateStore};
 use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss, api};
 
 /// Provides the target `docker`.
@@ -56,7 +56,9 @@ impl Provider for DockerProvider {
             return Ok(BTreeSet::new());
         };
         let selector = selector(spec, None, request.run)?;
-        Ok(block_on(|| crate::discovery::discover::resources(spec.engine.as_deref(), &selector))??)
+        Ok(block_on(|| async {
+            crate::discovery::discover::resources(spec.address().as_deref(), &selector).await
+        })??)
     }
 
     fn selection(&self, request: &Request) -> Result<Option<Selection>, Refused> {
@@ -67,9 +69,10 @@ impl Provider for DockerProvider {
             return Ok(None);
         }
         let selector = selector(spec, None, request.run)?;
-        let names =
-            block_on(|| crate::discovery::discover::names(spec.engine.as_deref(), &selector))??;
-        Ok(Some(Selection { scopes: vec![Scope::Engine(spec.engine.clone())], names }))
+        let names = block_on(|| async {
+            crate::discovery::discover::names(spec.address().as_deref(), &selector).await
+        })??;
+        Ok(Some(Selection { scopes: vec![Scope::Engine(spec.address())], names }))
     }
 
     fn revert(&self, changes: &[&PlatformChange]) -> Vec<Result<Option<String>, TargetError>> {
@@ -110,14 +113,16 @@ async fn inspect(
     let compose = compose(spec, file)?;
     let (selector, zones) =
         (selector(spec, compose.as_ref(), "")?, zones(spec, scenario.names_in_runbooks()));
-    let discovery = docker::nodes(spec.engine.as_deref(), compose.as_ref(), &selector, &zones);
+    let engine = spec.address();
+    let discovery = docker::nodes(engine.as_deref(), compose.as_ref(), &selector, &zones);
     let (nodes, mut notes) = discovery.await?;
     // These notes may explain why a service with a port is not a node.
     let help = Some(notes.join("; ")).filter(|help| !help.is_empty());
     let mut keeps_data = true;
-    engine_machine::check_architecture(spec.engine.as_deref(), binary).await?;
+    engine_machine::check_architecture(spec.address().as_deref(), binary).await?;
     if let Some(compose) = &compose {
-        engine_machine::check_backups(spec.engine.as_deref(), binary, (scenario, compose)).await?;
+        engine_machine::check_backups(spec.address().as_deref(), binary, (scenario, compose))
+            .await?;
         notes.extend(compose.notes().await?);
         let folder = compose.host_folder().await?;
         keeps_data = folder.is_some();
@@ -192,7 +197,7 @@ fn follow_moved_ports(
 fn survey(spec: &scenario::Docker) -> Result<Survey, Error> {
     let selector = selector(spec, None, "")?;
     let zones = zones(spec, BTreeSet::new());
-    block_on(|| survey::survey(spec.engine.as_deref(), &selector, &zones))?
+    block_on(|| async { survey::survey(spec.address().as_deref(), &selector, &zones).await })?
 }
 
 /// Creates the target of a run, without starting anything.
@@ -213,7 +218,7 @@ fn target(
             .scenario
             .searches(firedrill_record::history::protection::Place::Links),
         scaling: docker::Scaling::of(&prepared.scenario, spec),
-        engine: spec.engine.clone(),
+        engine: spec.address(),
         compose: compose.map(|compose| (compose, spec.keep)),
         selector,
         zones: zones(spec, prepared.scenario.names_in_runbooks()),
@@ -235,7 +240,7 @@ fn target(
 
 fn compose(spec: &scenario::Docker, file: &Path) -> Result<Option<Compose>, Error> {
     let Some(files) = compose_files(spec, file) else { return Ok(None) };
-    let mut compose = Compose::new(&files, spec.engine.clone(), spec.services.is_empty())?;
+    let mut compose = Compose::new(&files, spec.address(), spec.services.is_empty())?;
     compose.profiles = spec.profiles.value.clone();
     compose.pinned = spec.pinned_ports.clone();
     Ok(Some(compose))
@@ -271,7 +276,7 @@ fn zones(spec: &scenario::Docker, standbys: BTreeSet<String>) -> Zones {
 
 /// Describes the scenario's engine, and the containers to create there, for the user.
 fn describe(spec: &scenario::Docker, file: &Path) -> String {
-    let engine = block_on(|| engine_info::describe(spec.engine.as_deref()));
+    let engine = block_on(|| async { engine_info::describe(spec.address().as_deref()).await });
     let engine = engine.unwrap_or_else(|e| format!("({e})"));
     let compose = compose_files(spec, file).map(|files| {
         let files: Vec<String> = files.iter().map(|file| display_path(file)).collect();
@@ -311,8 +316,9 @@ impl DockerPlatform {
         if !control::is_shaped(condition) && !may_lack() {
             return None;
         }
-        let support =
-            self.shaping.get_or_init(|| query_shaping(self.spec.engine.as_deref(), &self.binary));
+        let support = self
+            .shaping
+            .get_or_init(|| query_shaping(self.spec.address().as_deref(), &self.binary));
         control::cannot_shape(condition, support.as_ref().ok()?)
     }
 
@@ -320,10 +326,11 @@ impl DockerPlatform {
         if !drive.needs_mount() || self.spec.compose.is_none() {
             return None;
         }
-        let engine = self.spec.engine.as_deref();
+        let address = self.spec.address();
+        let engine = address.as_deref();
         let query =
             || block_on(|| crate::faults::disks::missing(engine, &self.binary)).ok().flatten();
-        MISSING.lock().entry(self.spec.engine.clone()).or_insert_with(query).as_ref()?.of(drive)
+        MISSING.lock().entry(self.spec.address()).or_insert_with(query).as_ref()?.of(drive)
     }
 
     fn cannot_replace(&self, node: &NodeId, condition: &Condition) -> Option<String> {
@@ -359,7 +366,9 @@ impl DockerPlatform {
     /// Whether the engine's kernel may not support all network faults.
     fn is_old(&self) -> bool {
         let query = || {
-            let kernel = block_on(|| engine_info::kernel(self.spec.engine.as_deref())).ok()?;
+            let kernel =
+                block_on(|| async { engine_info::kernel(self.spec.address().as_deref()).await })
+                    .ok()?;
             Some(control::is_old_kernel(&kernel?))
         };
         *self.has_old_kernel.get_or_init(|| query().unwrap_or_default())
@@ -388,7 +397,7 @@ impl Platform for DockerPlatform {
     }
 
     fn scopes(&self) -> Vec<Scope> {
-        vec![Scope::Engine(self.spec.engine.clone())]
+        vec![Scope::Engine(self.spec.address())]
     }
 
     fn spared(&self, loss: ZoneLoss) -> Vec<Spared> {
@@ -397,7 +406,7 @@ impl Platform for DockerPlatform {
             return vec![];
         };
         let of_engine = || async {
-            let api = crate::api::engine::connect(self.spec.engine.as_deref()).await?;
+            let api = crate::api::engine::connect(self.spec.address().as_deref()).await?;
             spared::of_engine(&api, &self.names.values().cloned().collect::<Vec<_>>(), None).await
         };
         let all = self.neighbours.get_or_init(|| {
@@ -420,6 +429,10 @@ impl Platform for DockerPlatform {
 
     fn lock_name(&self, _: &Scope, node: &NodeId) -> Option<String> {
         self.names.get(node).cloned()
+    }
+
+    fn fenced_object(&self, node: &NodeId) -> Option<(Scope, Fenced)> {
+        Some((Scope::Engine(self.spec.address()), Fenced::Container(self.names.get(node)?.clone())))
     }
 
     fn describe(&self) -> String {

@@ -40,7 +40,13 @@ fn step_case(run: &Run, step: &StepRecord) -> Case {
 }
 
 fn primaries_case(primaries: &Primaries) -> Case {
-    let code = if primaries.nodes.len() > 1 { Code::TwoPrimaries } else { Code::Ok };
+    let code = if primaries.nodes.len() > 1 {
+        Code::TwoPrimaries
+    } else if primaries.silent.is_empty() {
+        Code::Ok
+    } else {
+        Code::MemberStateUnknown
+    };
     let (name, finding) =
         (text::primaries_case(primaries), Finding::new(code, describe_primaries(primaries)));
     Case { name, kind: CaseKind::Drill, line: None, finding, seconds: 0.0 }

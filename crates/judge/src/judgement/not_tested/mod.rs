@@ -26,7 +26,7 @@ use crate::times::load::Load;
 use crate::{Case, CaseKind, Code, Judgement, RunCheck, ScopedCheck, Spec, Verdict};
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{NodeState, Run};
-use firedrill_record::history::{Call, FaultSpan, Outcome, Time, spared};
+use firedrill_record::history::{Call, FaultSpan, NodeEventKind, Outcome, Time, spared};
 
 pub use traffic::was_felt;
 
@@ -79,6 +79,8 @@ pub enum NotTestedCode {
     NoList,
     /// Callers saw their connections close, because a loss named no `how` or a site no `gateways`.
     SilentLoss,
+    /// A fault with a failover has neither hit nor moved a leader.
+    UnmovedLeader,
 }
 
 impl NotTestedCode {
@@ -107,6 +109,7 @@ impl NotTestedCode {
             NotTestedCode::DnsCache => "dns-cache",
             NotTestedCode::NoList => "no-list",
             NotTestedCode::SilentLoss => "silent-loss",
+            NotTestedCode::UnmovedLeader => "unmoved-leader",
         }
     }
 }
@@ -147,6 +150,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::UnreadDamage, unread_damage(run, &passed)),
         (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::SilentLoss, silent_loss(run)),
+        (NotTestedCode::UnmovedLeader, unmoved_leader(run)),
         (
             NotTestedCode::NoList,
             passed
@@ -181,6 +185,21 @@ struct Shortfall<'a> {
     operations: u64,
     /// The number of operations of which the limit allows one to miss it.
     required: u64,
+}
+
+fn unmoved_leader(run: &Run) -> Option<String> {
+    run.record.faults.iter().find_map(|fault| {
+        let systems = run.runbooks.leaders.get(&fault.id)?;
+        let time = fault.injected.as_ref()?.issued..fault.healed.as_ref()?.issued;
+        let mut leaders = systems.iter().flat_map(|system| &system.nodes);
+        let is_hit = leaders.any(|leader| fault.nodes.contains(leader));
+        let mut changes = run.record.nodes.iter().filter(|one| one.kind == NodeEventKind::Leads);
+        if is_hit || changes.any(|change| time.contains(&change.at)) {
+            return None;
+        }
+        let system = systems.first()?;
+        Some(text::unmoved_leader(fault, system.group.as_deref(), system.nodes.first()?))
+    })
 }
 
 fn too_few_operations(run: &Run, passed: &[Passed]) -> Option<String> {

@@ -108,6 +108,16 @@ pub fn silent_loss(all: &[&FaultSpan]) -> String {
     )
 }
 
+pub fn unmoved_leader(fault: &FaultSpan, group: Option<&str>, leader: &NodeId) -> String {
+    let field = if fault.fault.starts_with("datacenter-") { "zone: " } else { "" };
+    let selection = group.map_or("leader".into(), |name| format!("{name}/leader"));
+    format!(
+        "a promotion: fault {} spared the leader {leader}, and its failover moved none; \
+         `{field}{selection}` hits the current one",
+        fault.number()
+    )
+}
+
 pub fn reset_by_host(all: &[&FaultSpan]) -> String {
     format!(
         "silence for callers in other sites: the Docker host may have reset their connections to \

@@ -1,6 +1,7 @@
 //! Creates the Kubernetes target from a scenario.
 
 mod clients;
+mod fences;
 mod ports;
 mod resources;
 mod settings;
@@ -33,7 +34,7 @@ use firedrill_target::provider::{
     undefined_port,
 };
 use firedrill_target::restore_kubernetes::RunningDrills;
-use firedrill_target::state_store::{Scope, StateStore};
+use firedrill_target::state_store::{Fenced, Scope, StateStore};
 use firedrill_target::{PlatformChange, Refused, Target, TargetError, ZoneLoss};
 
 /// The name of a CronJob has at most 52 characters, including the prefix `firedrill-`.
@@ -208,7 +209,8 @@ pub fn faults(scenario: &Scenario, survey: &Survey) -> Vec<FaultNeeds> {
         condition,
         nodes,
     };
-    plan::possible_faults(scenario, &survey.inventory()).into_iter().map(needs).collect()
+    let faults = plan::possible_faults(scenario, &survey.inventory()).into_iter().map(needs);
+    faults.chain(fences::needs(scenario, survey)).collect()
 }
 
 /// The namespaces that a drill may change, in this cluster.
@@ -302,6 +304,7 @@ fn target(
             .map(|conceivable| conceivable.condition)
             .collect(),
         loses_zones: settings::loses_zones(&prepared.scenario),
+        fenced: fences::nodes(&prepared.scenario, survey),
         needs_traffic: spec.agent_image.is_some() && settings::judges_load(&prepared.scenario),
         commands: Commands {
             off: spec.node_commands.off.as_ref().map(pair),
@@ -383,6 +386,14 @@ impl Platform for KubernetesPlatform {
         self.survey.lock_name(&Site::new(scope.namespace()?), node)
     }
 
+    fn fenced_object(&self, node: &NodeId) -> Option<(Scope, Fenced)> {
+        let id = self.survey.controller_of(node)?;
+        let cluster = which(&self.spec, &self.file).with_namespace(&id.site.namespace);
+        let replicas = fences::siblings(&self.survey, node).len();
+        let fenced = Fenced::Controller { kind: id.kind, name: id.name.clone(), replicas };
+        Some((Scope::Namespace(cluster), fenced))
+    }
+
     fn describe(&self) -> String {
         let all =
             which(&self.spec, &self.file).with_namespace(&self.spec.namespaces().join(" and "));
@@ -403,6 +414,7 @@ impl Platform for KubernetesPlatform {
     }
 
     fn accept(&self, prepared: &mut Prepared, is_first: bool) -> Result<(), Vec<Diagnostic>> {
+        fences::check(&prepared.scenario, &self.survey)?;
         check_plan(self, prepared, is_first).map_err(|refused| refused.diagnose(&prepared.scenario))
     }
 

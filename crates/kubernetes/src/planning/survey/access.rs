@@ -77,6 +77,14 @@ impl Survey {
                 add(&entry.site, permissions::port_forward(self.release, &[]));
             }
         }
+        for fence in faults.iter().filter(|fault| fault.condition.is_fenced) {
+            for id in fence.nodes.iter().flatten().filter_map(|node| self.controller_of(node)) {
+                let purpose = format!("for {}", fence.description);
+                let patch = Permission::new("patch", "apps", id.kind.plural(), &purpose);
+                let names = vec![id.name.clone()];
+                add(&id.site, vec![Permission { subresource: "scale", names, ..patch }]);
+            }
+        }
         for (group, lease) in &self.needs.leases {
             let Some(found) = self.found.iter().find(|found| found.origin.groups.contains(group))
             else {

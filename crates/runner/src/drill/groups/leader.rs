@@ -3,7 +3,7 @@
 //!
 //! Invariant: an ambiguous answer names no leader, because a fault would then hit a node that may not lead.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use firedrill_http::{DirectClient, root_cause};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::shorten;
 use firedrill_target::{Orchestrator, Target};
+use firedrill_workload::client::answer_times::{ANSWER_LIMIT, AnswerTimes};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -46,7 +47,7 @@ pub enum LeaderQuery {
 /// A [`LeaderQuery`] for running nodes.
 pub(super) enum Finder {
     Command { argv: Vec<String>, env: CommandEnv, placeholders: Placeholders, book: AddressBook },
-    Http { client: DirectClient, path: String, book: AddressBook },
+    Http { client: DirectClient, path: String, book: AddressBook, times: AnswerTimes },
     Label { target: Arc<dyn Target>, selector: String, nodes: Vec<NodeId> },
     Lease { target: Arc<dyn Target>, name: String, book: AddressBook },
 }
@@ -67,8 +68,13 @@ impl Finder {
                 book: book.view(Some(&group.nodes), &group.port),
             },
             LeaderQuery::Http { path, port, tls } => {
-                let client = DirectClient::new(tls.as_ref(), REQUEST_TIMEOUT)?;
-                Finder::Http { client, path, book: book.view(Some(&group.nodes), &port) }
+                let client = DirectClient::new(tls.as_ref(), 2 * ANSWER_LIMIT)?;
+                Finder::Http {
+                    client,
+                    path,
+                    book: book.view(Some(&group.nodes), &port),
+                    times: AnswerTimes::default(),
+                }
             }
             LeaderQuery::Label(selector) => {
                 Finder::Label { target, selector, nodes: group.nodes.clone() }
@@ -109,6 +115,14 @@ impl Finder {
         }
     }
 
+    /// The members whose latest request has timed out.
+    pub fn silent_nodes(&self) -> BTreeSet<NodeId> {
+        match self {
+            Finder::Http { times, .. } => times.silent_nodes(),
+            _ => BTreeSet::new(),
+        }
+    }
+
     pub async fn find(&self) -> Result<NodeId, GroupError> {
         match self {
             Finder::Command { argv, env, placeholders, book } => {
@@ -135,11 +149,17 @@ impl Finder {
                     holder: shorten::text(&holder, 100),
                 })
             }
-            Finder::Http { client, path, book } => {
+            Finder::Http { client, path, book, times } => {
                 let requests = book.nodes().into_iter().map(|node| async {
                     let status = match book.endpoint(&node, "client") {
                         Some(address) => {
-                            client.status(&address, path).await.map_err(|e| root_cause(&e))
+                            match times
+                                .ask(&node, REQUEST_TIMEOUT, client.status(&address, path))
+                                .await
+                            {
+                                Ok(status) => status.map_err(|error| root_cause(&error)),
+                                Err(timeout) => Err(timeout.to_string()),
+                            }
                         }
                         None => Err("no address".into()),
                     };

@@ -251,7 +251,13 @@ impl<'a> Restored<'a> {
         let own = self.target.clone();
         let target = own.as_deref().unwrap_or(backups.commands.target);
         let nodes = Vec::from_iter(target.inventory().ids().filter(|_| self.is_local()).cloned());
-        let purpose = Purpose { stage: Stage::Recovery, target, nodes: &nodes, are_down: false };
+        let purpose = Purpose {
+            variables: &[],
+            stage: Stage::Recovery,
+            target,
+            nodes: &nodes,
+            are_down: false,
+        };
         if !steps.run(RestorePhase::BeforeStart, purpose).await {
             return Ok(None);
         }

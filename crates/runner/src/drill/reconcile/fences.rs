@@ -22,7 +22,14 @@ impl Reconciler {
     pub async fn is_down(&self, node: &NodeId) -> bool {
         !self.condition(node, &BTreeSet::new()).life.has_process()
             || self.states.down().contains(node)
-            || self.is_healthy(node) && self.target.failure(node).await.is_some()
+            || !self.is_pod(node)
+                && self.is_healthy(node)
+                && self.target.failure(node).await.is_some()
+    }
+
+    /// Whether a cluster restarts this node by itself.
+    pub fn is_pod(&self, node: &NodeId) -> bool {
+        self.target.orchestrator().is_some_and(|platform| platform.is_pod(node))
     }
 
     /// Keeps the cold standbys down. Other nodes that do not run wait for a command of a runbook. `is_created`: the
@@ -83,12 +90,14 @@ impl Reconciler {
         if let Some(node) = down.iter().find(keeps_down) {
             return Err(format!("a fault keeps {node} down; start it in `failback`"));
         }
+        // The fence of a pod that has only crashed would stop its whole controller.
+        down.retain(|node| !self.is_pod(node) || self.states.kept_down().contains(node));
         // A target starts only what it has stopped.
         self.fence(&down).await?;
         self.states.fenced.lock().retain(|node, _| !down.contains(node));
         self.states.stopped.lock().retain(|node| !down.contains(node));
         let unproven = self.change(&down, None).await.unproven;
-        for node in down.iter().filter(|node| self.is_healthy(node)) {
+        for node in down.iter().filter(|node| self.is_healthy(node) && !self.is_pod(node)) {
             if let Some(failure) = self.target.failure(node).await {
                 return Err(format!("{node}: {failure}"));
             }

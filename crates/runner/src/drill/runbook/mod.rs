@@ -4,10 +4,13 @@
 //!
 //! On a system that outlives the drill, the journal says how far each unfinished runbook has come.
 
+mod lost_zones;
 mod primaries;
 mod programs;
+mod progress;
 mod questions;
 mod reach;
+mod selection;
 mod step;
 mod switchover;
 
@@ -19,17 +22,19 @@ use parking_lot::Mutex;
 use super::commands::CommandRunner;
 use super::context::Context;
 use super::reconcile::Reconciler;
+use crate::Providers;
 use crate::error::Abort;
-use crate::journal::Undo;
 use firedrill_core::event::EventKind;
-use firedrill_core::secret::scrub;
 use firedrill_record::history::Change;
-use firedrill_record::history::runbook::{Phase, RunbookFact, StepRecord, StepState};
+use firedrill_record::history::runbook::{Phase, Primaries, RunbookFact, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
 use firedrill_scenario::fault::{At, Effect, Procedure, RunbookStep};
 use firedrill_scenario::plan::PlannedFault;
+use firedrill_target::provider::Prepared;
+use lost_zones::LostZones;
 pub(super) use primaries::PrimaryCount;
+use progress::Unfinished;
 pub(super) use questions::Questions;
 
 /// A node may end this long after the last step that can have stopped it.
@@ -39,12 +44,14 @@ pub(super) struct Runbooks<'a> {
     context: &'a Context,
     pub commands: &'a CommandRunner<'a>,
     reconciler: &'a Reconciler,
-    scenario: Option<&'a Scenario>,
+    prepared: Option<&'a Prepared>,
+    providers: &'a Providers,
+    pub lost_zones: LostZones,
     pub questions: Questions,
     /// The nodes of each fault.
     victims: Mutex<BTreeMap<u32, Vec<NodeId>>>,
-    /// The journal's entry for each unfinished runbook.
-    entries: Mutex<BTreeMap<u32, Option<u32>>>,
+    /// By the ID of their fault.
+    unfinished: Mutex<BTreeMap<u32, Unfinished>>,
 }
 
 /// Why a step has not succeeded.
@@ -73,24 +80,26 @@ impl<'a> Runbooks<'a> {
     pub fn new(
         commands: &'a CommandRunner<'a>,
         reconciler: &'a Reconciler,
-        scenario: Option<&'a Scenario>,
+        prepared: Option<&'a Prepared>,
+        providers: &'a Providers,
     ) -> Runbooks<'a> {
-        let (questions, victims, entries) = Default::default();
         Runbooks {
             context: commands.context,
             commands,
             reconciler,
-            scenario,
-            questions,
-            victims,
-            entries,
+            prepared,
+            providers,
+            questions: Questions::default(),
+            lost_zones: LostZones::default(),
+            victims: Mutex::default(),
+            unfinished: Mutex::default(),
         }
     }
 
     /// Keeps the nodes of a fault, and records whether requests can reach them.
     pub fn note_injection(&self, fault: &PlannedFault, effect: &Effect, change: &Change) {
         self.victims.lock().insert(fault.id, effect.victims.clone());
-        let Some(scenario) = self.scenario.filter(|_| change.unproven.is_none()) else { return };
+        let Some(scenario) = self.scenario().filter(|_| change.unproven.is_none()) else { return };
         let all = self.commands.nodes();
         let group = scenario.workload.as_ref().and_then(|load| load.group.as_ref());
         let entries = group.and_then(|name| scenario.members.get(name.as_str())).unwrap_or(&all);
@@ -103,17 +112,23 @@ impl<'a> Runbooks<'a> {
         }
     }
 
-    /// Says which nodes stay down on a system that outlives the drill.
-    pub fn note_fences(&self) {
-        for node in self.reconciler.states.fenced.lock().keys().filter(|_| self.outlives_drill()) {
-            self.context.emit(EventKind::Note(format!(
-                "{node} stays down, because no step has started it"
-            )));
+    /// Records the leaders that a fault with a failover may hit or move. Call it before the injection.
+    pub fn record_leaders(&self, fault: &PlannedFault) {
+        let leaders = self.commands.systems.all().filter_map(|system| {
+            Some(Primaries::new(system.name().map(String::from), [system.watched_leader()?].into()))
+        });
+        if fault.has_steps(Phase::Failover) {
+            self.context
+                .emit(EventKind::Runbook(RunbookFact::Leaders(fault.id, leaders.collect())));
         }
     }
 
+    fn scenario(&self) -> Option<&Scenario> {
+        self.prepared.map(|prepared| &prepared.scenario)
+    }
+
     fn outlives_drill(&self) -> bool {
-        self.scenario.is_some_and(|scenario| !scenario.target.is_created())
+        self.scenario().is_some_and(|scenario| !scenario.target.is_created())
     }
 
     /// Runs one list of steps. `Err`: the drill has to end.
@@ -135,12 +150,12 @@ impl<'a> Runbooks<'a> {
             if self.commands.ending.is_cancelled() {
                 return Err(Abort::Interrupted);
             }
-            self.note_progress(fault, index, true).await?;
+            self.note_progress(fault, index, false).await?;
             let mut own = planned(fault.id, step);
             (own.state, own.from) = (StepState::Running, Some(self.context.now()));
             let result = self.run_step(step.2, &mut own).await;
             self.finish(own, result)?;
-            self.note_progress(fault, index + 1, false).await?;
+            self.note_progress(fault, index, true).await?;
         }
         Ok(())
     }
@@ -162,33 +177,5 @@ impl<'a> Runbooks<'a> {
         (step.state, step.to) = (state, Some(self.context.now()));
         record(self.context, &step);
         result
-    }
-
-    /// Replaces the journal's entry. `done`: the number of finished steps. `has_begun`: the next one runs.
-    async fn note_progress(
-        &self,
-        fault: &PlannedFault,
-        done: usize,
-        has_begun: bool,
-    ) -> Result<(), Abort> {
-        let names = Vec::from_iter(
-            fault.steps().map(|(phase, _, step)| format!("{phase} `{}`", step.name())),
-        );
-        let (done, rest) = names.split_at(done);
-        let (begun, remaining) = rest.split_at(has_begun.into());
-        let lists = [("done", done), ("begun", begun), ("remaining", remaining)].into_iter();
-        let lists = lists
-            .filter(|(_, all)| !all.is_empty())
-            .map(|(label, all)| format!("; {label}: {}", all.join(", ")));
-        let text = format!(
-            "the runbook of fault {} is not finished{}",
-            fault.id + 1,
-            String::from_iter(lists)
-        );
-        let undo =
-            (self.outlives_drill() && !rest.is_empty()).then(|| Undo::Runbook(scrub(&text).into()));
-        let entry = self.context.journal(undo).await?.pop();
-        self.context.close_entry(self.entries.lock().insert(fault.id, entry).flatten());
-        Ok(())
     }
 }

@@ -1,19 +1,27 @@
 //! Counts the primaries of each system before the first fault, and after the load.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::sleep;
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::Runbooks;
 use crate::drill::context::Context;
 use crate::drill::groups::{System, Systems};
 use firedrill_core::event::EventKind;
 use firedrill_judge::runbooks::describe_primaries;
+use firedrill_record::abilities::kind_of;
 use firedrill_record::history::runbook::{Primaries, RunbookFact};
+use firedrill_record::inventory::NodeId;
+use firedrill_workload::client::answer_times::ANSWER_LIMIT;
 
 const PAUSE: Duration = Duration::from_millis(500);
+/// How often to ask a member that does not answer, before its role counts as unknown.
+const ATTEMPTS: usize = 5;
 
 pub(in crate::drill) struct PrimaryCount<'a> {
     context: &'a Context,
@@ -47,17 +55,45 @@ impl<'a> PrimaryCount<'a> {
         self.has_faults.run_until_cancelled(join_all(self.systems.all().map(count))).await;
     }
 
-    pub async fn count_at_end(&self) {
+    pub async fn count_at_end(&self, runbooks: &Runbooks<'_>) {
         let single = self.single.lock().clone();
         for system in single {
-            let Some(nodes) = system.primaries().await.filter(|all| !all.is_empty()) else {
-                continue;
-            };
-            let primaries = Primaries::new(system.name().map(String::from), nodes);
+            let mut primaries = Primaries::new(system.name().map(String::from), BTreeSet::new());
+            for _ in 0..ATTEMPTS {
+                primaries.nodes = system.primaries().await.unwrap_or_default();
+                primaries.silent = &runbooks.unexplained_silence(&system).await - &primaries.nodes;
+                if primaries.silent.is_empty() {
+                    break;
+                }
+            }
             if primaries.nodes.len() > 1 {
                 self.context.emit(EventKind::Note(describe_primaries(&primaries)));
             }
-            self.context.emit(EventKind::Runbook(RunbookFact::Primaries(primaries)));
+            if !primaries.nodes.is_empty() || !primaries.silent.is_empty() {
+                self.context.emit(EventKind::Runbook(RunbookFact::Primaries(primaries)));
+            }
         }
+    }
+}
+
+impl Runbooks<'_> {
+    /// The members that run without a fault or a fence, but have not told their role.
+    pub(super) async fn unexplained_silence(&self, system: &System) -> BTreeSet<NodeId> {
+        let mut all = BTreeSet::new();
+        for node in &system.silent_nodes() - &self.reconciler.states.down() {
+            if self.reconciler.is_healthy(&node) && !self.is_switched_off(system, &node).await {
+                all.insert(node);
+            }
+        }
+        all
+    }
+
+    /// Whether a node is external, and accepts no connection. That is all that firedrill sees of a fence there.
+    async fn is_switched_off(&self, system: &System, node: &NodeId) -> bool {
+        if self.prepared.is_none_or(|prepared| kind_of(&prepared.plan.target, node) != "external") {
+            return false;
+        }
+        let Some(address) = system.book.endpoint(node, "client") else { return true };
+        !matches!(timeout(ANSWER_LIMIT, TcpStream::connect(address)).await, Ok(Ok(_)))
     }
 }

@@ -14,7 +14,7 @@ const LOOKUP: &str = r#"command -v "$0" >/dev/null || echo missing"#;
 impl Runbooks<'_> {
     /// Fails if a program is certainly missing.
     pub async fn find_programs(&self) -> Result<(), Abort> {
-        let steps = Vec::from_iter(self.scenario.iter().flat_map(|all| all.runbook_steps()));
+        let steps = Vec::from_iter(self.scenario().into_iter().flat_map(|all| all.runbook_steps()));
         for (_, phase, step) in steps {
             for command in step.commands().into_iter().flatten() {
                 let program = &command.run[0];
@@ -35,7 +35,7 @@ impl Runbooks<'_> {
             return (!is_installed(program)).then(|| "on this machine".into());
         };
         let argv = ["sh", "-c", LOOKUP, program].map(String::from);
-        for node in self.select(nodes, None).await.ok()? {
+        for node in self.select(nodes, None, &[]).await.ok()? {
             let output = containers.execute(&node, &argv, LOOKUP_LIMIT).await;
             if output.is_ok_and(|output| output.text().trim() == "missing") {
                 return Some(format!("in {node}"));

@@ -1,20 +1,24 @@
 //! Carries out one step of a runbook.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::lost_zones::LOST_SERVER;
 use super::{Failure, Runbooks, record};
 use crate::drill::commands::Purpose;
 use crate::error::GroupError;
+use crate::shared::Fence;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
-use firedrill_record::history::runbook::{StepRecord, StepState};
+use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
 use firedrill_scenario::Initialize;
-use firedrill_scenario::fault::{At, Leaders, Nodes, RunbookStep};
+use firedrill_scenario::fault::{At, Nodes, RunbookStep};
 
 /// The time for an attempt of `until` that starts just before the limit.
 const LAST_ATTEMPT: Duration = Duration::from_secs(1);
@@ -31,13 +35,12 @@ impl Runbooks<'_> {
         step: &RunbookStep,
         own: &mut StepRecord,
     ) -> Result<(), Failure> {
-        let limit = step.timeout.0;
-        let deadline = Instant::now() + limit + step.wait.unwrap_or_default().0;
+        let deadline = Instant::now() + step.timeout.0 + step.wait.unwrap_or_default().0;
         if step.run.is_some() || step.ask.is_some() {
             self.reconciler.states.runbook_commands.lock().insert(own.fault, Time(u64::MAX));
         }
         if let Some(text) = &step.ask {
-            let answer = timeout(limit, self.questions.ask(own.fault));
+            let answer = timeout(step.timeout.0, self.questions.ask(own.fault));
             own.state = StepState::Asking(text.clone());
             record(self.context, own);
             own.by = self.wait(answer).await?.map_err(|_| Failure::Unconfirmed)?.ok();
@@ -47,36 +50,28 @@ impl Runbooks<'_> {
         if let Some(time) = step.wait {
             self.wait(sleep(time.0)).await?;
         } else if let Some(nodes) = &step.stop {
-            let nodes = self.select(nodes, None).await?;
-            self.reconciler.fence(&nodes).await.map_err(Failure::Failed)?;
-            own.fenced = nodes;
+            own.fenced = self.stop(nodes, own.phase, deadline).await?;
         } else if let Some(nodes) = &step.start {
-            self.reconciler
-                .start(&self.select(nodes, None).await?)
-                .await
-                .map_err(Failure::Failed)?;
+            self.start(nodes, own.phase, deadline).await?;
         }
         // `until` runs where `run` ran, although that may have moved the leader.
         let inside = match &step.nodes {
-            Some(nodes) => Some(self.select(nodes, nodes.is_leader().then_some(limit)).await?),
+            Some(nodes) => Some(self.select_survivors(nodes, own.phase, deadline).await?),
             None => None,
         };
         let [run, until] = step.commands();
         if let Some(run) = run {
-            self.execute(own.fault, run, inside.as_deref(), pending::<()>()).await?;
+            self.execute(own, run, inside.as_deref(), pending::<()>()).await?;
         }
         let Some(mut until) = until else { return Ok(()) };
         until.timeout = Span(deadline.saturating_duration_since(Instant::now()) + LAST_ATTEMPT);
-        let end = self.commands.ending.cancelled();
-        self.execute(own.fault, until, inside.as_deref(), end).await.map_err(
-            |failure| match failure {
-                Failure::Failed(why) => Failure::Failed(format!(
-                    "`until` has not succeeded within {}: {why}",
-                    step.timeout
-                )),
-                other => other,
-            },
-        )
+        match self.execute(own, until, inside.as_deref(), self.commands.ending.cancelled()).await {
+            Err(Failure::Failed(why)) => Err(Failure::Failed(format!(
+                "`until` has not succeeded within {}: {why}",
+                step.timeout
+            ))),
+            result => result,
+        }
     }
 
     /// Waits for a future, unless the drill ends first.
@@ -84,45 +79,84 @@ impl Runbooks<'_> {
         self.commands.ending.run_until_cancelled(future).await.ok_or(Failure::Interrupted)
     }
 
-    /// Selects nodes. Unless it may `wait` for a leader, the last one counts while there is none, so that a step can
-    /// fence the lost primary, and promote its follower.
-    pub(super) async fn select(
+    /// Fences nodes, and returns them.
+    async fn stop(
         &self,
         nodes: &Nodes,
-        wait: Option<Duration>,
+        phase: Phase,
+        deadline: Instant,
     ) -> Result<Vec<NodeId>, Failure> {
-        let mut leaders = Leaders::new();
-        for group in nodes.leaders() {
-            let system = self.commands.systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
-            let found = self.wait(system.await_leader(wait.unwrap_or_default())).await?;
-            let last = system.last_leader.lock().clone().filter(|_| wait.is_none());
-            leaders.insert(group, found.or_else(|error| last.ok_or(error))?.into());
+        let nodes = self.select(nodes, None, &[]).await?;
+        self.await_sites(&nodes, phase, deadline).await?;
+        let recorded = self.record_fences(&nodes, Some(&self.context.run));
+        let ((), fenced) = tokio::join!(recorded, self.reconciler.fence(&nodes));
+        fenced.map_err(Failure::Failed)?;
+        // A site that has gone meanwhile gets the fence only when it is back.
+        if nodes.iter().any(|node| self.reconciler.states.is_excused(node)) {
+            self.await_sites(&nodes, phase, deadline).await?;
         }
-        Ok(self.commands.select(nodes, &leaders)?)
+        Ok(nodes)
+    }
+
+    async fn start(&self, nodes: &Nodes, phase: Phase, deadline: Instant) -> Result<(), Failure> {
+        let nodes = self.select(nodes, None, &[]).await?;
+        self.await_sites(&nodes, phase, deadline).await?;
+        self.reconciler.start(&nodes).await.map_err(Failure::Failed)?;
+        self.record_fences(&nodes, None).await;
+        Ok(())
+    }
+
+    /// See [`Fence::record`].
+    async fn record_fences(&self, nodes: &[NodeId], run: Option<&str>) {
+        let Some(prepared) = self.prepared else { return };
+        if !self.outlives_drill() {
+            return;
+        }
+        let objects = nodes.iter().filter_map(|node| prepared.platform.fenced_object(node));
+        let records = BTreeSet::from_iter(objects)
+            .into_iter()
+            .map(|(scope, object)| Fence::record(self.providers, scope, object, run));
+        join_all(records).await;
     }
 
     async fn execute(
         &self,
-        fault: u32,
+        own: &mut StepRecord,
         mut command: Initialize,
         inside: Option<&[NodeId]>,
         end: impl Future,
     ) -> Result<(), Failure> {
-        let mut nodes = self.victims.lock().get(&fault).cloned().unwrap_or_default();
+        let mut nodes = self.victims.lock().get(&own.fault).cloned().unwrap_or_default();
+        let mut lost_clusters = vec![];
         if let Some(inside) = inside {
             let names = inside.iter().map(|node| At::without_place(node.to_string()));
             command.nodes = Some(At::without_place(Nodes::Names(names.collect())));
             nodes.clear();
             // A pod that is down has nothing in which a command could run.
-            for node in inside.iter().filter(|_| self.commands.target.orchestrator().is_none()) {
+            for node in inside.iter().filter(|node| !self.reconciler.is_pod(node)) {
                 nodes.extend(self.reconciler.is_down(node).await.then(|| node.clone()));
             }
+        } else if own.phase != Phase::Failback && !self.lost_zones.is_empty() {
+            own.could_reach_lost_zone = true;
+            lost_clusters = self.lost_zones.clusters(self.commands.target);
         }
+        let variables = &self.lost_zones.variables(&lost_clusters).map_err(|error| {
+            Failure::Failed(format!("cannot write a temporary kubeconfig file: {error}"))
+        })?;
         if self.commands.ending.is_cancelled() {
             return Err(Failure::Interrupted);
         }
-        let purpose =
-            Purpose { are_down: inside.is_some(), ..self.commands.purpose(Stage::Runbook, &nodes) };
-        Ok(self.commands.run(&command, purpose, end).await.ok_or(Failure::Interrupted)??)
+        let purpose = Purpose {
+            are_down: inside.is_some(),
+            variables,
+            ..self.commands.purpose(Stage::Runbook, &nodes)
+        };
+        match self.commands.run(&command, purpose, end).await.ok_or(Failure::Interrupted)? {
+            Err(error) if error.to_string().contains(LOST_SERVER) => Err(Failure::Failed(format!(
+                "it needs the lost cluster {} (to fence pods there, use `stop`): {error}",
+                lost_clusters.join(", ")
+            ))),
+            result => Ok(result?),
+        }
     }
 }

@@ -97,6 +97,9 @@ impl Runbooks<'_> {
                 Err(error) => break error.to_string(),
             }
         };
+        if let Some(node) = self.unexplained_silence(system).await.first() {
+            return Ok(Err(format!("the leader is unknown, because {node} does not answer")));
+        }
         let mut step =
             StepRecord::new(fault, Phase::Switchover, spec.steps.0.len() + 1, "moves".into());
         (step.from, step.what) = (Some(from), "wait for the new leader".into());

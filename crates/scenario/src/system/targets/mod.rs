@@ -28,7 +28,6 @@ pub use sites::{External, Site};
 /// The system under test, and where it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
-#[expect(clippy::large_enum_variant, reason = "a scenario has one target")]
 pub enum Target {
     /// Processes on this machine: the embedded store, or your own command.
     Local(Local),
@@ -250,6 +249,19 @@ impl Local {
     }
 }
 
+impl Docker {
+    /// The start of an engine's address that names a Docker context.
+    pub const CONTEXT_SCHEME: &str = "context://";
+
+    /// The address of the engine, as `--engine` takes it. `None`: that of the docker command.
+    pub fn address(&self) -> Option<String> {
+        match &self.context {
+            Some(name) => Some(format!("{}{name}", Docker::CONTEXT_SCHEME)),
+            None => self.engine.clone(),
+        }
+    }
+}
+
 /// Containers in a Docker engine. Set exactly one of `compose`, `project`, `selector` and `containers`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -286,6 +298,8 @@ pub struct Docker {
     /// The address of the engine, such as unix:///run/docker.sock, tcp://host:2376 or ssh://user@host. Default: the
     /// engine that the docker command uses.
     pub engine: Option<String>,
+    /// Instead of `engine`: the Docker context that has the engine's address and its certificates.
+    pub context: Option<At<String>>,
     /// The host ports of `compose` that the scenario names, each with the port that the drill publishes for it.
     #[serde(skip)]
     #[schemars(skip)]
@@ -387,6 +401,7 @@ impl Default for Docker {
             ready: Ready { timeout: Span::secs(60), ..Ready::default() },
             stop_timeout: None,
             engine: None,
+            context: None,
             pinned_ports: BTreeMap::new(),
         }
     }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::Etcd;
 use super::gateway::Gateway;
 use crate::Error;
+use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::catch_up::await_catch_up;
 use firedrill_record::history::MemberStatus;
 use firedrill_record::inventory::NodeId;
@@ -66,8 +67,9 @@ impl Etcd {
     /// Returns a member's status, or why there is none.
     pub(super) async fn status(&self, index: usize, limit: Duration) -> Result<Status, Error> {
         let mut etcd = self.gateway(index).map_err(|e| e.error)?;
-        let deadline = Instant::now() + limit;
-        let result = etcd.post("maintenance/status", &json!({}), deadline).await;
+        let body = json!({});
+        let question = etcd.post("maintenance/status", &body, Instant::now() + 2 * ANSWER_LIMIT);
+        let result = self.times.ask(&self.members.nodes[index], limit, question).await?;
         // The caller names the member itself.
         let response = result.map_err(|failure| match failure.error {
             Error::AtServer { error, .. } => *error,

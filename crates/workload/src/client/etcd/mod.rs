@@ -64,6 +64,7 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// The driver for etcd.
 #[derive(Debug, Clone)]
 pub struct Etcd {
+    times: Arc<super::answer_times::AnswerTimes>,
     members: Arc<Members>,
     objects: Objects,
     model: Model,
@@ -101,6 +102,7 @@ impl Etcd {
         let (objects, known_ids) = (Objects::new(run), Default::default());
         let health = health(&members, objects.clone());
         Ok(Etcd {
+            times: Arc::default(),
             members,
             objects,
             model,

@@ -28,6 +28,7 @@ use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use firedrill_core::secret::Secret;
@@ -128,8 +129,7 @@ async fn report(server: &Server<Access>) -> Report {
         let mut session = server.session(false).await.map_err(|failure| failure.error)?;
         Status::read(&mut session).await
     };
-    let status = timeout(STATUS_TIMEOUT, request).await;
-    let status = status.unwrap_or(Err(Error::StatusTimeout(STATUS_TIMEOUT)));
+    let status = server.times.ask(&server.node, STATUS_TIMEOUT, request).await.flatten();
     Report::new(&server.book, &server.node, status)
 }
 
@@ -168,7 +168,7 @@ impl Driver for Mysql {
 
     fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async {
-            let found = self.servers.find_writable(0, STATUS_TIMEOUT).await;
+            let found = self.servers.find_writable(0, ANSWER_LIMIT).await;
             let (_, mut session) = found.map_err(|(_, error)| error)?;
             self.objects.remove(&mut session).await
         })
@@ -186,6 +186,10 @@ impl Driver for Mysql {
 impl Leadership for Mysql {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { self.topology().await.leader() })
+    }
+
+    fn silent_nodes(&self) -> std::collections::BTreeSet<NodeId> {
+        self.servers.times.silent_nodes()
     }
 
     fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {

@@ -80,6 +80,7 @@ struct Cluster {
     subscribers: AtomicU32,
     may_have_stream: AtomicBool,
     is_tls_first: OnceLock<bool>,
+    times: super::answer_times::AnswerTimes,
     /// When the load could begin, if the stream keeps messages that consumers have read.
     stores_since: OnceLock<Instant>,
 }
@@ -224,6 +225,7 @@ impl Nats {
             subscribers: AtomicU32::new(0),
             may_have_stream: AtomicBool::new(false),
             is_tls_first: OnceLock::new(),
+            times: Default::default(),
             stores_since: OnceLock::new(),
         })))
     }
@@ -293,8 +295,10 @@ impl Leadership for Nats {
             self.0.options.jetstream.as_ref()?;
             let api = format!("STREAM.INFO.{}", self.0.stream());
             let servers = Server::all(&self.0.book.direct(), None);
-            let asked =
-                servers.iter().map(|s| timeout(LEADER_TIMEOUT, self.0.request(s, &api, "")));
+            let asked = servers.iter().map(|server| async {
+                let question = self.0.request(server, &api, "");
+                self.0.times.ask(&NodeId::new(&server.name), LEADER_TIMEOUT, question).await
+            });
             let answers = join_all(asked).await.into_iter().zip(&servers);
             let mut leaders = answers.filter_map(|(answer, server)| {
                 let (name, info) = answer.ok()?.ok()?;

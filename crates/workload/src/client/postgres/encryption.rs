@@ -4,6 +4,7 @@
 use std::future::{Ready, ready};
 use std::io;
 use std::pin::Pin;
+use std::sync::OnceLock;
 use std::task::{Context, Poll};
 
 use sha2::{Digest, Sha256, Sha384, Sha512};
@@ -31,6 +32,10 @@ pub(super) struct Access {
     login: Config,
     mode: SslMode,
     encryption: Encryption,
+    /// The message with which a server has refused this login the state of its log.
+    pub log_refusal: OnceLock<String>,
+    /// The same for its role.
+    pub role_refusal: OnceLock<String>,
 }
 
 /// Whether a connection uses TLS.
@@ -109,7 +114,13 @@ impl Access {
         login.password(options.password.as_ref().and_then(Secret::reveal).unwrap_or_default());
         // `open` negotiates TLS itself, because the crate's errors do not say that a server has none.
         login.ssl_negotiation(SslNegotiation::Direct);
-        Ok(Access { login, mode, encryption: Encryption::new(tls, trust(mode, tls))? })
+        Ok(Access {
+            login,
+            mode,
+            encryption: Encryption::new(tls, trust(mode, tls))?,
+            log_refusal: OnceLock::new(),
+            role_refusal: OnceLock::new(),
+        })
     }
 
     /// Whether a server accepts a login of another user.
@@ -124,6 +135,8 @@ impl Access {
             login: self.login.clone(),
             mode: self.mode,
             encryption: self.encryption.clone(),
+            log_refusal: OnceLock::new(),
+            role_refusal: OnceLock::new(),
         };
         other.login.user(user).password(password);
         match other.open(host, port).await {

@@ -8,7 +8,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use tokio::time::timeout;
+use tokio_postgres::Row;
+use tokio_postgres::error::SqlState;
 
 use super::connection::{Session, error_message};
 use super::encryption::Access;
@@ -40,6 +41,10 @@ const STATUS_QUERY: &str = "SELECT pg_is_in_recovery(), \
         WHERE datid IS NULL), \
     CASE WHEN pg_is_in_recovery() THEN pg_is_wal_replay_paused() ELSE false END";
 
+/// Has the same columns, but only the role and the address, for services such as Aurora that hide their log.
+const ROLE_QUERY: &str = "SELECT pg_is_in_recovery(), NULL::bigint, '0'::text, false, NULL::int, \
+    inet_server_addr(), inet_server_port(), 0::bigint, false";
+
 /// A server's report about itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Status {
@@ -57,16 +62,44 @@ pub(super) struct Status {
     is_paused: bool,
     /// The timeline that a replica receives, if the role may see it.
     received_timeline: Option<u32>,
+    /// The server's reason, if it tells only its role.
+    log_refusal: Option<String>,
+}
+
+/// Whether a server would answer the same query with this error again.
+fn is_refusal(error: &tokio_postgres::Error) -> bool {
+    let Some(error) = error.as_db_error() else { return false };
+    // Class 42 has missing permissions, functions and views.
+    *error.code() == SqlState::FEATURE_NOT_SUPPORTED
+        || error.code().code().starts_with("42")
+        || error.message().contains("wal_level")
 }
 
 impl Server {
+    /// Asks for as much as the server tells. A refused query is not repeated, because it would fill the server's log.
+    async fn status_row(&self, session: &Session) -> Result<Row, Error> {
+        let failed = |error| Error::External(error_message(&error));
+        if self.connector.log_refusal.get().is_none() {
+            match session.client.query_typed_one(STATUS_QUERY, &[]).await {
+                Err(error) if is_refusal(&error) => {
+                    self.connector.log_refusal.get_or_init(|| error_message(&error));
+                }
+                row => return row.map_err(failed),
+            }
+        }
+        let row = session.client.query_typed_one(ROLE_QUERY, &[]).await;
+        if let Err(error) = &row
+            && is_refusal(error)
+        {
+            let message = format!("{}: {}", self.node, error_message(error));
+            self.connector.role_refusal.get_or_init(|| message);
+        }
+        row.map_err(failed)
+    }
+
     /// Returns the status of the server that answers a session with this node.
     pub(super) async fn status(&self, session: &Session) -> Result<Status, Error> {
-        let row = session
-            .client
-            .query_typed_one(STATUS_QUERY, &[])
-            .await
-            .map_err(|e| Error::External(error_message(&e)))?;
+        let row = self.status_row(session).await?;
         let read = || {
             let (replica, lsn): (bool, Option<i64>) = (row.try_get(0)?, row.try_get(1)?);
             let timeline: Option<String> = row.try_get(2)?;
@@ -78,6 +111,7 @@ impl Server {
                 standbys: row.try_get::<_, i64>(7)?.try_into().unwrap_or(0),
                 lsn: lsn.and_then(|lsn| u64::try_from(lsn).ok()).unwrap_or(0),
                 timeline: timeline.filter(|_| !replica),
+                log_refusal: self.connector.log_refusal.get().cloned(),
                 is_receiving: row.try_get(3)?,
                 is_paused: row.try_get(8)?,
                 received_timeline: row
@@ -92,12 +126,17 @@ impl Server {
     }
 }
 
-pub(super) async fn status(server: &Server) -> Result<Status, Error> {
+async fn status(server: &Server) -> Result<Status, Error> {
+    status_within(server, STATUS_TIMEOUT).await
+}
+
+/// `near_limit`: the time limit for a server at no distance.
+pub(super) async fn status_within(server: &Server, near_limit: Duration) -> Result<Status, Error> {
     let request = async {
         let session = server.session(false).await.map_err(|failure| failure.error)?;
         server.status(&session).await
     };
-    timeout(STATUS_TIMEOUT, request).await.unwrap_or(Err(Error::StatusTimeout(STATUS_TIMEOUT)))
+    server.times.ask(&server.node, near_limit, request).await.flatten()
 }
 
 impl Postgres {
@@ -153,6 +192,11 @@ fn position(
     let Some((leader, primary)) = leader else {
         return behind("there is no single primary".into());
     };
+    if let Some(refusal) = &status.log_refusal
+        && status.timeline.is_none()
+    {
+        return Err(MemberStatus::Unknown(format!("the server hides its log: {refusal}")));
+    }
     let outdated =
         status.received_timeline.zip(primary.timeline).filter(|(followed, new)| followed < new);
     match status.timeline {
@@ -183,6 +227,7 @@ mod tests {
         is_receiving: false,
         is_paused: false,
         received_timeline: None,
+        log_refusal: None,
     };
     const REPLICA: Status = Status {
         server: None,
@@ -192,6 +237,7 @@ mod tests {
         is_receiving: true,
         is_paused: false,
         received_timeline: Some(3),
+        log_refusal: None,
     };
 
     /// Returns the result for p2.

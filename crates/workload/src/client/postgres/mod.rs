@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::failure::{Failure, retry};
 use super::sql::{PREPARE_TIMEOUT, Servers, SessionSlot};
@@ -26,6 +26,7 @@ use super::ssl_mode::SslMode;
 use super::tls::Tls;
 use super::{Client, ClientError, Driver};
 use crate::Model;
+use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, Unready};
 use encryption::Access;
@@ -135,7 +136,7 @@ impl Driver for Postgres {
 
     fn remove_data(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async {
-            let found = self.servers.find_writable(0, Duration::from_secs(2)).await;
+            let found = self.servers.find_writable(0, ANSWER_LIMIT).await;
             let (_, session) = found.map_err(|(_, error)| error)?;
             self.objects.remove(&session).await.map_err(|failure| failure.error)
         })
@@ -154,7 +155,7 @@ impl Postgres {
     /// The primaries, each with its timeline.
     async fn timelines(&self) -> Vec<(u32, NodeId)> {
         let requests = self.servers.all().map(|server| async {
-            let status = timeout(STATUS_TIMEOUT, members::status(server)).await.ok()?.ok()?;
+            let status = members::status_within(server, STATUS_TIMEOUT).await.ok()?;
             status.timeline.zip(status.server)
         });
         join_all(requests).await.into_iter().flatten().collect()
@@ -164,6 +165,14 @@ impl Postgres {
 impl Leadership for Postgres {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(async { newest_primary(self.timelines().await) })
+    }
+
+    fn refusal(&self) -> Option<String> {
+        self.servers.all().next()?.connector.role_refusal.get().cloned()
+    }
+
+    fn silent_nodes(&self) -> std::collections::BTreeSet<NodeId> {
+        self.servers.times.silent_nodes()
     }
 
     fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::redis::{cmd, from_redis_value};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::connect::{Link, SERVER_LOGIN};
 use super::directory::{Directory, SERVER};
@@ -41,7 +41,7 @@ impl Directory {
                 let server = self.server_of(node, &mut link).await?;
                 Ok::<_, Failure>((server.ok_or(RedisClientError::ServerIsNoNode)?, response))
             };
-            timeout(limit, request).await.ok()?.ok()
+            self.server_times.ask(node, limit, request).await.ok()?.ok()
         });
         let responses = collect_responses(requests, Option::is_some).await;
         let mut view = View::default();

@@ -38,8 +38,30 @@ impl Link {
         self.node.as_ref().map_or(self.address.as_str(), NodeId::as_str)
     }
     pub(super) async fn role(&mut self) -> Result<Role, Failure> {
-        let response = self.connection.query(&cmd("ROLE"), SERVER_LOGIN).await?;
-        Role::parse(response).ok_or_else(|| RedisClientError::NoRole.into())
+        let role = match self.send(&cmd("ROLE")).await {
+            Ok(response) => Role::parse(response),
+            Err(error) if is_refusal(&error) => self.role_from_info().await?,
+            Err(error) => return Err(classify(&error, SERVER_LOGIN)),
+        };
+        role.ok_or_else(|| RedisClientError::NoRole.into())
+    }
+    /// For services such as Redis Cloud, which have no `ROLE`.
+    async fn role_from_info(&mut self) -> Result<Option<Role>, Failure> {
+        let info: String = match self.send(cmd("INFO").arg("replication")).await {
+            Ok(response) => from_redis_value(response).unwrap_or_default(),
+            Err(error) if is_refusal(&error) => {
+                let refusal = RedisClientError::PermissionDenied(error_message(&error));
+                return Err(Failure::settings(refusal));
+            }
+            Err(error) => return Err(classify(&error, SERVER_LOGIN)),
+        };
+        let field = |name| info.lines().find_map(|line| line.strip_prefix(name));
+        let replicas = field("connected_slaves:").and_then(|count| count.parse().ok());
+        Ok(match field("role:") {
+            Some("master") => Some(Role::Primary(replicas.unwrap_or(0))),
+            Some("slave") => Some(Role::Replica),
+            _ => None,
+        })
     }
 }
 
@@ -152,6 +174,14 @@ impl Connection {
         options: &'static str,
     ) -> Result<Value, Failure> {
         self.send(command).await.map_err(|e| classify(&e, options))
+    }
+}
+
+/// Whether a server does not have a command, or does not allow it.
+fn is_refusal(error: &RedisError) -> bool {
+    match error.code() {
+        Some("ERR") => error.detail().is_some_and(|text| text.contains("command")),
+        code => code == Some("NOPERM"),
     }
 }
 

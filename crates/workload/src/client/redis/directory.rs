@@ -11,6 +11,7 @@ use super::Options;
 use super::connect::{Connection, Link, Role, SENTINEL_LOGIN, SERVER_LOGIN};
 use super::slots::{Cluster, slot};
 use crate::client::addresses::{self, Destination};
+use crate::client::answer_times::AnswerTimes;
 use crate::client::failure::{Cause, Failure};
 use crate::client::hedging::{collect_responses, first_success};
 use crate::client::tls;
@@ -63,6 +64,8 @@ pub(super) struct Directory {
     pub(super) encryption: Option<Encryption>,
     pub(super) cluster: Cluster,
     pub(super) demotions: crate::client::demotions::Demotions,
+    pub(super) server_times: AnswerTimes,
+    pub(super) sentinel_times: AnswerTimes,
 }
 
 impl Directory {
@@ -208,9 +211,8 @@ impl Directory {
     /// Returns the server that most of the answering Sentinels name. In a cluster, returns the primary that stores key
     /// 0. In other systems without Sentinels, returns the primary with the most replicas.
     pub(super) async fn leader(&self, limit: Duration) -> Option<NodeId> {
-        let deadline = Instant::now() + limit;
-        let named = self.endpoints(SENTINEL).into_iter().map(|(_, address)| async move {
-            timeout_at(deadline, self.query_sentinel(&address)).await.ok()?.ok()
+        let named = self.endpoints(SENTINEL).into_iter().map(|(node, address)| async move {
+            self.sentinel_times.ask(node, limit, self.query_sentinel(&address)).await.ok()?.ok()
         });
         let named: Vec<Announced> = join_all(named).await.into_iter().flatten().collect();
         if !named.is_empty() {
@@ -239,9 +241,8 @@ impl Directory {
     }
 
     async fn roles(&self, limit: Duration) -> Vec<(NodeId, Role)> {
-        let deadline = Instant::now() + limit;
         let roles = self.endpoints(SERVER).into_iter().map(|(node, address)| async move {
-            let identity = timeout_at(deadline, self.identify(node, &address)).await;
+            let identity = self.server_times.ask(node, limit, self.identify(node, &address)).await;
             let (role, server) = identity.ok()?.ok()?;
             Some((server?, role))
         });

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use ::redis::{cmd, from_redis_value};
 use futures::future::join_all;
-use tokio::time::timeout;
 
 use super::connect::{Link, Role};
 use super::directory::{Directory, SERVER};
@@ -49,7 +48,12 @@ impl Directory {
     /// unrelated databases for the replacement of another.
     pub(super) async fn check_single_primary(&self, limit: Duration) -> Result<(), Failure> {
         let primaries = self.endpoints(SERVER).into_iter().map(async |(node, address)| {
-            let (role, server) = timeout(limit, self.identify(node, &address)).await.ok()?.ok()?;
+            let (role, server) = self
+                .server_times
+                .ask(node, limit, self.identify(node, &address))
+                .await
+                .ok()?
+                .ok()?;
             server.filter(|_| matches!(role, Role::Primary(_))).map(|node| node.to_string())
         });
         let primaries: BTreeSet<String> = join_all(primaries).await.into_iter().flatten().collect();
@@ -63,10 +67,11 @@ impl Directory {
     /// only a Sentinel.
     pub(super) async fn members(&self, limit: Duration, sentinels: &[NodeId]) -> Members {
         let requests = self.nodes.iter().map(|node| async move {
-            let server =
-                async { self.identify(node, &self.book.endpoint(node, SERVER)?).await.ok() };
-            let response = timeout(limit, server).await.ok().flatten();
-            (node.clone(), response)
+            let response = async {
+                let address = self.book.endpoint(node, SERVER)?;
+                self.server_times.ask(node, limit, self.identify(node, &address)).await.ok()?.ok()
+            };
+            (node.clone(), response.await)
         });
         let (mut identities, mut witnesses, mut size) = (vec![], vec![], None);
         for (node, response) in join_all(requests).await {

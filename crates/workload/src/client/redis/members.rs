@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use ::redis::{cmd, from_redis_value};
 use futures::future::{BoxFuture, join_all};
-use tokio::time::timeout;
 
 use super::Redis;
 use super::connect::SERVER_LOGIN;
@@ -41,7 +40,7 @@ impl Redis {
         let responses = join_all(nodes.iter().map(|node| async {
             let address = self.directory.book.endpoint(node, SERVER);
             let address = address.filter(|_| holds_data(node))?;
-            let response = self.directory.info(&address).await;
+            let response = self.directory.info(node, &address).await;
             Some((address, response))
         }));
         let responses = responses.await;
@@ -69,7 +68,7 @@ impl Redis {
             async move {
                 let member_status = match response {
                     Some((address, response)) => {
-                        self.check_server(address, response, &primary).await
+                        self.check_server(node, address, response, &primary).await
                     }
                     None => self.check_sentinel(node, leader).await,
                 };
@@ -81,6 +80,7 @@ impl Redis {
 
     async fn check_server(
         &self,
+        node: &NodeId,
         address: &str,
         response: &Result<Info, Error>,
         primary: &Primary,
@@ -91,7 +91,7 @@ impl Redis {
         };
         let goal = primary.as_ref().ok().and_then(|(_, info)| number(info, "master_repl_offset"));
         let refresh = || -> BoxFuture<'_, Result<u64, MemberStatus>> {
-            Box::pin(async move { position(&self.directory.info(address).await, primary) })
+            Box::pin(async move { position(&self.directory.info(node, address).await, primary) })
         };
         await_catch_up(goal.unwrap_or(0), offset, "bytes of the replication stream", refresh).await
     }
@@ -100,7 +100,8 @@ impl Redis {
         let Some(address) = self.directory.book.endpoint(node, SENTINEL) else {
             return MemberStatus::Absent("it is neither a server nor a Sentinel".into());
         };
-        match timeout(STATUS_TIMEOUT, self.directory.query_sentinel(&address)).await {
+        let question = self.directory.query_sentinel(&address);
+        match self.directory.sentinel_times.ask(node, STATUS_TIMEOUT, question).await {
             Err(_) => MemberStatus::Absent("its Sentinel did not answer in time".into()),
             Ok(Err(failure)) => MemberStatus::Absent(failure.error.to_string()),
             Ok(Ok(named)) => match (named.node(), leader) {
@@ -116,7 +117,7 @@ impl Redis {
 }
 
 impl Directory {
-    async fn info(&self, address: &str) -> Result<Info, Error> {
+    async fn info(&self, node: &NodeId, address: &str) -> Result<Info, Error> {
         let request = async {
             let mut command = cmd("INFO");
             command.arg("replication");
@@ -126,9 +127,8 @@ impl Directory {
                 Error::UnexpectedResponse { request: "INFO", detail: e.to_string() }.into()
             })
         };
-        let timed_out = || Err(Error::StatusTimeout(STATUS_TIMEOUT).into());
         let response: Result<_, Failure> =
-            timeout(STATUS_TIMEOUT, request).await.unwrap_or_else(|_| timed_out());
+            self.server_times.ask(node, STATUS_TIMEOUT, request).await?;
         response.map(|text| parse_info(&text)).map_err(|failure| failure.error)
     }
 }

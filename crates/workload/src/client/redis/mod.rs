@@ -33,6 +33,7 @@ use super::failure::{Cause, Failure, retry};
 use super::tls::{Tls, Trust};
 use super::tls_stream::Encryption;
 use super::{Client, ClientError, Driver};
+use crate::client::answer_times::ANSWER_LIMIT;
 use crate::client::{Leadership, Replicas};
 use crate::error::{Error, RedisClientError, Unready};
 use cluster::Links;
@@ -128,8 +129,16 @@ impl Redis {
         let tls = options.tls.as_ref().map(|tls| Encryption::new(tls, Trust::Name));
         let encryption = tls.transpose().map_err(client_error)?;
         let (book, cluster) = (book.clone(), Cluster::default());
-        let directory =
-            Directory { nodes, book, options, encryption, cluster, demotions: Default::default() };
+        let directory = Directory {
+            nodes,
+            book,
+            options,
+            encryption,
+            cluster,
+            demotions: Default::default(),
+            server_times: Default::default(),
+            sentinel_times: Default::default(),
+        };
         Ok(Redis {
             directory: Arc::new(directory),
             objects: Objects::new(run),
@@ -155,7 +164,7 @@ impl Redis {
     /// if no primary answers.
     async fn discover(&self) -> Result<(), Failure> {
         let kinds = self.directory.nodes.iter().map(|node| async move {
-            let kind = timeout(2 * STATUS_TIMEOUT, self.directory.holds_data(node)).await;
+            let kind = timeout(ANSWER_LIMIT, self.directory.holds_data(node)).await;
             let failure = match kind.unwrap_or_else(|_| Err(Error::ResponseTimeout.into())) {
                 Ok(holds_data) => return Ok((node.clone(), holds_data)),
                 Err(_) if self.directory.book.is_standby(node) => return Ok((node.clone(), true)),
@@ -280,6 +289,10 @@ impl Driver for Redis {
 impl Leadership for Redis {
     fn leader(&self) -> BoxFuture<'_, Option<NodeId>> {
         Box::pin(self.directory.leader(STATUS_TIMEOUT))
+    }
+
+    fn silent_nodes(&self) -> std::collections::BTreeSet<NodeId> {
+        self.directory.server_times.silent_nodes()
     }
 
     fn primaries(&self) -> BoxFuture<'_, Option<Vec<NodeId>>> {

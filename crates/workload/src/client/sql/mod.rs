@@ -22,6 +22,7 @@ use super::failure::{Cause, Failure};
 use super::hedging::first_success;
 use super::ssl_mode::SslMode;
 use super::tls::{Tls, Trust};
+use crate::client::answer_times::{ANSWER_LIMIT, AnswerTimes};
 use crate::error::{Error, SqlError};
 use firedrill_core::runtime;
 use firedrill_record::history::{Outcome, Process};
@@ -73,6 +74,8 @@ pub(super) struct Server<C> {
     pub(super) connector: Arc<C>,
     /// Has the server's address, at the node's endpoint `client`.
     pub(super) book: AddressBook,
+    /// Shared by all servers.
+    pub(super) times: Arc<AnswerTimes>,
     logins: Logins,
     demotions: Demotions,
 }
@@ -101,6 +104,7 @@ pub(super) struct Servers<C> {
     all: Vec<Arc<Server<C>>>,
     /// The index of the server that last accepted writes. Out of range: none has yet.
     last_writable: AtomicUsize,
+    pub(super) times: Arc<AnswerTimes>,
 }
 
 /// The index of a server and a session with it that accepts writes, or else the index of the server to try first next
@@ -114,6 +118,7 @@ impl<C: Connector> Servers<C> {
     /// Returns the servers at the nodes' endpoints `client`. Fails if there are none, or if one is not `host:port`.
     pub(super) fn new(book: &AddressBook, connector: C) -> Result<Servers<C>, Error> {
         let (connector, mut all) = (Arc::new(connector), vec![]);
+        let times = Arc::<AnswerTimes>::default();
         for node in book.serving("client") {
             let mut endpoints = book.endpoints(&node);
             let Some(address) = endpoints.remove("client") else {
@@ -128,6 +133,7 @@ impl<C: Connector> Servers<C> {
                 node,
                 connector,
                 book,
+                times: times.clone(),
                 logins: Logins::new(),
                 demotions: Demotions::default(),
             }));
@@ -135,7 +141,7 @@ impl<C: Connector> Servers<C> {
         if all.is_empty() {
             return Err(Error::NoNodes);
         }
-        Ok(Servers { all, last_writable: AtomicUsize::new(usize::MAX) })
+        Ok(Servers { all, times, last_writable: AtomicUsize::new(usize::MAX) })
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Server<C>> {
@@ -199,7 +205,7 @@ impl<C: Connector> Servers<C> {
 
     /// Finds a session that accepts writes, before the load. The failure says whether another attempt may succeed.
     pub(super) async fn first_session(&self) -> Result<C::Session, Failure> {
-        let attempt_timeout = Duration::from_secs(2);
+        let attempt_timeout = ANSWER_LIMIT;
         // Check the certificates of all servers, because each may become the primary.
         let logins = self.all().map(|server| Self::refusal(server, attempt_timeout));
         let refusals = join_all(logins).await.into_iter().flatten();
