@@ -14,6 +14,7 @@
 //! [`LoadSpan`]: firedrill_record::history::LoadSpan
 
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use crate::operations::NEVER;
@@ -94,8 +95,8 @@ pub struct Load<'a> {
     pub ended_at: Time,
     /// Sorted by `at`.
     pub points: Vec<Point<'a>>,
-    /// The indexes of the successful points, sorted by `returned`.
-    answers: Vec<u32>,
+    /// The indexes of the successful points, sorted by `returned`. Many checks do not need this expensive sort.
+    answers: OnceLock<Vec<u32>>,
     /// The times in which operations were due, but the runner invoked none.
     stalls: Intervals,
     /// The times of the quiet stalls.
@@ -139,14 +140,13 @@ impl<'a> Load<'a> {
             stalls: stalls::between(record, points.iter().filter_map(Point::operation)),
             quiet: Intervals::default(),
             points,
-            answers: vec![],
+            answers: OnceLock::new(),
             first_fault,
             steady_ratio: 1.0,
             rate: record.header.workload.rate.per_second(),
             curve: record.planned_rate(),
         };
         load.leave_out_quiet_stalls();
-        load.answers = sorted_answers(&load.points);
         load.rate =
             load.curve.as_ref().map_or(load.rate, |curve| curve.mean(started_at, first_fault));
         load.measure_steady();
@@ -163,7 +163,7 @@ impl<'a> Load<'a> {
     pub fn select(&self, is_kept: impl Fn(&Point) -> bool) -> Load<'a> {
         let points = Vec::from_iter(self.points.iter().copied().filter(is_kept));
         Load {
-            answers: sorted_answers(&points),
+            answers: OnceLock::new(),
             points,
             stalls: self.stalls.clone(),
             quiet: self.quiet.clone(),
@@ -212,13 +212,24 @@ impl<'a> Load<'a> {
 
     /// Returns the successful points, sorted by `returned`.
     pub fn answers(&self) -> impl ExactSizeIterator<Item = &Point<'a>> {
-        self.answers.iter().map(|&i| &self.points[i as usize])
+        self.sorted_answers().iter().map(|&i| &self.points[i as usize])
+    }
+
+    fn sorted_answers(&self) -> &[u32] {
+        self.answers.get_or_init(|| {
+            // A history of more than 2^32 operations does not fit into memory anyway.
+            let successes = self.points.iter().zip(0..u32::MAX).filter(|(point, _)| point.is_ok());
+            let mut answers = Vec::from_iter(successes.map(|(point, at)| (point.returned(), at)));
+            answers.sort_unstable();
+            answers.iter().map(|(_, at)| *at).collect()
+        })
     }
 
     /// Returns the first answer at this time or later.
     pub fn next_answer(&self, from: Time) -> Option<Time> {
         let returned = |index: &u32| self.points[*index as usize].returned();
-        self.answers.get(self.answers.partition_point(|index| returned(index) < from)).map(returned)
+        let answers = self.sorted_answers();
+        answers.get(answers.partition_point(|index| returned(index) < from)).map(returned)
     }
 
     /// Returns the points in `[from, to)`.
@@ -252,16 +263,6 @@ impl<'a> Load<'a> {
         let all = self.record.faults.iter().filter_map(issued);
         all.filter(|&at| at > after).min().unwrap_or(self.ended_at).min(self.ended_at)
     }
-}
-
-/// The indexes of the successful points, in the order of their returns.
-fn sorted_answers(points: &[Point]) -> Vec<u32> {
-    // A history of more than 2^32 operations does not fit into memory anyway.
-    let indexes = 0..u32::try_from(points.len()).unwrap_or(u32::MAX);
-    let mut answers = Vec::from_iter(indexes.filter(|&i| points[i as usize].is_ok()));
-    // They are nearly in order, which only the stable sort makes use of.
-    answers.sort_by_key(|&i| points[i as usize].returned());
-    answers
 }
 
 /// Returns when the injection started, if it did.

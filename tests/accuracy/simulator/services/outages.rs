@@ -27,6 +27,9 @@ pub enum Pattern {
     OnlyBackgroundErrors,
     Batches,
     ShortOutageAtTheEnd,
+    PartialFailover,
+    ShortPartialHang,
+    PartialHang,
     LongRelapse,
     Flapping,
     ErrorsUntilHeal,
@@ -37,10 +40,17 @@ pub enum Pattern {
 
 use Pattern::*;
 
-const HEALTHY: [Pattern; 5] =
-    [StrayErrors, ShortRelapse, OnlyBackgroundErrors, Batches, ShortOutageAtTheEnd];
-pub const DEFECTS: [Pattern; 6] =
-    [LongRelapse, Flapping, ErrorsUntilHeal, LongHang, NoFailover, DownAtTheEnd];
+const HEALTHY: [Pattern; 7] = [
+    StrayErrors,
+    ShortRelapse,
+    OnlyBackgroundErrors,
+    Batches,
+    ShortOutageAtTheEnd,
+    PartialFailover,
+    ShortPartialHang,
+];
+pub const DEFECTS: [Pattern; 7] =
+    [LongRelapse, Flapping, ErrorsUntilHeal, LongHang, PartialHang, NoFailover, DownAtTheEnd];
 
 #[derive(Debug, Clone)]
 pub struct Setup {
@@ -62,6 +72,10 @@ struct Service {
 }
 
 impl Service {
+    fn meets_bad_server(&self) -> bool {
+        self.dice.lock().unwrap().chance(1.0 / 3.0)
+    }
+
     /// Whether the pattern fails a request that arrives this long after the injection.
     fn fails(&self, time: Millis) -> bool {
         let Setup { pattern, rate, relapse, .. } = self.setup;
@@ -82,7 +96,8 @@ impl Service {
             ErrorsUntilHeal => during(0.0, FAULT) && self.dice.lock().unwrap().chance(0.05),
             NoFailover => during(0.0, FAULT + 2_400.0),
             DownAtTheEnd => failover || during(near_end, NEVER),
-            OnlyBackgroundErrors | Batches | LongHang => false,
+            PartialFailover => failover && self.meets_bad_server(),
+            OnlyBackgroundErrors | Batches | LongHang | PartialHang | ShortPartialHang => false,
         }
     }
 }
@@ -96,6 +111,12 @@ impl Behavior for Service {
         let wait = match self.setup.pattern {
             Batches if (0.0..FAULT).contains(&time) => BATCH - now % BATCH,
             LongHang if (0.0..12_000.0).contains(&time) => 12_000.0 - time,
+            PartialHang if (0.0..14_000.0).contains(&time) && self.meets_bad_server() => {
+                14_000.0 - time
+            }
+            ShortPartialHang if (0.0..FAILOVER).contains(&time) && self.meets_bad_server() => {
+                14_000.0 - time
+            }
             _ => 0.0,
         };
         let reply = if call.is_read() { Reply::Values(vec![]) } else { Reply::Done };

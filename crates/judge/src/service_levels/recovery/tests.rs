@@ -306,7 +306,7 @@ fn operations_that_hang_until_the_heal_show_no_service() {
         }
         judge(&record, 9).code
     };
-    assert_eq!([14_500.0, 16_000.0].map(code), [Code::Ok, Code::EndedByHeal]);
+    assert_eq!([14_500.0, 16_000.0].map(code), [Code::Ok, Code::NotRecovered]);
 }
 
 #[test]
@@ -405,7 +405,7 @@ ok: outage 2.000 s (1.950 s to 2.002 s), allowed 10s
 ok: outage 2.000 s (1.950 s to 2.002 s), later 500 ms, allowed 10s
 recovery-too-slow: fault 1: kill n1: later, from 13.000 s: outage 14.000 s (13.950 s to 14.050 s), allowed 10s
 not-recovered: fault 1: kill n1: not stable: 8 outages in 30.000 s with 81% of all operations served, allowed 10s
-recovery-too-slow: fault 1: kill n1: outage 29.050 s (29.000 s to 29.052 s) with 94% of all operations served, allowed 10s
+not-recovered: fault 1: kill n1: still down after 30.000 s with 94% of all operations served, when firedrill restarted n1; back 0 ms later, allowed 10s
 ok: outage 0 ms (0 ms to 2.0 ms), allowed 10s
 ok: outage 1.450 s (1.300 s to 1.502 s), longest wait 1.450 s, allowed 10s
 recovery-too-slow: fault 1: kill n1: outage 12.000 s (11.950 s to 12.002 s), allowed 10s

@@ -42,7 +42,8 @@ fn steady_latency(load: &Load) -> Duration {
 /// `None`: these slow operations are no hang, or too few to count.
 fn to_outage(load: &Load, rule: &Rule, series: &[&Point]) -> Option<Outage> {
     let longest = series.iter().map(|point| point.duration()).max()?;
-    let slowest = Vec::from_iter(series.iter().filter(|point| point.duration() > longest / 2));
+    let slowest =
+        Vec::from_iter(series.iter().copied().filter(|point| point.duration() > longest / 2));
     let start = slowest.first()?.at();
     let spread = slowest.last()?.at().since(start);
     let released = slowest.iter().map(|point| point.returned()).min()?;
@@ -51,11 +52,11 @@ fn to_outage(load: &Load, rule: &Rule, series: &[&Point]) -> Option<Outage> {
     }
     let sent = load.between(start, released - NOTICEABLE);
     let is_held = |point: &&Point| point.returned() + NOTICEABLE / 2 >= released;
-    let served = load
-        .between(start + longest / 4, released - NOTICEABLE)
-        .iter()
-        .filter(|point| point.is_ok() && !is_held(point) && point.duration() < longest / 4);
-    if served.count() <= STRAGGLERS_MAX {
+    let meanwhile = load.between(start + longest / 4, released - NOTICEABLE).iter();
+    let is_served =
+        |point: &&Point| point.is_ok() && !is_held(point) && point.duration() < longest / 4;
+    let served = Vec::from_iter(meanwhile.filter(is_served));
+    if served.len() <= STRAGGLERS_MAX {
         return None; // it is a gap
     }
 
@@ -84,8 +85,21 @@ fn to_outage(load: &Load, rule: &Rule, series: &[&Point]) -> Option<Outage> {
         start: Edge { earliest: start - pause.min(rule.window), at: start, latest: start },
         end,
         noticed_at: start + rule.window / 2,
-        last_sign,
+        // The last operations before the release have hardly waited, but belong to it.
+        last_sign: if end.at == released { released } else { last_sign },
         symptom: if timeouts > STRAGGLERS_MAX { Symptom::Errors } else { Symptom::Wait },
-        source: Source::Share,
+        source: source(&slowest, &served),
     })
+}
+
+/// Names the kind of the operations that hung, if they have one kind, and only other kinds were served.
+fn source(hung: &[&Point], served: &[&Point]) -> Source {
+    let kind_of = |point: &&Point| point.operation().map(|operation| operation.call.kind());
+    let Some(kind) = hung.first().and_then(kind_of) else { return Source::Share };
+    let has_kind = |point: &&Point| kind_of(point) == Some(kind);
+    if hung.iter().all(has_kind) && !served.iter().any(has_kind) {
+        Source::Kind(kind)
+    } else {
+        Source::Share
+    }
 }

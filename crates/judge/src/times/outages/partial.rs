@@ -65,7 +65,7 @@ impl PartialOutage {
 pub fn follow(load: &Load, rule: &Rule, outage: &mut Outage, bound: Time) {
     let allowed = rule.error_share(load.steady_ratio).max(CHANCE_MAX);
     let Some(share) = recent_share(load.between(outage.start.at, outage.end.at)) else { return };
-    if outage.symptom == Symptom::Wait || outage.is_open() || share < 3.0 * allowed {
+    if outage.symptom == Symptom::Wait || outage.is_open() || share < 2.0 * allowed {
         return;
     }
     // How much likelier the operations since the best estimate are if the outage continues.
