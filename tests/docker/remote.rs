@@ -106,7 +106,7 @@ mod long {
             format!("--label com.docker.compose.project={}", nodes.project.as_ref().unwrap());
         for number in 4..=16 {
             docker(&format!(
-                "run --detach {label} --label com.docker.compose.service=idle{number} {IMAGE} agent-idle"
+                "run --detach {label} --label dc=idle --label com.docker.compose.service=idle{number} {IMAGE} agent-idle"
             ));
         }
         let ports = "ports: {client: {n1: 7000, n2: 7000, n3: 7000}";

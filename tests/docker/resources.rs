@@ -307,3 +307,31 @@ mod long {
         nodes.assert_no_run_containers();
     }
 }
+
+#[test]
+fn kill_proves_a_memory_limit_and_the_heal_starts_the_container() {
+    let Some(home) = crate::recovery::home() else { return };
+    // With cgroup v1, a limit kills only a process that grows. The second limit finds the container dead, as the first
+    // one does with v2.
+    let compose = "services:
+  db: {image: firedrill/redis, entrypoint: [redis-server, --protected-mode, 'no', --save, '']}
+  hog:
+    image: firedrill/redis
+    init: true
+    working_dir: /sys/fs/cgroup
+    entrypoint: [sh, -c, 'until grep -qsx 8388608 memory.max memory/memory.limit_in_bytes; do sleep 0.1; done; exec tail /dev/zero']
+";
+    let scenario = "name: oom
+target: {docker: {compose: compose.yaml, ports: {client: {db: 6379}}}}
+workload: {client: redis, model: set, rate: 20/s}
+faults:
+  - {at: 4s, for: 8s, inject: {memory-limit: {nodes: hog, limit: 8MiB}}}
+  - {at: 9s, for: 1s, inject: {memory-limit: {nodes: hog, limit: 7MiB}}}
+recover: 2s
+checks: [{node-deaths: {at_most: 1}}]
+";
+    home.write("compose.yaml", compose);
+    home.write("s.yaml", scenario);
+    home.run("run s.yaml -v")
+        .expect(0, &["the memory limit has killed container", "hog is started"]);
+}

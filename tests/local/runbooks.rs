@@ -185,7 +185,7 @@ faults:
     home.run_command(silent).expect(3, &["cannot be counted: n1"]);
 }
 
-/// The demo store in three zones, of which this one is lost.
+/// The demo store in three zones. This zone is lost.
 fn home_with_loss(zone: &str, steps: &str) -> Home {
     let home = Home::new();
     let scenario = format!(

@@ -220,12 +220,7 @@ impl Drill {
         let (target, has_clients) = (self.target.as_ref(), options.load.workload.is_some());
         let (workload, end) = (&options.record.header.workload, CancellationToken::new());
 
-        let runbooks = Runbooks::new(
-            &clients.commands,
-            reconciler,
-            options.admission.as_deref(),
-            &self.safety.providers,
-        );
+        let runbooks = Runbooks::new(&clients.commands, reconciler, options.admission.as_deref());
         context.unless_stopped(runbooks.find_programs()).await??;
         options.plan.faults.iter().for_each(|fault| runbook::announce(context, fault));
 

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::error::JournalError;
 use firedrill_agent::command;
 use firedrill_core::secret::files;
-use firedrill_target::state_store::Scope;
+use firedrill_target::state_store::{Fenced, Scope};
 use firedrill_target::{PlatformChange, Restore};
 use origin::Origin;
 
@@ -147,6 +147,13 @@ pub(crate) trait Mirror: std::fmt::Debug + Send + Sync {
     fn set_open(&self, open: Vec<Undo>);
     /// Adds or removes a description of the clients' data, which no replay removes.
     fn set_client_data(&self, data: &str, exists: bool);
+    /// Records that this run has fenced an object, or with `None`, that the object runs again.
+    fn set_fence<'a>(
+        &self,
+        scope: Scope,
+        object: Fenced,
+        run: Option<&'a str>,
+    ) -> BoxFuture<'a, ()>;
     /// Returns when these open changes are written.
     fn flush<'a>(&'a self, changes: &'a [Undo]) -> BoxFuture<'a, Result<(), String>>;
 }
@@ -232,6 +239,12 @@ impl Journal {
         let Some(mirror) = &self.mirror else { return };
         mirror.set_client_data(data, exists);
         mirror.flush(&[]).await.unwrap_or_else(|why| tracing::warn!("{why}"));
+    }
+
+    /// See [`Mirror::set_fence`].
+    pub(crate) async fn set_fence(&self, scope: Scope, object: Fenced, run: Option<&str>) {
+        let Some(mirror) = &self.mirror else { return };
+        mirror.set_fence(scope, object, run).await;
     }
 
     fn state(&self) -> parking_lot::MutexGuard<'_, State> {

@@ -53,23 +53,24 @@ impl fmt::Display for Fence {
 }
 
 impl Fence {
-    /// Records that a run has fenced an object, or with `None`, that the object runs again.
-    pub(crate) async fn record(
-        providers: &Providers,
+    /// Records that a run has fenced an object, or with `None`, that the object runs again. `stores`: the drill's.
+    pub(super) async fn record(
+        stores: Vec<Store>,
         scope: Scope,
         object: Fenced,
         run: Option<&str>,
     ) {
-        let Some(target) = Store::open(providers, scope) else { return };
+        let target = stores.iter().find(|store| store.scope == scope);
+        let machine = stores.iter().find(|store| store.scope == Scope::Machine);
         let fence = Fence {
             run: run.unwrap_or_default().into(),
             object,
-            scope: target.pinned(),
+            scope: target.map_or(scope, Store::pinned),
             since: Timestamp::now().as_second(),
             is_unverified: false,
         };
         let text = run.map(|_| json(&fence));
-        for store in Store::open(providers, Scope::Machine).into_iter().chain([target]) {
+        for store in machine.into_iter().chain(target) {
             if let Err(error) = limited(store.store.set_entry(&fence.id(), text.as_deref())).await {
                 tracing::warn!("cannot record a fence in {}: {error}", store.scope);
             }

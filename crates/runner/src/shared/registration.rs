@@ -16,12 +16,13 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::entry::{Change, DrillEntry};
+use super::fences::Fence;
 use super::store::Store;
 use crate::control::Stop;
 use crate::journal::{self, Mirror, Undo};
 use crate::providers::Providers;
 use firedrill_core::runtime::Runtime;
-use firedrill_target::state_store::{Scope, StoreError};
+use firedrill_target::state_store::{Fenced, Scope, StoreError};
 
 /// The entries' ID and their scopes, in the run's folder.
 const FILE: &str = "lock.json";
@@ -235,6 +236,16 @@ impl Mirror for Registration {
         self.edit(|draft| {
             _ = if exists { draft.data.insert(data.into()) } else { draft.data.remove(data) }
         });
+    }
+
+    fn set_fence<'a>(
+        &self,
+        scope: Scope,
+        object: Fenced,
+        run: Option<&'a str>,
+    ) -> BoxFuture<'a, ()> {
+        let stores = self.slots.iter().map(|slot| slot.store.clone()).collect();
+        Box::pin(Fence::record(stores, scope, object, run))
     }
 
     fn flush<'a>(&'a self, changes: &'a [Undo]) -> BoxFuture<'a, Result<(), String>> {

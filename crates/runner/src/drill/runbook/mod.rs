@@ -22,7 +22,6 @@ use parking_lot::Mutex;
 use super::commands::CommandRunner;
 use super::context::Context;
 use super::reconcile::Reconciler;
-use crate::Providers;
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
 use firedrill_record::history::Change;
@@ -45,7 +44,6 @@ pub(super) struct Runbooks<'a> {
     pub commands: &'a CommandRunner<'a>,
     reconciler: &'a Reconciler,
     prepared: Option<&'a Prepared>,
-    providers: &'a Providers,
     pub lost_zones: LostZones,
     pub questions: Questions,
     /// The nodes of each fault.
@@ -81,14 +79,12 @@ impl<'a> Runbooks<'a> {
         commands: &'a CommandRunner<'a>,
         reconciler: &'a Reconciler,
         prepared: Option<&'a Prepared>,
-        providers: &'a Providers,
     ) -> Runbooks<'a> {
         Runbooks {
             context: commands.context,
             commands,
             reconciler,
             prepared,
-            providers,
             questions: Questions::default(),
             lost_zones: LostZones::default(),
             victims: Mutex::default(),

@@ -83,8 +83,8 @@ impl Runbooks<'_> {
         primaries: &str,
     ) -> Result<(), Abort> {
         let text = format!(
-            "{UNFINISHED} {} has stopped {position}; {primaries}; {}. Decide from this state how to \
-             go on: firedrill neither continues nor reverts a runbook",
+            "{UNFINISHED} {} has stopped {position}; {primaries}; {}. Decide from this state how \
+             to go on: firedrill neither continues nor reverts a runbook",
             fault + 1,
             describe("fenced", self.reconciler.states.kept_down()),
         );

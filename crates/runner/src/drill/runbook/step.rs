@@ -11,7 +11,6 @@ use super::lost_zones::LOST_SERVER;
 use super::{Failure, Runbooks, record};
 use crate::drill::commands::Purpose;
 use crate::error::GroupError;
-use crate::shared::Fence;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
@@ -106,16 +105,17 @@ impl Runbooks<'_> {
         Ok(())
     }
 
-    /// See [`Fence::record`].
+    /// Records at the target that this run has fenced nodes, or with `None`, that they run again.
     async fn record_fences(&self, nodes: &[NodeId], run: Option<&str>) {
         let Some(prepared) = self.prepared else { return };
+        let Some(journal) = &self.context.journal else { return };
         if !self.outlives_drill() {
             return;
         }
         let objects = nodes.iter().filter_map(|node| prepared.platform.fenced_object(node));
         let records = BTreeSet::from_iter(objects)
             .into_iter()
-            .map(|(scope, object)| Fence::record(self.providers, scope, object, run));
+            .map(|(scope, object)| journal.set_fence(scope, object, run));
         join_all(records).await;
     }
 
