@@ -243,3 +243,49 @@ fn heal_behind_a_fence_is_proven_after_the_failback() {
         home.run("run s.yaml -v").expect(code, &["measured after the failback", text]);
     }
 }
+
+/// Two Redis servers that firedrill does not run. The fault stops the primary n1, which comes back with its old data.
+fn home_with_external_redis(rest: &str) -> Option<Home> {
+    let home = crate::recovery::home("redis-server")?;
+    let [n1, n2] = [(); 2].map(|()| firedrill_testkit::ports::one());
+    home.write("serve", "redis-server --bind 127.0.0.1 --save '' --dbfilename $1.rdb --repl-diskless-sync-delay 0 --daemonize yes --port \"$@\"");
+    let scenario = format!(
+        "name: outside
+target: {{external: {{nodes: {{n1: '127.0.0.1:{n1}', n2: '127.0.0.1:{n2}'}}}}}}
+setup: [{{run: [sh, -c, 'sh serve {n1}; sh serve {n2} --replicaof 127.0.0.1 {n1}']}}]
+teardown: [{{run: [sh, -c, 'redis-cli -p {n1} shutdown nosave; redis-cli -p {n2} shutdown nosave; true']}}]
+workload: {{client: redis, model: set, rate: 20/s}}
+recover: 3s
+checks: [{{data-loss: {{at_most: 10m}}}}]
+faults:
+  - at: 4s
+    for: 1s
+    inject:
+      command: {{nodes: n1, inject: [redis-cli, -p, '{n1}', shutdown, save], prove: [sh, -c, '! redis-cli -p {n1} ping'], heal: [sh, serve, '{n1}']}}
+    failback: [redis-cli, -p, '{n2}', replicaof, 127.0.0.1, '{n1}']
+    failover: [{{run: [redis-cli, -p, '{n2}', replicaof, 'no', one]}}, {rest}]
+"
+    );
+    home.write("s.yaml", &scenario);
+    Some(home)
+}
+
+#[test]
+fn failback_from_a_stale_external_primary_fails() {
+    let Some(home) = home_with_external_redis("{wait: 1s}") else { return };
+    home.run("run s.yaml --yes").expect(1, &["lost-in-failback"]);
+}
+
+#[test]
+fn heal_after_sigkill_names_the_promoted_node() {
+    let Some(home) = home_with_external_redis("{wait: 1h}") else { return };
+    let mut drill = home.start("run s.yaml --yes");
+    drill.wait_for("n2 leads");
+    eventually("the journal has the new primary", || {
+        let journal = std::fs::read_to_string(home.run_folder().join("journal.jsonl")).unwrap();
+        if journal.contains("primary: n2") { Ok(()) } else { Err(journal) }
+    });
+    drill.signal(Signal::KILL);
+    home.assert_nothing_left();
+    home.run("heal --machine").expect(4, &["last known primary: n2"]);
+}

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{restore_docker, restore_kubernetes};
+use crate::docker_client::context_of;
 use crate::state_store::Scope;
 use firedrill_scenario::TargetKind;
 
@@ -50,6 +51,11 @@ impl PlatformChange {
     /// Its engine or its cluster, as [`Scope::platform`] returns it.
     pub fn platform(&self) -> Scope {
         match self {
+            PlatformChange::Docker(restore)
+                if restore.engine.as_deref().and_then(context_of).is_some() =>
+            {
+                Scope::Engine(restore.engine.clone())
+            }
             PlatformChange::Docker(restore) => Scope::Engine(
                 restore.pin.as_ref().map(|pin| pin.host.clone()).or(restore.engine.clone()),
             ),

@@ -312,6 +312,7 @@ impl Drill {
             Box::pin(hard.run_until_cancelled(sizes.follow(&end))),
             Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
             Box::pin(hard.run_until_cancelled(calls.follow(&end))),
+            Box::pin(hard.run_until_cancelled(faults.runbooks.follow_leaders(&end))),
             Box::pin(end.run_until_cancelled(primaries.count_at_start())),
             Box::pin(end.run_until_cancelled(clients.entries.compare(monitor, reconciler))),
             Box::pin(end.run_until_cancelled(names::follow(context, &options.load.names))),

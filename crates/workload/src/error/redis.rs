@@ -30,7 +30,8 @@ pub enum RedisClientError {
     #[error("{node} did not answer PING or ROLE: {error}")]
     RoleUnavailable { node: NodeId, error: Box<Error> },
     #[error(
-        "{} are separate primaries; give the port `client` only to the servers of one database: \
+        "{} are separate primaries. If they belong to one database, repair its split brain first. \
+         Otherwise give the port `client` only to the servers of one database: \
          `ports: {{client: {{NODE: 6379}}}}`, or give each database its own group",
         .0.join(" and ")
     )]

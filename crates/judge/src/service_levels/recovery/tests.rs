@@ -453,6 +453,8 @@ fn operations_that_hang_next_to_served_ones_count_but_slow_ones_do_not() {
     let findings = records.map(|record| judge(&record, 10));
     assert_eq!(findings.each_ref().map(|one| one.code), [Code::NotRecovered, Code::Ok, Code::Ok]);
     assert_eq!(findings.map(|one| (one.figures["recovery_ms"] / 1e3).round()), [30.0, 2.0, 0.0]);
+    let retried_late = half(30_000, |at| (30_000 - at).min(12_000));
+    assert_eq!(judge(&retried_late, 10).code, Code::NotRecovered);
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //! With a long time-out, these operations succeed in the end, so neither errors nor gaps show them.
 //!
 //! In a hang, the slowest operations are all in flight at one instant, because none is answered before their server is
-//! back. A server that is only slow answers the first ones while it still gets more, which is a matter for `latency`.
+//! back. A server that is only slow answers the first ones while it still gets more, which is a matter for `latency`,
+//! unless they wait longer than an outage may last. A proxy that retries after its own time-out looks like that.
 
 use std::time::Duration;
 
@@ -46,12 +47,19 @@ fn to_outage(load: &Load, rule: &Rule, series: &[&Point]) -> Option<Outage> {
         Vec::from_iter(series.iter().copied().filter(|point| point.duration() > longest / 2));
     let start = slowest.first()?.at();
     let spread = slowest.last()?.at().since(start);
-    let released = slowest.iter().map(|point| point.returned()).min()?;
-    if start + spread >= released || slowest.len() <= STRAGGLERS_MAX {
+    let is_overdue = |point: &&Point| point.duration() > rule.longest_wait;
+    let mut released = slowest.iter().map(|point| point.returned()).min()?;
+    let mut evidence = slowest.len();
+    if start + spread >= released {
+        released = slowest.last()?.returned();
+        evidence = slowest.iter().copied().filter(is_overdue).count();
+    }
+    if evidence <= STRAGGLERS_MAX {
         return None;
     }
     let sent = load.between(start, released - NOTICEABLE);
-    let is_held = |point: &&Point| point.returned() + NOTICEABLE / 2 >= released;
+    let is_held =
+        |point: &&Point| point.returned() + NOTICEABLE / 2 >= released || is_overdue(point);
     let meanwhile = load.between(start + longest / 4, released - NOTICEABLE).iter();
     let is_served =
         |point: &&Point| point.is_ok() && !is_held(point) && point.duration() < longest / 4;

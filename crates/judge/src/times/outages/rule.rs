@@ -20,6 +20,8 @@ pub struct Rule {
     pub success: f64,
     /// The required fraction of the offered rate.
     pub rate: f64,
+    /// An operation that takes longer was not served, even if it succeeds. It is the check's `within`.
+    pub longest_wait: Duration,
 }
 
 impl Default for Rule {
@@ -32,7 +34,9 @@ impl Rule {
     /// Returns the rule of a `recovery` check.
     pub fn from_spec(spec: &spec::Recovery) -> Rule {
         let window = spec.window.0.max(Duration::from_millis(1));
-        Rule { window, success: spec.success.fraction(), rate: spec.rate.fraction() }
+        // Without a check, `within` is zero.
+        let longest_wait = if spec.within.0.is_zero() { Duration::MAX } else { spec.within.0 };
+        Rule { window, longest_wait, success: spec.success.fraction(), rate: spec.rate.fraction() }
     }
 
     /// The share of operations that may fail, if the share `steady` succeeded in the steady state.

@@ -50,6 +50,8 @@ pub(super) struct Runbooks<'a> {
     victims: Mutex<BTreeMap<u32, Vec<NodeId>>>,
     /// By the ID of their fault.
     unfinished: Mutex<BTreeMap<u32, Unfinished>>,
+    /// Held while their entries in the journal change.
+    journal_turn: tokio::sync::Mutex<()>,
 }
 
 /// Why a step has not succeeded.
@@ -89,6 +91,7 @@ impl<'a> Runbooks<'a> {
             lost_zones: LostZones::default(),
             victims: Mutex::default(),
             unfinished: Mutex::default(),
+            journal_turn: Default::default(),
         }
     }
 
@@ -129,7 +132,16 @@ impl<'a> Runbooks<'a> {
 
     /// Runs one list of steps. `Err`: the drill has to end.
     pub async fn run(&self, fault: &PlannedFault, phase: Phase) -> Result<(), Abort> {
-        let result = self.run_steps(fault, phase).await;
+        let mut stopped = vec![];
+        if phase == Phase::Failover && fault.fault == "command" {
+            stopped = self.victims.lock().get(&fault.id).cloned().unwrap_or_default();
+        }
+        // Only a measurement shows what the user's command has done to its nodes.
+        let are_closed = || self.wait(reach::are_closed(&self.commands.systems.workload, &stopped));
+        let (before, result) = tokio::join!(are_closed(), Box::pin(self.run_steps(fault, phase)));
+        if matches!(before, Ok(true)) && matches!(are_closed().await, Ok(true)) {
+            self.context.emit(EventKind::Runbook(RunbookFact::OutOfReach(fault.id)));
+        }
         let end = self.context.now() + STOP_DELAY;
         self.reconciler
             .states

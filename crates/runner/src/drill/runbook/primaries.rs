@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Runbooks;
+use super::reach::is_closed;
 use crate::drill::context::Context;
 use crate::drill::groups::{System, Systems};
 use firedrill_core::event::EventKind;
@@ -17,7 +17,6 @@ use firedrill_judge::runbooks::describe_primaries;
 use firedrill_record::abilities::kind_of;
 use firedrill_record::history::runbook::{Primaries, RunbookFact};
 use firedrill_record::inventory::NodeId;
-use firedrill_workload::client::answer_times::ANSWER_LIMIT;
 
 const PAUSE: Duration = Duration::from_millis(500);
 /// How often to ask a member that does not answer, before its role counts as unknown.
@@ -90,10 +89,7 @@ impl Runbooks<'_> {
 
     /// Whether a node is external, and accepts no connection. That is all that firedrill sees of a fence there.
     async fn is_switched_off(&self, system: &System, node: &NodeId) -> bool {
-        if self.prepared.is_none_or(|prepared| kind_of(&prepared.plan.target, node) != "external") {
-            return false;
-        }
-        let Some(address) = system.book.endpoint(node, "client") else { return true };
-        !matches!(timeout(ANSWER_LIMIT, TcpStream::connect(address)).await, Ok(Ok(_)))
+        self.prepared.is_some_and(|prepared| kind_of(&prepared.plan.target, node) == "external")
+            && is_closed(system, node).await
     }
 }

@@ -4,7 +4,11 @@
 
 use std::collections::BTreeSet;
 
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
 use super::Runbooks;
+use crate::drill::groups::LEADER_PERIOD;
 use crate::error::Abort;
 use crate::journal::Undo;
 use firedrill_core::event::EventKind;
@@ -35,6 +39,7 @@ impl Runbooks<'_> {
         if !self.outlives_drill() || !has_changes {
             return Ok(());
         }
+        let _turn = self.journal_turn.lock().await;
         if is_done && index + 1 == steps.len() {
             let finished = self.unfinished.lock().remove(&fault.id);
             self.context.close_entry(finished.and_then(|runbook| runbook.entry));
@@ -42,10 +47,28 @@ impl Runbooks<'_> {
         }
         let (phase, _, step) = steps[index];
         let when = if is_done { "after" } else { "during" };
-        let leaders = self.commands.systems.all().filter_map(|system| system.watched_leader());
-        let primaries = describe("last known primary", leaders.collect());
+        let primaries = self.known_primaries();
         self.write_state(fault.id, format!("{when} {phase} step `{}`", step.name()), &primaries)
             .await
+    }
+
+    /// Keeps the primaries in the journal current until the `end` of the load, in case the runner is killed.
+    pub async fn follow_leaders(&self, end: &CancellationToken) {
+        let mut written = String::new();
+        while self.outlives_drill() && end.run_until_cancelled(sleep(LEADER_PERIOD)).await.is_some()
+        {
+            let primaries = self.known_primaries();
+            if primaries != written {
+                self.update_states(&primaries).await;
+                written = primaries;
+            }
+        }
+    }
+
+    fn known_primaries(&self) -> String {
+        let leaders = self.commands.systems.all().filter_map(|system| system.watched_leader());
+        describe("last known primary", leaders.collect())
+            + " (the heal may have brought back another)"
     }
 
     /// Says what remains of the runbooks. Call it after the last heal.
@@ -57,9 +80,16 @@ impl Runbooks<'_> {
             let note = format!("{node} stays down, because no step has started it");
             self.context.emit(EventKind::Note(note));
         }
+        if !self.unfinished.lock().is_empty() {
+            self.update_states(&self.current_primaries().await).await;
+        }
+    }
+
+    async fn update_states(&self, primaries: &str) {
+        let _turn = self.journal_turn.lock().await;
         let unfinished = self.unfinished.lock().clone();
         for (fault, Unfinished { position, .. }) in unfinished {
-            let written = self.write_state(fault, position, &self.current_primaries().await).await;
+            let written = self.write_state(fault, position, primaries).await;
             written.unwrap_or_else(|error| tracing::warn!("{error}"));
         }
     }

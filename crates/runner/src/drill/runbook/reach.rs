@@ -2,9 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use futures::future::join_all;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use crate::drill::groups::System;
 use firedrill_core::condition::{Condition, Delivery, Life, Peer, Power};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::fault::Effect;
+use firedrill_workload::client::answer_times::ANSWER_LIMIT;
 
 /// Whether no path leads from the clients through one of the `entries` to a node of the fault.
 pub(super) fn is_out_of_reach(effect: &Effect, all: &[NodeId], entries: &[NodeId]) -> bool {
@@ -35,6 +41,20 @@ pub(super) fn is_out_of_reach(effect: &Effect, all: &[NodeId], entries: &[NodeId
         }
     }
     !effect.victims.is_empty() && !effect.victims.iter().any(|node| reached.contains(node))
+}
+
+/// Whether the clients write to these nodes themselves, and none of them accepts a connection.
+pub(super) async fn are_closed(workload: &System, nodes: &[NodeId]) -> bool {
+    if nodes.is_empty() || workload.watched_leader().is_none() {
+        return false;
+    }
+    !join_all(nodes.iter().map(|node| is_closed(workload, node))).await.contains(&false)
+}
+
+/// Whether a node has an address for clients, and accepts no connection there.
+pub(super) async fn is_closed(system: &System, node: &NodeId) -> bool {
+    let Some(address) = system.book.endpoint(node, "client") else { return false };
+    !matches!(timeout(ANSWER_LIMIT, TcpStream::connect(address)).await, Ok(Ok(_)))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use firedrill_record::history::runbook::{Phase, StepRecord};
 use firedrill_record::history::{Change, Evidence};
 use firedrill_record::inventory::NodeId;
 use firedrill_record::quantity::Span;
+use firedrill_record::shorten;
 use firedrill_scenario::Initialize;
 use firedrill_scenario::fault::Switchover;
 use firedrill_scenario::plan::PlannedFault;
@@ -80,7 +81,7 @@ impl Runbooks<'_> {
         old: NodeId,
     ) -> Result<Result<Evidence, String>, Abort> {
         let (from, deadline) = (self.context.now(), Instant::now() + spec.timeout.0);
-        let error = loop {
+        let mut error = loop {
             match system.leader().await {
                 Ok(node) if node != old => {
                     return Ok(Ok(Evidence { node, measured: format!("leads instead of {old}") }));
@@ -97,7 +98,10 @@ impl Runbooks<'_> {
                 Err(error) => break error.to_string(),
             }
         };
-        if let Some(node) = self.unexplained_silence(system).await.first() {
+        let primaries = system.primaries().await.unwrap_or_default();
+        if primaries.len() > 1 {
+            error = format!("there are several primaries: {}", shorten::list(&primaries, 10));
+        } else if let Some(node) = self.unexplained_silence(system).await.first() {
             return Ok(Err(format!("the leader is unknown, because {node} does not answer")));
         }
         let mut step =
