@@ -67,9 +67,7 @@ impl AnswerTimes {
             None => None,
         };
         let Some(fastest) = fastest else { return ANSWER_LIMIT };
-        // Whole tenths of a second, because messages show the limit.
-        let tenths = (fastest * DISTANCE_FACTOR).as_millis() as u64 / 100;
-        (near_limit + Duration::from_millis(100 * tenths)).min(ANSWER_LIMIT)
+        (near_limit + fastest * DISTANCE_FACTOR).min(ANSWER_LIMIT)
     }
 }
 
@@ -90,7 +88,7 @@ mod tests {
             started_at.elapsed().as_millis()
         };
         assert_eq!([time_of("near", 1).await, time_of("far", 900).await], [1, 900]);
-        assert_eq!([time_of("near", 1500).await, time_of("far", 1500).await], [500, 1500]);
+        assert_eq!([time_of("near", 1500).await, time_of("far", 1500).await], [503, 1500]);
         assert_eq!([time_of("off", 9000).await, time_of("off", 9000).await], [5000, 3200]);
         assert_eq!(times.silent_nodes(), ["near".into()].into());
     }

@@ -69,7 +69,11 @@ impl Etcd {
         let mut etcd = self.gateway(index).map_err(|e| e.error)?;
         let body = json!({});
         let question = etcd.post("maintenance/status", &body, Instant::now() + 2 * ANSWER_LIMIT);
-        let result = self.times.ask(&self.members.nodes[index], limit, question).await?;
+        let result = self
+            .times
+            .ask(&self.members.nodes[index], limit, question)
+            .await
+            .map_err(|_| Error::Timeout)?;
         // The caller names the member itself.
         let response = result.map_err(|failure| match failure.error {
             Error::AtServer { error, .. } => *error,
