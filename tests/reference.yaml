@@ -404,3 +404,18 @@ power-loss/replicas:
 random-hour-in-small: {}
 rolling-restart: {}
 slow-link: {}
+
+# The team's own programs, whose output confirms both halves of each pair.
+
+own-tests/import-while-crashing:
+  place: docker
+  images: [patroni]
+  drills:
+    healthy: {}
+    no-retries: {env: {RETRY_SECONDS: "0"}, fails: [test-failed]}
+own-tests/pgbench-without-standby:
+  place: docker
+  images: [patroni]
+  drills:
+    healthy: {}
+    synchronous: {env: {SYNCHRONOUS: "*"}, fails: [test-failed]}

@@ -39,7 +39,8 @@ pub fn main() -> ExitCode {
     if std::env::args_os().any(|argument| argument == "--verbose" || argument == "-v") {
         command = command.version(env!("FIREDRILL_VERSION"));
     }
-    let matches = command.get_matches();
+    let matches =
+        command.get_matches_from(args::program::to_override(std::env::args_os().collect()));
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let logs = logs::init(cli.verbosity);
     match dispatch(cli, &logs) {

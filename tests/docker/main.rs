@@ -26,6 +26,7 @@ mod installed;
 mod killed;
 mod members;
 mod messages;
+mod own_tests;
 mod ownership;
 mod recovery;
 mod remote;

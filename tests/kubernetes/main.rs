@@ -15,6 +15,7 @@ mod groups;
 mod image;
 mod killed;
 mod namespaces;
+mod own_tests;
 mod ownership;
 mod permissions;
 mod portability;

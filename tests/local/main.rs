@@ -15,6 +15,7 @@ mod library;
 mod monitoring;
 mod monitoring_rates;
 mod mounts;
+mod own_tests;
 mod ownership;
 mod probe_access;
 mod probes_only;

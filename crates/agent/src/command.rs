@@ -5,12 +5,13 @@
 //! journal then reverts what it had started.
 
 use std::fs::File;
+use std::io::Read;
 use std::os::unix::fs::FileExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use rustix::fs::FallocateFlags;
@@ -31,6 +32,9 @@ pub const TAIL_BYTES: usize = 2_000;
 /// The maximum size of the output of a command whose output is its result.
 const OUTPUT_MAX: u64 = 1 << 20;
 
+/// How long the rest of an ended command's output may take. A child of the command may keep the pipe open.
+const DRAIN_LIMIT: Duration = Duration::from_secs(1);
+
 /// Formats a command for a shell, quoting arguments where necessary.
 pub fn quote(argv: &[String]) -> String {
     Vec::from_iter(argv.iter().map(|word| shell_quote(word))).join(" ")
@@ -50,6 +54,14 @@ pub struct CommandEnv {
     pub guard: Option<PathBuf>,
     /// Further environment variables.
     pub variables: Vec<(String, std::ffi::OsString)>,
+    /// Gets all output while the command runs. Its result then has none.
+    pub sink: Option<Arc<dyn OutputSink>>,
+}
+
+/// Takes the output of a running command.
+pub trait OutputSink: std::fmt::Debug + Send + Sync {
+    /// Takes the next bytes of standard output or standard error. The command waits meanwhile.
+    fn write(&self, bytes: &[u8]);
 }
 
 /// The end of what a command has written.
@@ -155,6 +167,8 @@ fn output_blocking(
         |file: &File| with_reserve(|| file.try_clone()).map(Stdio::from).map_err(system_error);
     let mut child = build_command(argv, env.guard.as_deref()).map_err(start_error)?;
     child.stdin(Stdio::null()).stdout(copy(&output)?).stderr(copy(&errors)?).process_group(0);
+    let drained = env.sink.clone().map(|sink| pipe_output(&mut child, sink));
+    let drained = drained.transpose().map_err(system_error)?;
     let own_mark = || format!("command/{:016x}", rand::random::<u64>());
     let mark = env.run.clone().or_else(|| env.guard.as_ref().map(|_| own_mark()));
     let reaper = env.guard.as_deref().zip(mark.as_deref().filter(|mark| mark.contains('/')));
@@ -166,7 +180,7 @@ fn output_blocking(
     mark.map(|mark| child.env(process::RUN, mark));
     env.folder.as_ref().map(|folder| child.current_dir(folder));
     // A guarded child dies with the thread that spawned it, so this thread waits for it.
-    let mut child = with_reserve(|| child.spawn()).map_err(system_error)?;
+    let mut child = with_reserve(move || child.spawn()).map_err(system_error)?;
     let deadline = Instant::now() + limit;
     let mut pause = Duration::from_millis(1);
     let status = loop {
@@ -196,6 +210,9 @@ fn output_blocking(
         }
         pause = (pause * 2).min(Duration::from_millis(50));
     };
+    if let Some(drained) = drained {
+        let _ = drained.recv_timeout(DRAIN_LIMIT);
+    }
     reaper.into_iter().for_each(Reaper::dismiss);
     match status.success() {
         true => Ok(read_tails([output, errors])),
@@ -203,6 +220,24 @@ fn output_blocking(
             Err(CommandError::Failed { command, status, tail: read_tails([output, errors]).text() })
         }
     }
+}
+
+/// Leads both streams of a command to a sink. The returned channel closes at the end of the output.
+fn pipe_output(
+    command: &mut Command,
+    sink: Arc<dyn OutputSink>,
+) -> std::io::Result<mpsc::Receiver<()>> {
+    let (mut reader, writer) = with_reserve(std::io::pipe)?;
+    command.stdout(writer.try_clone()?).stderr(writer);
+    let (sender, drained) = mpsc::channel();
+    std::thread::Builder::new().name("command-output".into()).spawn(move || {
+        let mut buffer = [0; 8_192];
+        while let Ok(length @ 1..) = reader.read(&mut buffer) {
+            sink.write(&buffer[..length]);
+        }
+        drop(sender);
+    })?;
+    Ok(drained)
 }
 
 fn build_command(argv: &[String], guard: Option<&Path>) -> Result<Command, LaunchError> {

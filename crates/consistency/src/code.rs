@@ -87,6 +87,8 @@ codes! {
         ErasedDataFound "erased-data-found",
         /// The command of an `invariant` failed after the load.
         InvariantViolated "invariant-violated",
+        /// A program of `tests` exited with another code than 0, or exceeded its `timeout`.
+        TestFailed "test-failed",
         /// A queue was found empty although it held an element.
         FoundEmpty "found-empty",
         /// An operation read a value before its write began.
@@ -239,6 +241,12 @@ codes! {
         AlreadyDegraded "already-degraded",
         /// The program of an `exec` check gave no valid answer, or that of an `invariant` could not run.
         CheckProgramFailed "check-program-failed",
+        /// A program of `tests` could not start.
+        TestNotStarted "test-not-started",
+        /// The drill, a person or a fault on its own node ended a program of `tests`.
+        TestNotFinished "test-not-finished",
+        /// No fault was in effect while a program of `tests` ran.
+        NoFaultDuringTests "no-fault-during-tests",
         /// The check was not run, because its program is not allowed.
         CheckRefused "check-refused",
         /// An outage may be due to either of two overlapping faults, and the verdict depends on which.

@@ -216,6 +216,8 @@ pub enum EventKind {
     Spared(Spared),
     /// The command of an invariant has its result.
     Invariant(InvariantResult),
+    /// A program of `tests` is planned, has started, or has ended.
+    Test(Box<firedrill_record::history::test_programs::TestProgram>),
     /// The final reads wait only briefly for missing writes.
     ShortWait(ShortWait),
     /// The longest stall of the runner that the user accepts in a pass.
@@ -266,6 +268,9 @@ pub struct Start {
     pub header: Header,
     /// Planned duration of the load.
     pub load: Duration,
+    /// Whether the programs of `tests` decide when the load ends. Further planned faults are then admitted when due.
+    #[serde(default)]
+    pub ends_with_tests: bool,
     /// The planned faults in chronological order.
     pub faults: Vec<FaultSpan>,
     /// Remarks that limit what the figures mean.

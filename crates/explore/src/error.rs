@@ -24,7 +24,7 @@ pub(crate) enum SettingError {
     EmptyList,
     #[error("expected durations from 100ms to 1h")]
     Length,
-    #[error("`explore` needs `checks`, which say what counts as a failure")]
+    #[error("`explore` needs `checks` or `tests`, which say what counts as a failure")]
     NoChecks,
     #[error("this check refers to the scenario's own faults, which `explore` replaces; remove {0}")]
     CheckOfOwnFaults(&'static str),

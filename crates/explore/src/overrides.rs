@@ -49,8 +49,10 @@ impl Space<'_> {
         // Without a fault, the load lasts as long as with one.
         let load = steady_state.window.0 + WARM_UP + self.lengths.high.0 + recover.0;
         let load = workload.as_ref().map_or(load, |workload| load.max(workload.rate.length()));
-        let duration =
-            if schedule.steps.is_empty() { Span(load).to_string() } else { "null".into() };
+        // A `duration` would end a program before its result.
+        let has_duration =
+            schedule.steps.is_empty() && self.scenario.tests.iter().all(|test| test.repeat);
+        let duration = if has_duration { Span(load).to_string() } else { "null".into() };
         let mut set = vec![
             ("faults".into(), flow_yaml(&self.faults(schedule))),
             ("duration".into(), duration),

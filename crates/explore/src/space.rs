@@ -162,7 +162,7 @@ impl<'a> Space<'a> {
 }
 
 fn validate(
-    Scenario { explore, target, checks, .. }: &Scenario,
+    Scenario { explore, target, checks, tests, .. }: &Scenario,
 ) -> Result<(), (Place, SettingError)> {
     let lists = [
         explore.faults.as_ref().map(|list| (list.place, list.len())),
@@ -180,7 +180,7 @@ fn validate(
         checks.iter().find_map(|c| Some((c.place, checks::own_faults(c)?)))
     {
         Err((place, SettingError::CheckOfOwnFaults(part)))
-    } else if checks.is_empty() {
+    } else if checks.is_empty() && tests.is_empty() {
         Err((Place::default(), SettingError::NoChecks))
     } else {
         Ok(())

@@ -14,7 +14,13 @@ use firedrill_report::{CaseReport, RunReport, Status};
 /// Codes of checks that do not apply to a trial's faults.
 const NOT_APPLICABLE: [Code; 2] = [Code::NoFault, Code::NotInterrupted];
 /// Codes of measurements that the timing of the faults can spoil.
-const IMPRECISE: [Code; 3] = [Code::TooShort, Code::TooUncertain, Code::FaultsOverlap];
+const IMPRECISE: [Code; 5] = [
+    Code::NoFaultDuringTests,
+    Code::TestNotFinished,
+    Code::TooShort,
+    Code::TooUncertain,
+    Code::FaultsOverlap,
+];
 
 /// Why a trial runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

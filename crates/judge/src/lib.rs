@@ -51,7 +51,7 @@ mod times;
 pub mod traffic;
 
 pub use data::{invariant, protection};
-pub use drill::actions;
+pub use drill::{actions, test_programs};
 pub use faults::calls;
 pub use faults::disks::DISKS_CASE_SUFFIX;
 pub use faults::scaling;

@@ -2,12 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::sync::mpsc;
 
 use crate::TargetError;
-use firedrill_agent::command::Output;
+use firedrill_agent::command::{Output, OutputSink};
 use firedrill_core::condition::Condition;
 use firedrill_record::history::scaling::GroupSize;
 use firedrill_record::history::spared::Spared;
@@ -24,14 +27,55 @@ pub struct ZoneLoss<'a> {
     pub called: &'a BTreeSet<SocketAddr>,
 }
 
+/// A command for the container of a node.
+#[derive(Default)]
+pub struct NodeCommand {
+    /// The program with its arguments.
+    pub argv: Vec<String>,
+    /// How long the target waits for it. The target cannot end it.
+    pub limit: Duration,
+    /// Further environment variables.
+    pub variables: Vec<(String, String)>,
+    /// Gets all output while it runs.
+    pub sink: Option<Arc<dyn OutputSink>>,
+    /// Its standard input, which stays open for as long as the target waits for it. Not together with `variables`.
+    pub input: Option<mpsc::UnboundedReceiver<String>>,
+}
+
+impl NodeCommand {
+    /// A command with only these fields.
+    pub fn new(argv: &[String], limit: Duration) -> NodeCommand {
+        NodeCommand { argv: argv.into(), limit, ..NodeCommand::default() }
+    }
+
+    /// Its variables as `NAME=VALUE`.
+    pub fn assignments(&self) -> Vec<String> {
+        self.variables.iter().map(|(name, value)| format!("{name}={value}")).collect()
+    }
+}
+
+/// Writes [`NodeCommand::input`] to a process, and keeps the stream open. Never returns.
+pub async fn feed_input(
+    input: Option<mpsc::UnboundedReceiver<String>>,
+    mut stream: Option<impl AsyncWrite + Unpin>,
+) {
+    if let Some((mut input, stream)) = input.zip(stream.as_mut()) {
+        while let Some(text) = input.recv().await {
+            // The exit of the process tells why a write has failed.
+            let _ = stream.write_all(text.as_bytes()).await;
+            let _ = stream.flush().await;
+        }
+    }
+    std::future::pending().await
+}
+
 /// The containers or pods of the nodes, and of their groups.
 pub trait Containers: Send + Sync {
-    /// Runs a command in the container of a node, and fails unless it exits with 0 within `limit`.
+    /// Runs a command in the container of a node, and fails unless it exits with 0 in time.
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> BoxFuture<'a, Result<Output, TargetError>>;
     /// Counts the current pods or containers of these groups, in the same order, including those that are not nodes.
     /// Also lets clients use them, unless they do anyway.

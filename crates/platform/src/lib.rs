@@ -39,7 +39,7 @@ use firedrill_core::condition::measurement::Measurement;
 use firedrill_record::history::NodeEventKind;
 use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 
-pub use containers::{Containers, ZoneLoss};
+pub use containers::{Containers, NodeCommand, ZoneLoss, feed_input};
 pub use error::{BlockOnError, ContextError, Refused, TargetError};
 pub use network::Network;
 pub use orchestrator::{ClientNotice, Orchestrator};

@@ -48,7 +48,8 @@ impl NodeLog {
         NodeLog::limited(folder.join(format!("{node}.log")), LIMIT)
     }
 
-    fn limited(path: PathBuf, limit: u64) -> io::Result<NodeLog> {
+    /// Creates a log that keeps the last `limit` bytes.
+    pub fn limited(path: PathBuf, limit: u64) -> io::Result<NodeLog> {
         let mut options = files::options();
         let file = options.read(true).write(true).create(true).truncate(true).open(&path)?;
         Ok(NodeLog { path, file, limit, length: 0, cut: 0, lines: 0, line: vec![] })
@@ -75,6 +76,11 @@ impl NodeLog {
         self.lines = self.lines.saturating_add(u32::try_from(lines).unwrap_or(u32::MAX));
         // Shorten at twice the limit, so that each byte is moved at most once.
         if self.length >= 2 * self.limit { self.shorten() } else { Ok(()) }
+    }
+
+    /// Completes a log that has received all lines.
+    pub fn end_whole(self) -> io::Result<()> {
+        NodeLog { lines: 0, ..self }.end(None)
     }
 
     /// Completes the log. `broken`: why the rest of the output is missing. If anything is missing, the first line of

@@ -1,10 +1,8 @@
 //! A target's access to the data of its nodes, for backups, disasters, and the search for clear text.
 
-use std::time::Duration;
-
 use futures::future::BoxFuture;
 
-use crate::TargetError;
+use crate::{NodeCommand, TargetError};
 use firedrill_agent::command::Output;
 use firedrill_agent::folders::Examined;
 use firedrill_agent::plaintext::{Marks, Scan};
@@ -58,8 +56,7 @@ pub trait Storage: Send + Sync {
     fn execute_stopped<'a>(
         &'a self,
         _node: &'a NodeId,
-        _argv: &'a [String],
-        _limit: Duration,
+        _command: NodeCommand,
     ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         None
     }

@@ -7,6 +7,8 @@ use serde_json::Value;
 
 use crate::list::Place;
 
+const RUNBOOK_FAILED: &str = "runbook-failed";
+
 /// How firedrill did in one drill.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -54,12 +56,17 @@ pub fn compare(expected: &[String], exit_code: Option<i32>, report: &Value) -> O
     let cases = run["cases"].as_array().into_iter().flatten();
     let deciding = cases.filter(|case| case["status"] == run["verdict"] && exit_code != Some(0));
     let codes: BTreeSet<&str> = deciding.filter_map(|case| case["code"].as_str()).collect();
+    let left = run["left_behind"].as_array().map_or(0, Vec::len);
     let grade = match exit_code {
         _ if run["verdict"] == "skipped" => Grade::NotRun,
         Some(0) if expected.is_empty() => Grade::Right,
         Some(0) => Grade::WrongPass,
         Some(1) if expected.iter().any(|code| codes.contains(code.as_str())) => Grade::Right,
         Some(1) => Grade::WrongFailure,
+        // firedrill never reverts a runbook, so on a running system, it reports where a broken one has stopped.
+        Some(4) if codes.contains(RUNBOOK_FAILED) && expected == [RUNBOOK_FAILED] && left == 1 => {
+            Grade::Right
+        }
         Some(4) => Grade::NotRestored,
         _ => Grade::Inconclusive,
     };

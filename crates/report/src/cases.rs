@@ -18,6 +18,8 @@ const LABELLED_LINES: usize = 4;
 const LOG_LINES: usize = 2;
 /// The room of each failure, if there are too many for one screen.
 const ROOM_MIN: usize = 14;
+/// The lines of a failed program that matter more than the nodes' logs.
+const OUTPUT_LINES_MIN: usize = 6;
 
 pub(super) fn mark(status: Status) -> (&'static str, Style) {
     match status {
@@ -61,13 +63,16 @@ pub(super) fn render(
         let logs = if is_failed { std::mem::take(&mut logs) } else { &[] };
         let logs = logs.iter().zip(labels("logs"));
         let logs = logs.map(|(line, label)| labelled(label, line, limit(LOG_LINES)));
-        let parts = [
+        let mut parts = [
             blame.collect(),
             if room.is_some() && examples.insert(&case.example) { example(case) } else { vec![] },
             evidence(case, room.is_some()),
             logs.collect(),
         ];
         let room = room.map_or(usize::MAX, |room| room.saturating_sub(head.len() + hint.len()));
+        if case.code == Code::TestFailed {
+            keep_end_of_output(&mut parts, room);
+        }
         out.extend([head, fit(parts, room), hint].concat());
     }
     out
@@ -75,6 +80,20 @@ pub(super) fn render(
 
 /// Texts of one or more lines each.
 type Part = Vec<Vec<String>>;
+
+/// Drops the first lines of a program's output until all parts fit, because its result is at the end.
+fn keep_end_of_output(parts: &mut [Part; 4], room: usize) {
+    while parts.iter().flatten().map(Vec::len).sum::<usize>() > room {
+        let [_, _, output, logs] = parts;
+        if output.len() <= OUTPUT_LINES_MIN && logs.pop().is_some() {
+            continue;
+        }
+        if output.len() <= 1 {
+            return;
+        }
+        output.remove(0);
+    }
+}
 
 /// Takes as many whole texts as fit. Evidence and logs take turns, because either may have the cause.
 fn fit(parts: [Part; 4], room: usize) -> Vec<String> {

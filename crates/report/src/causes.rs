@@ -10,7 +10,8 @@ const CLAUSE_MAX: usize = 160;
 const REASON_MAX: usize = 110;
 
 /// The results that an early end causes, or that its reason repeats.
-const CONSEQUENCES: [Code; 18] = [
+const CONSEQUENCES: [Code; 19] = [
+    Code::TestNotFinished,
     Code::Aborted,
     Code::FaultNotInjected,
     Code::MembersNotPolled,

@@ -95,6 +95,13 @@ impl RunReport {
             report.events.extend(events(&group.events));
         }
         report.events.extend(crate::actions::events(run));
+        for program in run.tests.iter().filter(|program| program.to > program.from) {
+            let state = firedrill_judge::test_programs::describe(program);
+            report.events.push(EventReport {
+                at_s: program.to.as_secs_f64(),
+                what: format!("{}: {state}", program.label()),
+            });
+        }
         report.events.extend(run.runbooks.steps.iter().filter_map(|step| {
             let what =
                 crate::causes::first_clause(&firedrill_judge::runbooks::describe_step(step)).0;

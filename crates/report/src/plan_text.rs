@@ -26,6 +26,8 @@ pub struct Head {
     pub notes: Vec<String>,
     /// Duration of the load.
     pub load: Duration,
+    /// If the load lasts until the tests have ended: how many faults start in any case.
+    pub certain_faults: Option<usize>,
     /// Whether the drill has no workload, because the users are the load.
     pub real_traffic: bool,
     /// The names of the probes.
@@ -49,6 +51,8 @@ pub struct Row {
     pub line: u32,
 }
 
+/// How many of the faults that depend on the tests are shown.
+const POSSIBLE_FAULTS_SHOWN: usize = 8;
 /// Width of the bar that shows when a fault is active.
 const BAR_WIDTH: usize = 54;
 
@@ -70,11 +74,24 @@ pub fn render(head: &Head, rows: &[Row], colour: Colour) -> String {
     let load = layout::seconds(head.load.as_secs_f64());
     let faults = plural(rows.len(), "fault");
     let during = if head.real_traffic { "observation" } else { "load" };
-    lines.push(format!(
-        "{load} of {during}, {faults}; times are relative to the start of the {during}"
-    ));
-    lines.extend(table(rows));
-    lines.extend(bars(head.load, rows, colour));
+    if let Some(certain) = head.certain_faults {
+        let (shown, later) = rows.split_at(rows.len().min(certain + POSSIBLE_FAULTS_SHOWN));
+        lines.push(
+            "the drill lasts until the tests have ended; times count from their start".into(),
+        );
+        lines.extend(table(shown));
+        if let Some(last) = later.last() {
+            let end = layout::seconds(last.until.as_secs_f64());
+            lines.push(format!("  and up to {} more, until {end} (--json lists all)", later.len()));
+        }
+        lines.extend(bars(Duration::ZERO, shown, colour));
+    } else {
+        lines.push(format!(
+            "{load} of {during}, {faults}; times are relative to the start of the {during}"
+        ));
+        lines.extend(table(rows));
+        lines.extend(bars(head.load, rows, colour));
+    }
     let lists = [("checks: ", &head.checks), ("probes: ", &head.probes)];
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
     for (i, (title, names)) in lists.enumerate() {
@@ -137,6 +154,7 @@ mod tests {
     fn head() -> Head {
         let nodes = [("n1", "dc1"), ("n2", "dc1"), ("n3", "dc2")];
         Head {
+            certain_faults: None,
             scenario: "leader-datacenter-loss".into(),
             file: "scenarios/leader-datacenter-loss.yaml".into(),
             target: "local".into(),

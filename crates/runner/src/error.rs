@@ -175,6 +175,8 @@ pub(crate) enum Abort {
     RecordIncomplete(String),
     #[error("the invariant {name} does not succeed {when} the load, without any fault: {why}")]
     Invariant { name: String, when: &'static str, why: String },
+    #[error("{name} does not succeed even without a fault: {why}")]
+    Test { name: String, why: String },
     #[error("initialize: {0}")]
     Initialize(GroupError),
     #[error("group {group}: {error}")]
@@ -259,6 +261,8 @@ pub(crate) enum GroupError {
     Interrupted,
     #[error("no leader is known")]
     NoLeader,
+    #[error("firedrill needs `sh` in the container, to clean up there after a crash: {0}")]
+    NoShell(String),
     #[error("a server refuses to tell its role; {0}")]
     RoleRefused(String),
     #[error(

@@ -113,6 +113,7 @@ pub(crate) mod tests {
     pub fn bus(folder: &Path, subscribers: Vec<Subscriber>) -> Bus {
         let header = Record::of_operations("register", vec![]).header;
         let start = Start {
+            ends_with_tests: false,
             header,
             load: Default::default(),
             faults: vec![],

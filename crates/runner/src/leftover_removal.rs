@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use crate::drill::execution::Execution;
 use crate::error::{Cause, CopyError};
 use crate::leftovers::{Job, LIMIT, Leftover};
 use crate::other_target::{self, OtherTarget};
@@ -59,6 +60,15 @@ impl Runner {
         let source = other(scenario.target.value.clone());
         let addresses = match &job.leftover {
             Leftover::Credentials(addresses) => addresses,
+            Leftover::Teardown { index, argv, limit } => {
+                let command = scenario.teardown.get(*index).and_then(|step| step.command());
+                let command = command.filter(|command| command.run[..] == argv[..]);
+                let command = command.ok_or("the scenario no longer has this step")?;
+                Execution::new(&command, command.texts(), CommandEnv::default(), Some(&scenario))
+                    .run(*limit)
+                    .await?;
+                return Ok(());
+            }
             Leftover::Copy(position, argv) => {
                 if let Some((_, fault)) = scenario.all_faults().nth(*position)
                     && let Spec::RestoreCopy(copy) = &fault.value

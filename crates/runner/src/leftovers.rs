@@ -1,4 +1,5 @@
-//! What only a client or a further check can remove after the runner has died: credentials, and restored copies.
+//! What only a client or a further check can remove after the runner has died: credentials, restored copies, and
+//! whatever a teardown with secrets removes.
 //!
 //! The journal has no secrets. So its entry starts firedrill again, with a file that leads to the run's scenario.
 
@@ -24,6 +25,8 @@ pub(crate) enum Leftover {
     Credentials(BTreeMap<NodeId, BTreeMap<String, String>>),
     /// The copy of the scenario's fault at this position, with this command.
     Copy(usize, Vec<String>),
+    /// The step of `teardown` at this position, which has `env`.
+    Teardown { index: usize, argv: Vec<String>, limit: Duration },
 }
 
 /// The file that leads to the run's scenario.
@@ -49,9 +52,13 @@ impl Leftover {
         let argv = [paths.binary.as_path(), Path::new("remove-leftovers"), &path];
         Ok(Undo::Teardown {
             argv: argv.map(|part| part.display().to_string()).into(),
-            limit: LIMIT,
+            limit: if let Leftover::Teardown { limit, .. } = job.leftover { limit } else { LIMIT },
             removes: Some(match &job.leftover {
                 Leftover::Credentials(_) => "the drill's credentials, named firedrill_*".into(),
+                Leftover::Teardown { argv, .. } => format!(
+                    "what this step of `teardown` removes, with its `env`: {}",
+                    crate::public_text::command(argv)
+                ),
                 Leftover::Copy(_, argv) => format!(
                     "a restored copy; if it is separate from the source, this removes it: {}",
                     crate::public_text::command(argv)

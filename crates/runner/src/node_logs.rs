@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use firedrill_core::secret::files;
 use firedrill_record::abilities::Abilities;
 use firedrill_record::history::run::Run;
+use firedrill_record::history::test_programs::LOG_FOLDER;
 use firedrill_record::history::{Record, Time};
 use firedrill_report::logs::{Line, Logs, Search};
 
@@ -86,7 +87,7 @@ fn count_lines(file: &File) -> io::Result<usize> {
 }
 
 /// Searches the logs in a run's folder, one at a time.
-pub(crate) fn search(folder: &Path, Run { record, .. }: &Run, search: &Search) -> Logs {
+pub(crate) fn search(folder: &Path, Run { record, tests, .. }: &Run, search: &Search) -> Logs {
     let marks = fs::read_to_string(folder.join(MARKS_FILE)).unwrap_or_default();
     let marks = Vec::from_iter(marks.lines().filter_map(|l| serde_json::from_str::<Mark>(l).ok()));
     let (mut logs, began) = (Logs::default(), record.header.began.parse().unwrap_or_default());
@@ -116,6 +117,14 @@ pub(crate) fn search(folder: &Path, Run { record, .. }: &Run, search: &Search) -
             Line { at, text }
         };
         logs.add(node, &Vec::from_iter(texts.enumerate().map(line)), search);
+    }
+    for program in tests {
+        let text = read_log(&folder.join(LOG_FOLDER), &program.log).unwrap_or_default();
+        let lines = text.split(|byte| *byte == b'\n').filter_map(|line| {
+            let text = &line[memchr::memchr(b' ', line)? + 1..];
+            Some(Line { at: since(began, time_of(line)?), text })
+        });
+        logs.add_output(&program.label(), &Vec::from_iter(lines), search);
     }
     logs.has_coarse_times = is_coarse;
     logs

@@ -12,7 +12,7 @@ use firedrill_core::secret::scrub;
 use firedrill_judge::{Scope, Spec};
 use firedrill_record::history::encoding;
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::At;
+use firedrill_scenario::fault::{At, StepKind};
 use firedrill_scenario::{ClientSpec, Diagnostic, Scenario, TargetKind, plan};
 use firedrill_target::Refused;
 use firedrill_target::provider::{Inspection, Prepared, Request};
@@ -147,6 +147,7 @@ fn accept(
     let accepted = prepared.platform.clone().accept(&mut prepared, is_first);
     accepted.map_err(|errors| InvalidScenario::from_diagnostics(file, &errors))?;
     prepared.notes.extend(other_changes(&prepared.scenario));
+    prepared.notes.extend(crate::drill::test_programs::addresses::note(&prepared));
     prepared.notes.extend(crate::runbook_notes::all(&prepared.scenario, &prepared.plan));
     Ok(prepared)
 }
@@ -162,21 +163,19 @@ pub fn check_unread_rules(file: &Path, config: Option<&Path>) -> Result<(), Inva
 
 /// Describes what the drill does to the nodes in addition to its faults and its workload.
 fn other_changes(scenario: &Scenario) -> Vec<String> {
-    let initialize = scenario.initialize.iter().map(|command| ("initialize", command.clone()));
-    let invariants = scenario.invariants.iter().map(|one| ("an invariant", one.command.clone()));
-    let backup = scenario.backup.iter().map(|backup| ("backup", backup.command()));
-    let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.restore_steps());
-    let restores = steps.map(|step| ("a restore", step.command()));
-    let steps = scenario.all_faults().flat_map(|(_, fault)| fault.value.migration_steps());
-    let migrations = steps.map(|step| ("a migration", step.command()));
-    let commands =
-        initialize.chain(invariants).chain(backup).chain(restores).chain(migrations).map(
-            |(name, command)| {
-                let place =
-                    command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
-                format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
-            },
-        );
+    let mut commands = vec![];
+    for (kind, step) in scenario.steps() {
+        // Runbooks have their own notes, and the others run without the nodes.
+        if !matches!(kind, StepKind::Runbook | StepKind::Setup | StepKind::Teardown) {
+            commands.extend(step.commands().map(|command| (kind.label(), command)));
+        }
+    }
+    commands.extend(scenario.invariants.iter().map(|one| ("an invariant", one.command.clone())));
+    commands.extend(scenario.backup.iter().map(|backup| ("backup", backup.command())));
+    let commands = commands.into_iter().map(|(name, command)| {
+        let place = command.nodes.as_ref().map(|nodes| format!(" in {nodes}")).unwrap_or_default();
+        format!("{name} runs{place}: {}", scrub(&quote(&command.run)))
+    });
     let cleanups = scenario.all_faults().filter_map(|(_, fault)| {
         let firedrill_scenario::fault::Spec::RestoreCopy(copy) = &fault.value else { return None };
         Some(format!("the cleanup of a copy runs: {}", scrub(&quote(copy.cleanup.as_ref()?))))
@@ -329,42 +328,45 @@ fn find_certificates(scenario: &mut Scenario, file: &Path) {
     probes.flat_map(|probe| probe.value.paths()).for_each(find);
 }
 
-/// Does the same for the programs of backups, restores, runbooks and invariants.
+/// Does the same for the programs of tests, backups, restores, runbooks and invariants.
 fn find_programs(scenario: &mut Scenario, file: &Path) {
-    for command in scenario.local_recovery_commands() {
+    let kinds = [StepKind::Test, StepKind::Restore, StepKind::Migration, StepKind::Runbook];
+    scenario.visit_local_commands(&kinds, |command| {
         let mut argv = command.to_vec();
         let other = file.with_file_name(&argv[0]);
         if argv[0].contains('/') && !Path::new(&argv[0]).exists() && other.exists() {
             argv[0] = other.components().collect::<PathBuf>().display().to_string();
         }
         argv.try_into().into_iter().for_each(|argv| command.value = argv);
-    }
+    });
 }
 
 /// The commands of the switchover that `new --api` writes.
 const PLACEHOLDER_PROGRAMS: [&str; 2] = ["./start-failover", "./failover-has-ended"];
 
-/// Refuses a program of one of these that does not exist, unless `setup` may create it. Otherwise the drill would fail
-/// only after its fault.
+/// Refuses such a program if it does not exist, unless `setup` may create it. Otherwise the drill would fail only after
+/// its fault. A missing test is a case of the report.
 fn check_programs(scenario: &mut Scenario, is_preview: bool) -> Result<(), Vec<Diagnostic>> {
-    let (sources, has_setup) = (scenario.sources.clone(), !scenario.setup.is_empty());
-    let commands = scenario.local_recovery_commands().into_iter().filter(|_| !has_setup);
-    let missing = commands.filter(|argv| !argv[0].contains('{') && !is_installed(&argv[0]));
-    let is_unfilled = |program: &str| PLACEHOLDER_PROGRAMS.contains(&program);
-    let missing = missing.filter(|argv| !(is_preview && is_unfilled(&argv[0])));
-    let help = |is_unfilled| match is_unfilled {
-        true => "replace it with your own command",
-        false => "paths are relative to the current folder, or else to that of the scenario",
-    };
-    let errors: Vec<_> = missing
-        .map(|argv| {
-            sources.diagnose(
-                argv.place,
-                format!("cannot find the program `{}`", argv[0]),
-                Some(help(is_unfilled(&argv[0])).into()),
-            )
-        })
-        .collect();
+    if !scenario.setup.is_empty() {
+        return Ok(());
+    }
+    let sources = scenario.sources.clone();
+    let mut errors = vec![];
+    let kinds = [StepKind::Restore, StepKind::Migration, StepKind::Runbook];
+    scenario.visit_local_commands(&kinds, |argv| {
+        let program = argv[0].as_str();
+        let is_unfilled = PLACEHOLDER_PROGRAMS.contains(&program);
+        if program.contains('{') || is_installed(program) || is_preview && is_unfilled {
+            return;
+        }
+        let help = if is_unfilled {
+            "replace it with your own command"
+        } else {
+            "paths are relative to the current folder, or else to that of the scenario"
+        };
+        let message = format!("cannot find the program `{program}`");
+        errors.push(sources.diagnose(argv.place, message, Some(help.into())));
+    });
     if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 

@@ -22,13 +22,16 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
         At { value: LeaderQuery::Command(argv), place } => Some((*place, argv)),
         _ => None,
     });
-    let initialize = scenario.initialize_and_invariants().filter(|command| command.nodes.is_none());
-    let hooks = scenario.setup.iter().chain(&scenario.teardown).map(|hook| &hook.run);
-    let hooks =
-        hooks.chain(initialize.map(|command| &command.run)).map(|run| (run.place, &run.value));
+    let mut commands = scenario.all_commands();
+    commands
+        .extend(scenario.setup.iter().chain(&scenario.teardown).flat_map(|step| step.commands()));
+    commands.retain(|command| command.nodes.is_none());
+    let hooks = commands.iter().map(|command| (command.run.place, &command.run.value));
     let hooks =
         hooks.chain(queries).map(|(place, argv)| (place, format!("it runs `{}`", argv.join(" "))));
-    let faults = scenario.all_faults().filter(|(_, fault)| matches!(fault.value, Spec::Command(_)));
+    let faults = scenario
+        .all_faults()
+        .filter(|(_, fault)| matches!(&fault.value, Spec::Command(it) if it.inside.is_none()));
     let faults =
         faults.map(|(place, fault)| (fault.place.or(place), "this fault is a program".to_string()));
     let checks = scenario.record_checks();
@@ -36,14 +39,9 @@ pub fn first(scenario: &Scenario) -> Option<(Place, String)> {
     let checks = checks.map(|check| (check.place, "this check is a program".to_string()));
     let probes = scenario.probes.iter().filter_map(|probe| probe.command.as_ref());
     let probes = probes.map(|probe| (probe.place, "this probe is a program".to_string()));
-    let recovery =
-        scenario.recovery_commands().into_iter().filter(|command| command.nodes.is_none());
-    let recovery =
-        recovery.map(|command| (command.run.place, format!("it runs `{}`", command.run.join(" "))));
     let rates = scenario.workload.iter().filter_map(|workload| workload.rate.file.as_ref());
     let all = required
         .chain(rates.map(|rates| (rates.file.place, format!("it reads `{}`", rates.file.value))))
-        .chain(recovery)
         .chain(node_commands)
         .chain(probes)
         .chain(client)

@@ -77,6 +77,7 @@ impl Recorder {
             EventKind::ServiceImitated(reason) => self.append(Entry::ServiceImitated(reason)),
             EventKind::ShortWait(reason) => self.append(Entry::ShortWait(reason)),
             EventKind::Invariant(result) => self.append(Entry::Invariant(result)),
+            EventKind::Test(program) => self.append(Entry::Test(*program)),
             EventKind::Spared(spared) => self.append(Entry::Spared(spared)),
             EventKind::ToleratedStall(length) => self.append(Entry::ToleratedStall(Span(length))),
             EventKind::Note(note) => self.append(Entry::Note(note)),

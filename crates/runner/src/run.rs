@@ -172,7 +172,7 @@ impl Runner {
             length: if is_open_ended {
                 Duration::ZERO
             } else {
-                prepared.plan.load + prepared.plan.runbook_time()[0]
+                prepared.plan.certain_load() + prepared.plan.runbook_time()[0]
             },
             takes_any_fault: options.takes_any_fault || !options.agents_for.is_empty(),
             stop: &commands.stop,

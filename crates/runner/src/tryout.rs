@@ -194,6 +194,7 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
     let mut short = prepared.clone();
     let scenario = &mut short.scenario;
     (scenario.faults, scenario.on_demand, scenario.backup) = Default::default();
+    scenario.tests.iter_mut().for_each(|test| test.value.repeat = false);
     // Only this check makes clients send `remove`.
     scenario.checks.retain(|check| check.name() == "erasure");
     // Each request is sent once before any is repeated.
@@ -205,6 +206,7 @@ fn shorten(options: &mut drill::Options, prepared: &Prepared) {
         .unwrap_or_default()
         .clamp(LOAD_MIN, LOAD_MAX)
         .max(options.readiness.steady.window);
+    options.plan.open_end = None;
     (options.plan.faults, options.plan.watched, options.hooks.initialize) = Default::default();
     (options.load.live_checker, options.final_reads.settle) = (None, Duration::ZERO);
     options.final_reads.cleanup.iter_mut().for_each(Vec::clear);

@@ -52,15 +52,14 @@ pub use error::{GroupError, HeaderError, RuleError, SecretError, TemplateError, 
 pub use sections::calendar;
 pub use sections::explore::Explore;
 pub use sections::group::{Group, GroupPort, LeaderQuery, LeaderRequest, clients_mut};
-pub use sections::initialize::{Initialize, NodeReference, ReferencedNode};
 pub use sections::invariant::Invariant;
-pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, Hook, OnNoData, SteadyState};
+pub use sections::limits::{Before, BlastRadius, Guard, GuardSpec, OnNoData, SteadyState};
 pub use sections::links::ZoneLink;
 pub use sections::notify::{ConfluenceSpec, JiraSpec, NotifySpec};
 pub use sections::probes::{
     Auth, CommandProbe, HttpProbe, ProbeSpec, PrometheusProbe, SteadyProbe, TcpProbe,
 };
-pub use sections::protection::{Backup, placeholders_in, replace_placeholders};
+pub use sections::protection::Backup;
 pub use sections::secrets::SecretField;
 pub use sections::steering::{After, FaultRequest, OnDemand, Preflight, PreflightWebhook};
 pub use sections::step::{Step, When};
@@ -79,7 +78,9 @@ pub use system::targets::{
     Target, TargetKind,
 };
 pub use values::address::{Address, Host};
+pub use values::braces::{placeholders_in, replace_placeholders};
 pub use values::json::Json;
+pub use values::node_references::{NodeReference, ReferencedNode};
 pub use values::placeholders::{Part, Piece, Template, Variable};
 pub use values::status::StatusCodes;
 pub use values::tls::TlsOptions;
@@ -96,7 +97,8 @@ pub use workload::{
     RedisClient, SentinelLogin, Workload,
 };
 
-use crate::fault::At;
+use crate::fault::command_step::short_steps;
+use crate::fault::{At, CommandStep};
 use firedrill_core::model::Model;
 use firedrill_core::secret;
 use firedrill_judge::RunCheck;
@@ -139,9 +141,11 @@ pub struct Scenario {
     /// The normal distances between zones.
     #[serde(default)]
     pub links: Vec<At<ZoneLink>>,
-    /// The operations that clients perform during the drill. Without them, the users are the load, and `probes` judge
-    /// the system.
+    /// The operations that clients perform during the drill. Without them, `tests` or the real users are the load.
     pub workload: Option<Workload>,
+    /// Your own programs, such as a test suite, which run during the faults. Each must exit with 0.
+    #[serde(default)]
+    pub tests: Vec<At<CommandStep>>,
     /// Figures and conditions to sample during the drill, for checks, guards and `steady_state`. Those of
     /// `firedrill.yaml` are added.
     #[serde(default)]
@@ -155,14 +159,14 @@ pub struct Scenario {
     /// Default: only if the drill starts the system, because any other may have real data.
     pub show_logs: Option<bool>,
     /// Commands to run in order before the nodes start.
-    #[serde(default)]
-    pub setup: Vec<Hook>,
+    #[serde(default, deserialize_with = "short_steps")]
+    pub setup: Vec<At<CommandStep>>,
     /// Commands to run in order after the nodes have started, and before the load begins.
-    #[serde(default)]
-    pub initialize: Vec<Initialize>,
+    #[serde(default, deserialize_with = "short_steps")]
+    pub initialize: Vec<At<CommandStep>>,
     /// Commands to run in order after all faults are healed, even if the drill fails.
-    #[serde(default)]
-    pub teardown: Vec<Hook>,
+    #[serde(default, deserialize_with = "short_steps")]
+    pub teardown: Vec<At<CommandStep>>,
     /// The faults to inject.
     #[serde(default)]
     pub faults: Vec<At<Step>>,
@@ -213,7 +217,8 @@ pub struct Scenario {
     /// first}`.
     #[serde(default)]
     pub steady_state: SteadyState,
-    /// Duration of the load, at most 24h. Default: until `recover` after the end of the last fault.
+    /// Duration of the load, at most 24h. Default: until `recover` after the end of the last fault, and until the
+    /// programs of `tests` have ended.
     pub duration: Option<At<Span>>,
     /// How long the load continues after the last fault, if there is no `duration`. A late heal extends it by its
     /// delay. If a `recovery` check is not decided by then, the load continues until the system has recovered or the

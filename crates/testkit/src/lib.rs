@@ -21,6 +21,7 @@ pub mod lab;
 pub mod lock;
 pub mod manual;
 pub mod mock;
+pub mod own_tests;
 pub mod parallel;
 pub mod ports;
 pub mod signals;

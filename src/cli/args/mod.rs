@@ -5,6 +5,7 @@ pub mod explore;
 pub mod generators;
 pub mod help;
 pub mod internal;
+pub mod program;
 pub mod runs;
 pub mod steering;
 pub mod tryout;
@@ -326,7 +327,7 @@ impl TargetKind {
 /// Arguments of `run`.
 #[derive(Debug, Clone, Args)]
 pub struct RunArgs {
-    /// Run these scenario files, or all in these folders
+    /// Run these scenario files, or all in these folders; `-- PROGRAM...` after them runs that as their `tests`
     #[arg(required = true, value_name = "SCENARIO")]
     pub scenarios: Vec<PathBuf>,
     /// Also run the scenarios in subfolders

@@ -57,7 +57,8 @@ fn head(prepared: &Prepared) -> Head {
         ]
         .concat(),
         load: plan.load,
-        real_traffic: scenario.workload.is_none(),
+        certain_faults: plan.open_end.map(|end| end.faults),
+        real_traffic: scenario.workload.is_none() && scenario.tests.is_empty(),
         probes: scenario.probes.iter().map(|probe| probe.name.to_string()).collect(),
         checks: scenario.checks.iter().map(|c| c.scope().qualify(c.name())).collect(),
     }

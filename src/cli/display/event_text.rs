@@ -9,6 +9,7 @@ use firedrill_record::history::Time;
 use firedrill_record::history::protection::Observation;
 use firedrill_record::history::run::{ShortWait, Stage};
 use firedrill_record::history::runbook::{RunbookFact, StepState};
+use firedrill_record::history::test_programs::TestOutcome;
 use firedrill_record::history::{
     Change, FaultSpan, MemberStatus, NodeEvent, NodeEventKind, SampleValue,
 };
@@ -96,7 +97,18 @@ pub fn describe(event: &EventKind, real_traffic: bool) -> Option<(Severity, Stri
         EventKind::Injecting { id, what } => {
             (Severity::Plain, format!("fault {}: injecting: {what}", id + 1))
         }
-        EventKind::Admitted(fault) => (
+        EventKind::Test(program) => {
+            let state = firedrill_judge::test_programs::describe(program);
+            match program.outcome {
+                TestOutcome::Planned => return None,
+                TestOutcome::Running => (Severity::Plain, format!("{} starts", program.label())),
+                TestOutcome::Exited(0) => {
+                    (Severity::Plain, format!("{}: {state}", program.label()))
+                }
+                _ => (Severity::Alarm, format!("{}: {state}", program.label())),
+            }
+        }
+        EventKind::Admitted(fault) if !fault.is_planned() => (
             Severity::Change,
             format!("fault {}: added to the plan: {}", fault.number(), fault.what),
         ),
@@ -196,9 +208,14 @@ pub(super) fn hook_name(stage: Stage) -> &'static str {
     }
 }
 
-fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
+fn describe_start(Start { header, load, faults, ends_with_tests, .. }: &Start) -> String {
+    let plan = if *ends_with_tests {
+        "until the tests have ended".into()
+    } else {
+        format!("{} in {}", plural(faults.len(), "fault"), clock(*load))
+    };
     format!(
-        "{}: {} of {}{}, {} in {}, seed {}",
+        "{}: {} of {}{}, {plan}, seed {}",
         header.run,
         header.target,
         plural(header.inventory.nodes().len(), "node"),
@@ -206,8 +223,6 @@ fn describe_start(Start { header, load, faults, .. }: &Start) -> String {
             0 | 1 => String::new(),
             zones => format!(" in {zones} zones"),
         },
-        plural(faults.len(), "fault"),
-        clock(*load),
         header.seed,
     )
 }

@@ -32,7 +32,9 @@ impl<W: Write> Lines<W> {
             EventKind::Progress(progress) if self.is_due(progress.elapsed) => {
                 Some(figures(progress))
             }
-            EventKind::ProbeProgress { elapsed, latest } if self.is_due(*elapsed) => {
+            EventKind::ProbeProgress { elapsed, latest }
+                if !latest.is_empty() && self.is_due(*elapsed) =>
+            {
                 Some(format!("{} of observation: {}", clock(*elapsed), samples(latest)))
             }
             EventKind::Started(start) => {

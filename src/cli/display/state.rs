@@ -136,7 +136,12 @@ impl State {
                 self.rates.drain(..self.rates.len().saturating_sub(HISTORY_LENGTH));
                 self.progress = Some(progress.clone());
             }
-            EventKind::ProbeProgress { latest, .. } => self.observed = Some(samples(latest)),
+            EventKind::Test(_) if self.real_traffic() => {
+                self.observed = Some("the tests are the load".into())
+            }
+            EventKind::ProbeProgress { latest, .. } if !latest.is_empty() => {
+                self.observed = Some(samples(latest))
+            }
             EventKind::Aborting(_) => self.phase = "aborting",
             EventKind::LoadEnded(_) => {
                 self.load_end = Some(*at);
@@ -298,6 +303,7 @@ pub(super) mod tests {
         let faults = vec![span(0, "kill the zone of the leader", 10), span(1, "pause n5", 40)];
         let load = Duration::from_secs(60);
         EventKind::Started(Box::new(Start {
+            ends_with_tests: false,
             header,
             load,
             faults,

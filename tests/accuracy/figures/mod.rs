@@ -113,6 +113,7 @@ fn drill_controlled(
         until: Default::default(),
     };
     let plan = Plan {
+        open_end: None,
         links: vec![],
         scenario: "scripted".into(),
         seed: load.seed,

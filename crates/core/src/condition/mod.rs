@@ -150,6 +150,9 @@ pub struct UserCommand {
     /// The time limit of `inject` and of `heal`, if the user has set one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<std::time::Duration>,
+    /// The node in whose container the commands run. `None`: they run on the runner's machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inside: Option<firedrill_record::inventory::NodeId>,
 }
 
 impl Condition {

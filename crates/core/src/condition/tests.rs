@@ -107,6 +107,7 @@ fn condition() -> impl Strategy<Value = Condition> {
     ];
     let argv = |text: &str| vec![text.to_string()];
     let command = (0..3).prop_map(move |n| UserCommand {
+        inside: None,
         timeout: None,
         inject: argv(&format!("inject{n}")),
         prove: argv("prove"),

@@ -42,7 +42,7 @@ use firedrill_target::ZoneLoss;
 use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::RunningVersion;
-use firedrill_target::{Containers, Network, Versions};
+use firedrill_target::{Containers, Network, NodeCommand, Versions};
 use firedrill_target::{Notice, Proof, Restore, Target, TargetError, managed};
 
 /// The Docker target.
@@ -513,17 +513,16 @@ impl Containers for Docker {
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> BoxFuture<'a, Result<Output, TargetError>> {
         let execution = async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let (api, container) = (&target.context.api, member.container());
-            let options =
-                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
-            crate::nodes::execute::execute(api, &container, options, limit).await.map_err(|error| {
-                match &error {
+
+            crate::nodes::execute::execute(api, &container, Default::default(), command)
+                .await
+                .map_err(|error| match &error {
                     crate::error::NodeError::CommandFailed { code: Some(code), output, .. } => {
                         TargetError::Exited {
                             node: node.clone(),
@@ -533,8 +532,7 @@ impl Containers for Docker {
                         }
                     }
                     _ => member.error(error),
-                }
-            })
+                })
         };
         execution.boxed()
     }

@@ -111,7 +111,9 @@ impl RunningTarget {
             .map(|old| post_start(&old.service))
             .unwrap_or_default()
         {
-            let result = execute(&context.api, &new, hook, context.options.ready_timeout).await;
+            let argv = hook.cmd.as_deref().unwrap_or_default();
+            let command = firedrill_target::NodeCommand::new(argv, context.options.ready_timeout);
+            let result = execute(&context.api, &new, hook, command).await;
             // If the new program has ended, its own log has the cause.
             if result.is_err() && !member.has_ended(context, state, state.observed.pid).await {
                 state.replacement.failed_hook = result.as_ref().err().map(ToString::to_string);

@@ -32,7 +32,7 @@ use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 use firedrill_target::handle::Handle;
 use firedrill_target::provider::backups_in;
-use firedrill_target::{Storage, TargetError};
+use firedrill_target::{NodeCommand, Storage, TargetError};
 
 /// The path of `{backups}` in containers.
 pub(crate) const BACKUPS: &str = "/firedrill-backups";
@@ -160,26 +160,29 @@ impl Member {
     async fn execute_stopped(
         &self,
         context: &Context,
-        argv: &[String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> Result<Output, NodeError> {
         let node =
             context.api.inspect_container(&self.container(), None).await.map_err(Error::from)?;
         if node.state.and_then(|state| state.running) == Some(true) {
             // It is only not ready yet. A second container must not use its volumes.
-            let options =
-                bollard::exec::CreateExecOptions { cmd: Some(argv.to_vec()), ..Default::default() };
-            return crate::nodes::execute::execute(&context.api, &self.container(), options, limit)
-                .await;
+
+            return crate::nodes::execute::execute(
+                &context.api,
+                &self.container(),
+                Default::default(),
+                command,
+            )
+            .await;
         }
         let config = node.config.unwrap_or_default();
         let network =
             node.network_settings.and_then(|settings| settings.networks?.into_keys().min());
         let body = ContainerCreateBody {
             image: node.image,
-            entrypoint: Some(argv.to_vec()),
+            entrypoint: Some(command.argv.clone()),
             user: config.user,
-            env: config.env,
+            env: Some([config.env.unwrap_or_default(), command.assignments()].concat()),
             working_dir: config.working_dir,
             healthcheck: Some(HealthConfig {
                 test: Some(vec!["NONE".into()]),
@@ -192,18 +195,23 @@ impl Member {
             }),
             ..Default::default()
         };
-        let (code, output) =
-            match helper_container::run(&context.api, &context.options.run, "restore", body, limit)
-                .await
-            {
-                Err(Error::HelperExited { code, output }) => {
-                    (Some(code).filter(|code| *code >= 0), output)
-                }
-                other => return Ok(Output::of([other?.as_bytes(), &[]])),
-            };
+        let (code, output) = match helper_container::run(
+            &context.api,
+            &context.options.run,
+            "restore",
+            body,
+            command.limit,
+        )
+        .await
+        {
+            Err(Error::HelperExited { code, output }) => {
+                (Some(code).filter(|code| *code >= 0), output)
+            }
+            other => return Ok(Output::of([other?.as_bytes(), &[]])),
+        };
         let output = output[output.ceil_char_boundary(output.len().saturating_sub(2_000))..].into();
         Err(NodeError::CommandFailed {
-            command: firedrill_agent::command::quote(argv),
+            command: firedrill_agent::command::quote(&command.argv),
             code,
             output,
         })
@@ -380,14 +388,13 @@ impl Storage for Volumes {
     fn execute_stopped<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         Some(Box::pin(async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             member
-                .execute_stopped(&target.context, argv, limit)
+                .execute_stopped(&target.context, command)
                 .await
                 .map_err(|error| member.error(error))
         }))

@@ -86,6 +86,7 @@ impl<'a> Blame<'a> {
                 Some(check) => bursts::add_outage(&mut blame, run, check, finding),
                 None => bursts::add(&mut blame, run, None),
             },
+            Code::TestFailed => blame.add_test(run, finding),
             // The checks of messages know when a subscriber got each.
             _ if run.subscriptions.is_some() && own.is_some() => {}
             _ => {
@@ -119,6 +120,16 @@ impl<'a> Blame<'a> {
             (None, Some((last, _))) => self.name(last, Relation::Earlier),
             (None, None) => self.is_before_faults = injected(record).next().is_some(),
         }
+    }
+
+    /// Names the faults during the last run of a program. It may have stopped at its first error, so the latest is first.
+    fn add_test(&mut self, run: &'a Run, finding: &Finding) {
+        for program in run.tests.iter().filter(|program| Some(program.label()) == finding.object) {
+            let period = [program.last_start, program.to];
+            self.periods.push(period);
+            self.add(&run.record, period);
+        }
+        self.faults.reverse();
     }
 
     fn name(&mut self, fault: &'a FaultSpan, relation: Relation) {

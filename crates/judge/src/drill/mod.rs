@@ -5,4 +5,5 @@
 pub mod actions;
 pub(crate) mod doubts;
 pub(crate) mod node_deaths;
+pub mod test_programs;
 pub(crate) mod validity;

@@ -42,7 +42,7 @@ use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_target::agents::Agents;
 use firedrill_target::handle::Handle;
 use firedrill_target::versions::{RolloutError, RunningVersion};
-use firedrill_target::{ClientNotice, Notice, Proof, Target, TargetError, managed};
+use firedrill_target::{ClientNotice, NodeCommand, Notice, Proof, Target, TargetError, managed};
 use firedrill_target::{Containers, Network, Orchestrator, Versions, ZoneLoss};
 
 /// How long the cluster may take to report that agents have exited, in addition to the lease of an agent that the
@@ -420,14 +420,13 @@ impl Containers for Kubernetes {
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> BoxFuture<'a, Result<Output, TargetError>> {
         let execution = async move {
             let target = self.handle.up()?;
             let member = target.member(node)?;
             let pod = member.current.borrow().clone();
-            execute(&target.context.cluster_of(member).pods(), &pod, argv, limit).await.map_err(
+            execute(&target.context.cluster_of(member).pods(), &pod, command).await.map_err(
                 |error| match &error {
                     crate::error::NodeError::CommandFailed { code: Some(code), output, .. } => {
                         TargetError::Exited {

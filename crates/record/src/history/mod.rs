@@ -31,6 +31,7 @@ pub mod runbook;
 mod sample;
 pub mod scaling;
 pub mod spared;
+pub mod test_programs;
 mod time;
 pub mod traffic;
 pub mod transactions;

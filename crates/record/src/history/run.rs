@@ -26,6 +26,7 @@ use super::protection::{AccessCall, Observation};
 use super::runbook::{RunbookFact, Runbooks};
 use super::scaling::SizeSample;
 use super::spared::Spared;
+use super::test_programs::TestProgram;
 use super::traffic::{Traffic, TrafficObservation};
 use super::{Call, NodeEvent, Outcome, Record, Time, entries, partial};
 use crate::inventory::NodeId;
@@ -89,6 +90,8 @@ pub struct Run {
     pub invariants: Vec<InvariantResult>,
     /// Why the final reads have waited only briefly for missing writes.
     pub short_wait: Option<ShortWait>,
+    /// The programs of `tests`.
+    pub tests: Vec<TestProgram>,
 }
 
 /// Why the final reads have waited only briefly for missing writes.
@@ -316,6 +319,8 @@ pub enum Entry {
     Invariant(InvariantResult),
     /// See [`Run::short_wait`].
     ShortWait(ShortWait),
+    /// The state of a program of `tests`.
+    Test(TestProgram),
 }
 
 impl From<Record> for Run {
@@ -344,6 +349,7 @@ impl From<Record> for Run {
             geography: Geography::default(),
             invariants: vec![],
             short_wait: None,
+            tests: vec![],
         }
     }
 }
@@ -406,6 +412,7 @@ impl Run {
             Entry::Geography(fact) => self.geography.add(fact),
             Entry::Invariant(result) => self.invariants.push(result),
             Entry::ShortWait(reason) => self.short_wait = Some(reason),
+            Entry::Test(program) => program.add_to(&mut self.tests),
             Entry::Note(note) => self.notes.push(note),
             Entry::Group(group) => self.groups.push(group),
             Entry::GroupMember { group, event } => {

@@ -302,6 +302,21 @@ impl Logs {
         });
     }
 
+    /// Adds the output of a test to the sample. It has no steady state, so none of its lines is new.
+    pub fn add_output(&mut self, name: &str, lines: &[Line], search: &Search) {
+        let first = lines.len().saturating_sub(search.sample_max);
+        self.omitted.extend((first > 0).then(|| (name.into(), first)));
+        for line in &lines[first..] {
+            self.sample.push(Excerpt {
+                at: line.at,
+                node: name.into(),
+                text: search.shown(line.text),
+                severity: None,
+            });
+        }
+        self.sample.sort_by_key(|excerpt| excerpt.at);
+    }
+
     /// The most telling new patterns, each with all nodes that have it, and its count on all of them.
     pub(crate) fn most_telling(&self) -> impl Iterator<Item = (&NewPattern, Vec<&str>, u64)> {
         let same = |new: &NewPattern| {

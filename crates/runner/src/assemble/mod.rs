@@ -31,7 +31,7 @@ use firedrill_judge::{RunCheck, Scope, ScopedCheck, Spec, spec};
 use firedrill_record::history::protection::Place;
 use firedrill_record::history::{Call, Header, Outcome, Process, Time, WorkloadFacts};
 use firedrill_record::inventory::AddressBook;
-use firedrill_scenario::{self as scenario, ClientSpec, Hook, Scenario};
+use firedrill_scenario::{self as scenario, ClientSpec, Scenario};
 use firedrill_target::provider::Prepared;
 use firedrill_target::provider::RunPaths;
 use firedrill_workload::client::access::WithAccess;
@@ -304,10 +304,10 @@ pub(crate) fn options_with(
         plan: plan.clone(),
         admission: Some(shared),
         hooks: drill::hooks::Options {
-            setup: scenario.setup.iter().map(hook).collect(),
+            setup: scenario.setup.clone(),
             initialize: scenario.initialize.clone(),
             invariants: scenario.invariants.clone(),
-            teardown: scenario.teardown.iter().map(hook).collect(),
+            teardown: scenario.teardown.clone(),
         },
         groups: drill::groups::Options {
             all: groups::options(prepared, &paths.run),
@@ -460,10 +460,6 @@ fn recovery(scenario: &Scenario) -> Vec<spec::Recovery> {
         _ => None,
     });
     recovery.collect()
-}
-
-fn hook(hook: &Hook) -> drill::hooks::Hook {
-    drill::hooks::Hook { argv: hook.run.value.clone().into(), limit: hook.timeout.0 }
 }
 
 /// The scenario's checks, each with its line.

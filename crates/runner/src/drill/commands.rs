@@ -1,28 +1,28 @@
-//! Runs the scenario's commands: those of `initialize`, of `backup`, and of restores, migrations and runbooks.
+//! Finds the nodes of the scenario's commands, fills in their placeholders, and records their runs.
 
-use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::context::Context;
+use super::execution::{Execution, Location, PAUSE, before};
 use super::groups::Systems;
 use super::step::RunningStep;
 use crate::error::{Abort, GroupError};
-use firedrill_agent::command::{self, CommandEnv, Output};
+use firedrill_agent::command::CommandEnv;
 use firedrill_core::event::EventKind;
 use firedrill_core::wait;
 use firedrill_record::history::run::Stage;
 use firedrill_record::inventory::NodeId;
-use firedrill_scenario::fault::{Effect, Leaders, Nodes, SeededRng, Selector};
-use firedrill_scenario::{Initialize, Variable, placeholders_in, replace_placeholders};
+use firedrill_scenario::fault::{
+    At, CommandStep, Effect, Leaders, Nodes, SeededRng, Selector, StepCommand,
+};
+use firedrill_scenario::{Scenario, Variable, placeholders_in, replace_placeholders};
 use firedrill_target::Target;
 
-/// The pause before another attempt.
-const PAUSE: Duration = Duration::from_secs(1);
-/// The same in a runbook, where it adds to the outage.
+/// The pause before another attempt in a runbook, where it adds to the outage.
 const RUNBOOK_PAUSE: Duration = Duration::from_millis(250);
 /// How long a custom fault waits for the leader that a placeholder names.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
@@ -46,6 +46,8 @@ pub(super) struct CommandRunner<'a> {
     pub context: &'a Context,
     pub target: &'a dyn Target,
     pub systems: &'a Systems,
+    /// It has the secrets of `env`.
+    pub scenario: Option<&'a Scenario>,
     /// The seed for commands that select their nodes at random.
     pub seed: u64,
     /// The value of `{backups}`.
@@ -68,16 +70,19 @@ impl CommandRunner<'_> {
     }
 
     /// Runs the commands of `initialize` in order, until one fails.
-    pub async fn initialize(&self, commands: &[Initialize]) -> Result<(), Abort> {
-        if commands.is_empty() {
+    pub async fn initialize(&self, steps: &[At<CommandStep>]) -> Result<(), Abort> {
+        if steps.is_empty() {
             return Ok(());
         }
         self.context.emit(EventKind::Stage(Stage::Initialize));
         let all = self.nodes();
-        for command in commands {
-            let nodes = if command.uses_data() { &all[..] } else { &[] };
-            let purpose = self.purpose(Stage::Initialize, nodes);
-            let run = self.run(command, purpose, self.context.stop.soft.cancelled());
+        for step in steps {
+            let nodes = if step.commands().any(|one| one.uses_data()) { &all[..] } else { &[] };
+            let run = self.run_step(
+                step,
+                self.purpose(Stage::Initialize, nodes),
+                &self.context.stop.soft,
+            );
             let result = wait::announce("`initialize`".into(), run).await;
             result.ok_or(Abort::Interrupted)?.map_err(Abort::Initialize)?;
         }
@@ -85,10 +90,43 @@ impl CommandRunner<'_> {
         Ok(())
     }
 
+    /// Runs `run` and `until` of a step. `None`: `end` came first.
+    pub async fn run_step(
+        &self,
+        step: &CommandStep,
+        purpose: Purpose<'_>,
+        end: &CancellationToken,
+    ) -> Option<Result<(), GroupError>> {
+        let deadline = Instant::now() + step.timeout().0;
+        for command in step.commands() {
+            if let Err(error) =
+                self.run(&before(deadline, command), purpose, end.cancelled()).await?
+            {
+                return Some(Err(error));
+            }
+        }
+        Some(Ok(()))
+    }
+
+    /// Finds the leaders that a command names.
+    pub async fn find_leaders(
+        &self,
+        command: &StepCommand,
+        limit: Duration,
+    ) -> Result<Leaders, GroupError> {
+        let selected = command.nodes.iter().flat_map(|nodes| nodes.leaders());
+        let mut leaders = Leaders::new();
+        for group in self.systems.placeholders.leaders(&command.texts()).map(Some).chain(selected) {
+            let system = self.systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
+            leaders.insert(group, system.await_leader(limit).await?.into());
+        }
+        Ok(leaders)
+    }
+
     /// Runs a command, and records it as a step. `None`: `end` came first.
     pub async fn run(
         &self,
-        command: &Initialize,
+        command: &StepCommand,
         purpose: Purpose<'_>,
         end: impl Future,
     ) -> Option<Result<(), GroupError>> {
@@ -112,7 +150,7 @@ impl CommandRunner<'_> {
     /// Runs a command that only asks something, without recording it.
     pub async fn query(
         &self,
-        command: &Initialize,
+        command: &StepCommand,
         purpose: Purpose<'_>,
     ) -> Result<String, GroupError> {
         self.run_for_nodes(command, purpose, self.context.command_env(&self.context.run)).await
@@ -138,6 +176,7 @@ impl CommandRunner<'_> {
         for (node, condition) in &mut effect.conditions {
             let node = Some(node).filter(|node| effect.victims.contains(node));
             for mut command in std::mem::take(&mut condition.commands) {
+                let is_inside = command.inside.is_some();
                 for argv in [&mut command.inject, &mut command.prove, &mut command.heal] {
                     for group in placeholders.leaders(argv).map(Some) {
                         let system =
@@ -146,7 +185,7 @@ impl CommandRunner<'_> {
                     }
                     *argv = placeholders.fill(argv, &leaders)?;
                     if let Ok(filled) = self
-                        .fill_for_node(argv, node, self.purpose(Stage::Runbook, &[]), false)
+                        .fill_for_node(argv, node, self.purpose(Stage::Runbook, &[]), is_inside)
                         .await
                     {
                         *argv = filled;
@@ -161,37 +200,35 @@ impl CommandRunner<'_> {
     /// Returns the output that the record keeps.
     async fn run_for_nodes(
         &self,
-        command: &Initialize,
+        command: &StepCommand,
         purpose: Purpose<'_>,
         env: CommandEnv,
     ) -> Result<String, GroupError> {
         let env = CommandEnv { variables: purpose.variables.to_vec(), ..env };
         let deadline = Instant::now() + command.timeout.0;
         let remaining = || deadline.saturating_duration_since(Instant::now());
-        let (systems, placeholders) = (self.systems, &self.systems.placeholders);
-        let selected = command.nodes.iter().flat_map(|nodes| nodes.leaders());
-        let mut leaders = Leaders::new();
-        for group in placeholders.leaders(&command.run).map(Some).chain(selected) {
-            let system = systems.get(group.as_deref()).ok_or(GroupError::NoLeader)?;
-            leaders
-                .insert(group, self.wait(purpose, system.await_leader(remaining())).await??.into());
-        }
-        let argv = placeholders.fill(&command.run, &leaders)?;
+        let leaders = self.wait(purpose, self.find_leaders(command, remaining())).await??;
+        let texts = self.systems.placeholders.fill(&command.texts(), &leaders)?;
         let is_inside = command.nodes.is_some();
         let purpose = if is_inside { Purpose { target: self.target, ..purpose } } else { purpose };
         let mut kept = String::new();
-        let pause = if purpose.stage == Stage::Runbook { RUNBOOK_PAUSE } else { PAUSE };
         for node in self.command_nodes(command, purpose, &leaders)? {
-            let argv = self.fill_for_node(&argv, node.as_ref(), purpose, is_inside).await?;
-            let inside = node.as_ref().filter(|_| is_inside);
-            let output = loop {
-                match self.execute(inside, &argv, purpose, remaining(), &env).await {
-                    Ok(output) => break output,
-                    // An attempt that the deadline cuts short would hide why the earlier ones failed.
-                    Err(error) if !command.retry || remaining() < 3 * pause => return Err(error),
-                    Err(error) => wait::report(error),
+            let texts = self.fill_for_node(&texts, node.as_ref(), purpose, is_inside).await?;
+            let location = match &node {
+                Some(node) if is_inside && purpose.are_down && purpose.nodes.contains(node) => {
+                    Location::StoppedNode(self.target, node)
                 }
-                self.wait(purpose, sleep(pause)).await?;
+                Some(node) if is_inside => Location::Node(self.target, node),
+                _ => Location::ThisMachine,
+            };
+            let execution = Execution {
+                location,
+                ..Execution::new(command, texts, env.clone(), self.scenario)
+            };
+            let output = match purpose.stage {
+                _ if !command.retry => execution.run(remaining()).await?,
+                Stage::Runbook => execution.retry(remaining(), RUNBOOK_PAUSE, &self.ending).await?,
+                _ => execution.retry(remaining(), PAUSE, &self.context.stop.hard).await?,
             };
             let text = match purpose.stage {
                 Stage::Backup if !self.keeps_backup_stdout => output.stderr,
@@ -207,13 +244,13 @@ impl CommandRunner<'_> {
     /// The nodes for which a command runs. `None`: it runs once, on this machine.
     fn command_nodes(
         &self,
-        command: &Initialize,
+        command: &StepCommand,
         purpose: Purpose,
         leaders: &Leaders,
     ) -> Result<Vec<Option<NodeId>>, GroupError> {
         let Some(nodes) = &command.nodes else {
             let is_for_each =
-                placeholders_in(&command.run).iter().any(|variable| *variable != Variable::Backups);
+                command.variables().iter().any(|variable| *variable != Variable::Backups);
             let nodes = Some(purpose.nodes).filter(|nodes| is_for_each && !nodes.is_empty());
             return Ok(nodes.map_or(vec![None], |nodes| nodes.iter().cloned().map(Some).collect()));
         };
@@ -251,7 +288,8 @@ impl CommandRunner<'_> {
         purpose: Purpose<'_>,
         is_inside: bool,
     ) -> Result<Vec<String>, GroupError> {
-        let (mut values, inventory) = (HashMap::new(), purpose.target.inventory());
+        let mut values = vec![];
+        let inventory = purpose.target.inventory();
         for variable in placeholders_in(argv) {
             let common = match variable {
                 Variable::Backups => self.backups.as_ref().map(|path| path.display().to_string()),
@@ -269,35 +307,9 @@ impl CommandRunner<'_> {
                 Some((node, storage)) => storage.placeholder(node, &variable, is_inside).await?,
                 None => None,
             };
-            values.insert(
-                variable.to_string(),
-                own.or(common).ok_or_else(|| GroupError::NoValue(variable.to_string()))?,
-            );
+            let value = own.or(common).ok_or_else(|| GroupError::NoValue(variable.to_string()))?;
+            values.push((variable.to_string(), value));
         }
-        Ok(argv
-            .iter()
-            .map(|text| {
-                replace_placeholders(text, |variable| values.get(&variable.to_string()).cloned())
-            })
-            .collect())
-    }
-
-    async fn execute(
-        &self,
-        node: Option<&NodeId>,
-        argv: &[String],
-        purpose: Purpose<'_>,
-        limit: Duration,
-        env: &CommandEnv,
-    ) -> Result<Output, GroupError> {
-        let execution =
-            node.and_then(|node| match purpose.are_down && purpose.nodes.contains(node) {
-                true => self.target.storage()?.execute_stopped(node, argv, limit),
-                false => Some(self.target.containers()?.execute(node, argv, limit)),
-            });
-        match execution {
-            Some(execution) => Ok(execution.await?),
-            None => Ok(command::run_with_output(argv.to_vec(), limit, env.clone()).await?),
-        }
+        Ok(replace_placeholders(argv, &values))
     }
 }

@@ -167,15 +167,15 @@ impl<'a> Deploys<'a> {
         let nodes = rollout.effect.victims.clone();
         let purpose = self.commands.purpose(Stage::Migration, &nodes);
         for step in rollout.spec.before.clone().into_iter().flat_map(|steps| steps.0) {
-            let (from, end) = (self.context.now(), self.ending.cancelled());
-            let Some(result) = self.commands.run(&step.command(), purpose, end).await else {
+            let from = self.context.now();
+            let Some(result) = self.commands.run_step(&step, purpose, &self.ending).await else {
                 rollout.unproven = Some(Abort::Interrupted.to_string());
                 rollout.has_stopped = true;
                 return;
             };
             let error = result.err().map(|error| error.to_string());
             rollout.has_stopped = error.is_some();
-            self.record(rollout, from, DeployFact::Migration { name: step.name, error });
+            self.record(rollout, from, DeployFact::Migration { name: step.name(), error });
             if rollout.has_stopped {
                 return;
             }

@@ -1,26 +1,19 @@
 //! Runs the commands of the checks `invariant`: before the load, and again after the final reads.
 
-use std::time::Duration;
-
 use futures::future::join_all;
 
 use super::commands::CommandRunner;
+use super::execution::{PAUSE, SIGNAL_BASE, exit_of, is_not_executed};
 use crate::error::{Abort, GroupError};
-use firedrill_agent::command::{CommandError, quote};
+use firedrill_agent::command::quote;
 use firedrill_core::event::EventKind;
 use firedrill_core::{transcript, wait};
 use firedrill_record::history::invariant::{InvariantOutcome, InvariantResult};
 use firedrill_record::history::run::Stage;
 use firedrill_scenario::Invariant;
-use firedrill_target::TargetError;
 
-/// The pause before another attempt.
-const PAUSE: Duration = Duration::from_secs(1);
-
-/// The exit codes with which shells and container engines say that a program cannot be executed, or was not found.
-const NOT_EXECUTED: [i64; 2] = [126, 127];
-/// They add this to the number of the signal that has ended a program. Linux has 64 signals.
-const SIGNALS: std::ops::RangeInclusive<i64> = 129..=192;
+/// The exit codes of a program that a signal has ended. Linux has 64 signals.
+const SIGNALS: std::ops::RangeInclusive<i64> = SIGNAL_BASE + 1..=SIGNAL_BASE + 64;
 
 /// Fails unless all invariants hold.
 pub(super) async fn require(commands: &CommandRunner<'_>, all: &[Invariant]) -> Result<(), Abort> {
@@ -107,22 +100,6 @@ async fn test(
         wait::report(describe(&outcome));
         context.clock.sleep_until((context.now() + PAUSE).min(from + within.0)).await;
     }
-}
-
-/// The exit code of a command, and the end of its output.
-fn exit_of(error: &GroupError) -> Option<(i64, &str)> {
-    match error {
-        GroupError::Command(CommandError::Failed { status, tail, .. }) => {
-            Some((status.code()?.into(), tail))
-        }
-        GroupError::Target(TargetError::Exited { code, output, .. }) => Some((*code, output)),
-        _ => None,
-    }
-}
-
-fn is_not_executed(error: &GroupError) -> bool {
-    matches!(error, GroupError::Command(CommandError::Start { .. }))
-        || exit_of(error).is_some_and(|(code, _)| NOT_EXECUTED.contains(&code))
 }
 
 fn outcome_of(error: GroupError) -> InvariantOutcome {

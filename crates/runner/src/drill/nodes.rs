@@ -33,6 +33,8 @@ pub(super) struct NodeStates {
     pub fenced: Mutex<BTreeMap<NodeId, Life>>,
     /// The last replacement of each node by a deploy.
     pub replaced: Mutex<BTreeMap<NodeId, Replacement>>,
+    /// How often the process of each node has ended.
+    pub exits: Mutex<BTreeMap<NodeId, u32>>,
     /// Why a site is gone that no command of the scenario may have switched off.
     pub lost_site: Mutex<Option<String>>,
 }
@@ -117,6 +119,9 @@ impl NodeStates {
 
     fn record(&self, context: &Context, Notice { at, node, mut kind, exit }: Notice) {
         let at = context.clock.at(at);
+        if matches!(kind, NodeEventKind::Died(_) | NodeEventKind::Ended(_)) {
+            *self.exits.lock().entry(node.clone()).or_default() += 1;
+        }
         match &kind {
             NodeEventKind::Died(how) => {
                 let is_requested = exit.is_some_and(|exit| self.is_requested(&node, exit));

@@ -12,6 +12,7 @@
 //!
 //! Invariant: if a node refuses an injection, no later change applies that fault to the node.
 
+mod custom;
 mod failbacks;
 mod fences;
 
@@ -25,10 +26,11 @@ use futures::future::{OptionFuture, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::context::Context;
+use super::exit_trap::ExitTrap;
 use super::nodes::NodeStates;
-use crate::error::{ApplyError, Cause, JournalError};
+use crate::error::{ApplyError, JournalError};
 use crate::journal::{Journal, Undo};
-use firedrill_agent::command::{self, CommandEnv, CommandError};
+use firedrill_agent::command::{self, CommandEnv};
 use firedrill_agent::disks::protocol::Order;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_record::history::{Change, Evidence};
@@ -43,12 +45,8 @@ const PROOFS_MAX: u32 = 5;
 const PROOF_LIMIT: Duration = Duration::from_secs(60);
 /// How long a custom fault or its heal may take to show: in its `prove`, or in a node that accepts connections.
 const RESTART_LIMIT: Duration = Duration::from_secs(10);
-/// The default time limit of a custom fault's `inject` and `heal`.
-const COMMAND_LIMIT: Duration = Duration::from_secs(600);
 /// Pause between two measurements during this time.
 const PROOF_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a custom fault's heal waits for the `prove` command to report whether the fault is still active.
-const LAST_PROOF_LIMIT: Duration = Duration::from_secs(5);
 
 /// Applies conditions to nodes.
 pub(super) struct Reconciler {
@@ -58,6 +56,8 @@ pub(super) struct Reconciler {
     journal: Option<Arc<Journal>>,
     /// Environment of the user's `inject` commands: their processes are marked as part of the run.
     marked: CommandEnv,
+    /// The heals of the active custom faults in containers, in case the runner dies.
+    traps: Mutex<BTreeMap<UserCommand, ExitTrap>>,
     active: Mutex<BTreeMap<u32, Effect>>,
     /// The healed faults whose failback has not ended.
     failing_back: Mutex<BTreeMap<u32, Effect>>,
@@ -112,6 +112,7 @@ impl Reconciler {
             stop: context.stop.soft.clone(),
             journal: context.journal.clone(),
             marked: context.command_env(&context.run),
+            traps: Mutex::default(),
             active: Mutex::default(),
             failing_back: Mutex::default(),
             kept: Mutex::default(),
@@ -320,22 +321,13 @@ impl Reconciler {
             desired.commands.into_iter().filter(|new| !applied.commands.contains_key(new)),
         );
         for new in &new {
-            let argv = new.heal.clone();
-            let undo = match new.timeout {
-                Some(limit) => Undo::Teardown { argv, limit, removes: None },
-                None => Undo::Command(argv),
-            };
-            applied.commands.insert(new.clone(), self.record(vec![undo]).await?.pop());
+            let entry = self.journal_heal(new).await?;
+            applied.commands.insert(new.clone(), entry);
             applied.injecting.insert(new.clone());
         }
         for new in new {
             drop(applied); // the heal of another fault must not wait for a long command
-            let result = command::run(
-                new.inject.clone(),
-                new.timeout.unwrap_or(COMMAND_LIMIT),
-                self.marked.clone(),
-            )
-            .await;
+            let result = self.run_inject(&new).await;
             failures.extend(result.err().map(Into::into));
             applied = state.lock().await;
             applied.injecting.remove(&new);
@@ -397,70 +389,6 @@ impl Reconciler {
             self.done(id)?;
         }
         Ok(())
-    }
-
-    /// Runs the `heal` commands of the custom faults that are removed, and returns their errors.
-    async fn heal_commands(
-        &self,
-        applied: &mut Applied,
-        desired: &Condition,
-    ) -> Result<Vec<Cause>, ApplyError> {
-        let mut failures = vec![];
-        let removed: Vec<UserCommand> =
-            applied.commands.keys().filter(|c| !desired.commands.contains(*c)).cloned().collect();
-        for removed in removed {
-            if applied.proven.remove(&removed) {
-                let last = self.run_apart(&removed.prove, LAST_PROOF_LIMIT);
-                if let Err(e @ CommandError::Failed { .. }) = last.await {
-                    applied
-                        .ended_early
-                        .push(format!("the fault ended early: before its heal, {e}"));
-                }
-            }
-            match self.run_apart(&removed.heal, removed.timeout.unwrap_or(COMMAND_LIMIT)).await {
-                Ok(()) => {
-                    if let Some(id) = applied.commands.remove(&removed).flatten() {
-                        self.done(id)?;
-                    }
-                    applied.healed.push(removed);
-                }
-                Err(e) => failures.push(e.into()), // its journal entry is retried later
-            }
-        }
-        Ok(failures)
-    }
-
-    /// Runs the `prove` of a custom fault until it has the expected result, because a command may act a moment later.
-    async fn await_proof(
-        &self,
-        custom: &UserCommand,
-        is_active: bool,
-        until: Instant,
-    ) -> Result<(), CommandError> {
-        loop {
-            let result = self.run_apart(&custom.prove, command::HEAL_LIMIT).await;
-            let is_final =
-                matches!(result, Err(CommandError::Start { .. })) || self.stop.is_cancelled();
-            if result.is_ok() == is_active || is_final || Instant::now() >= until {
-                return result;
-            }
-            sleep(PROOF_INTERVAL).await;
-        }
-    }
-
-    /// Runs a `prove` or `heal` command. Its processes belong to the user once it has ended.
-    async fn run_apart(&self, argv: &[String], limit: Duration) -> Result<(), CommandError> {
-        let run = self.marked.run.as_deref().unwrap_or_default();
-        let mark = format!("{run}/{:016x}", rand::random::<u64>());
-        // A full disk must not prevent a heal.
-        let entry = self
-            .journal
-            .as_ref()
-            .and_then(|journal| journal.before(Undo::ReapProcesses { run: mark.clone() }).ok());
-        let env = CommandEnv { run: Some(mark), ..self.marked.clone() };
-        let result = command::run(argv.to_vec(), limit, env).await;
-        entry.into_iter().for_each(|id| _ = self.done(id));
-        result
     }
 
     /// Returns the IDs of the changes in the journal, if there is one.

@@ -16,10 +16,12 @@ use super::gates::Gates;
 use super::health::Health;
 use super::live_checker::Alarm;
 use super::preflight::Preflight;
+use super::runbook;
 use super::stalls::Stalls;
 use super::status;
 use super::steady_state::{SteadyGate, Wait};
-use super::timeline::{Ending, TICK, Timeline};
+use super::test_programs::TestPrograms;
+use super::timeline::{Ending, TICK, Timeline, planned_span};
 use crate::control::{Commands, Injection, Request, Steering};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
@@ -42,6 +44,7 @@ pub(super) struct Schedule<'a> {
     pub stalls: Stalls<'a>,
     pub extension: Extension<'a>,
     pub health: Health<'a>,
+    pub tests: &'a TestPrograms<'a>,
 }
 
 /// What has to happen before the faults that are due can start.
@@ -96,6 +99,9 @@ impl Schedule<'_> {
         let (mut ticks, load_start) = (0u32, self.timeline.origin());
         loop {
             self.stalls.notice();
+            if !self.tests.is_running() {
+                self.timeline.drop_unreached();
+            }
             let next = self.timeline.next();
             if next.is_none() && self.changes.is_empty() && requested.is_empty() && self.has_ended()
             {
@@ -159,7 +165,12 @@ impl Schedule<'_> {
     fn has_ended(&mut self) -> bool {
         let timeline = &mut *self.timeline;
         let is_open = timeline.ending() == Ending::Open || timeline.is_plan_held();
-        if is_open || self.context.now() < timeline.end() || self.extension.is_needed(timeline) {
+        if is_open || self.context.now() < timeline.end() {
+            return false;
+        }
+        self.tests.plan_ended.cancel();
+        let awaits_tests = self.tests.is_running() && timeline.ending() != Ending::Finishing;
+        if awaits_tests || self.extension.is_needed(timeline) {
             return false;
         }
         // A game day without any fault is not a baseline, and must not pass.
@@ -191,6 +202,10 @@ impl Schedule<'_> {
         }
         while let Some((_, fault)) = timeline.next_fault().filter(|(at, _)| *at <= now) {
             let fault = &fault.clone();
+            for reached in timeline.reach(fault.id) {
+                context.emit(EventKind::Admitted(Box::new(planned_span(reached))));
+                runbook::announce(context, reached);
+            }
             if !(Gates { context, readiness, admission }).pass(timeline, fault)? {
                 continue;
             }

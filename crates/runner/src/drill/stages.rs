@@ -51,6 +51,7 @@ use super::schedule::Schedule;
 use super::stalls::Stalls;
 use super::steady_state::SteadyGate;
 use super::subscribers::Audience;
+use super::test_programs::{self, TestPrograms};
 use super::timeline::{Timeline, planned_span};
 use super::traffic::TrafficRecorder;
 use super::{MakeDriver, Options, Safety, close};
@@ -107,9 +108,13 @@ impl Drill {
         &self,
         work: impl Future<Output = Result<(), Abort>>,
     ) -> (Option<Abort>, Vec<String>) {
+        if let Some(scenario) = self.scenario() {
+            test_programs::announce(&self.context, scenario);
+        }
         let hooks = async {
             self.reserve_files()?;
-            Hooks::register(&self.context, &self.options.hooks).await
+            Hooks::register(&self.context, &self.options.hooks, self.options.protection.as_ref())
+                .await
         };
         let hooks = match self.announce_abort(hooks.await) {
             Ok(hooks) => hooks,
@@ -222,7 +227,7 @@ impl Drill {
 
         let runbooks = Runbooks::new(&clients.commands, reconciler, options.admission.as_deref());
         context.unless_stopped(runbooks.find_programs()).await??;
-        options.plan.faults.iter().for_each(|fault| runbook::announce(context, fault));
+        options.plan.certain_faults().iter().for_each(|fault| runbook::announce(context, fault));
 
         // Prepare all that measures.
         let subscribers = (audience, monitor, &self.reach());
@@ -237,6 +242,7 @@ impl Drill {
         sizes.count(false).await.map_err(Abort::failed)?;
         let traffic = &TrafficRecorder::new(context, target, &options.traffic, &options.book);
         let is_measured = context.unless_stopped(traffic.start_counting(has_clients)).await?;
+        let tests = &TestPrograms::new(&clients.commands, options.admission.as_deref(), nodes)?;
 
         // Start the load.
         let start = context.now();
@@ -287,7 +293,9 @@ impl Drill {
                 traffic,
                 is_announced: false,
             };
-            let result = self.follow_plan(&mut timeline, faults, steady, extension, commands).await;
+            let result =
+                self.follow_plan(&mut timeline, faults, steady, extension, tests, commands).await;
+            clients.commands.ending.cancel();
             end.cancel();
             let began = timeline.counts_from();
             readiness.record_guards(context, began);
@@ -308,6 +316,7 @@ impl Drill {
         let (result, ..) = tokio::join!(
             biased;
             schedule,
+            Box::pin(hard.run_until_cancelled(tests.run())),
             Box::pin(hard.run_until_cancelled(protection)),
             Box::pin(hard.run_until_cancelled(sizes.follow(&end))),
             Box::pin(hard.run_until_cancelled(traffic.follow(is_measured, &end))),
@@ -332,11 +341,15 @@ impl Drill {
         faults: &Faults<'_>,
         steady: &SteadyGate<'_>,
         extension: Extension<'_>,
+        tests: &TestPrograms<'_>,
         commands: &mut Commands,
     ) -> Result<(), Abort> {
         let (context, options, health) = (&self.context, &self.options, self.health());
         if self.is_tryout {
-            return context.unless_stopped(steady.try_out(&options.plan, health)).await.flatten();
+            return context
+                .unless_stopped(steady.try_out(&options.plan, health, tests))
+                .await
+                .flatten();
         }
         let (prepared, readiness) = (options.admission.as_ref(), steady.readiness);
         let admission = &Admission { context, prepared, target: self.target.as_ref(), readiness };
@@ -356,6 +369,7 @@ impl Drill {
             stalls,
             extension,
             health,
+            tests,
         };
         schedule.run(commands, &self.alarm).await
     }
@@ -403,8 +417,9 @@ impl Drill {
         };
         let start = Start {
             header: record.header.clone(),
-            load: plan.load,
-            faults: plan.faults.iter().map(planned_span).collect(),
+            load: plan.certain_load(),
+            ends_with_tests: plan.open_end.is_some(),
+            faults: plan.certain_faults().iter().map(planned_span).collect(),
             notes: record.notes.clone(),
             groups: options.groups.all.iter().map(group).collect(),
             requests: record.requests.clone(),
@@ -589,6 +604,7 @@ impl Drill {
             context,
             target,
             systems,
+            scenario: self.scenario(),
             seed,
             backups,
             keeps_backup_stdout,

@@ -7,6 +7,7 @@ use super::health::Health;
 use super::nodes::NodeStates;
 use super::readiness::Readiness;
 use super::subscribers::Audience;
+use super::test_programs::TestPrograms;
 use super::timeline::{TICK, Timeline};
 use crate::error::Abort;
 use firedrill_core::event::EventKind;
@@ -108,9 +109,14 @@ impl SteadyGate<'_> {
         Err(Abort::NotSteady { why, is_overdue: dead.is_empty() })
     }
 
-    /// Waits for the planned load, and then for the steady state, unless a mistake in the scenario prevents that. This
-    /// replaces the schedule in `firedrill try`.
-    pub async fn try_out(&self, plan: &Plan, health: Health<'_>) -> Result<(), Abort> {
+    /// Waits for the planned load and the tests, and then for the steady state, unless a mistake in the scenario
+    /// prevents that. This replaces the schedule in `firedrill try`.
+    pub async fn try_out(
+        &self,
+        plan: &Plan,
+        health: Health<'_>,
+        tests: &TestPrograms<'_>,
+    ) -> Result<(), Abort> {
         let started_at = self.context.now();
         let mut timeline = Timeline::new(plan, started_at);
         let (mut state, mut loaded_at) = (Wait::default(), None);
@@ -118,7 +124,8 @@ impl SteadyGate<'_> {
             sleep(TICK).await;
             self.readiness.check_guards(started_at, self.context.now())?;
             health.check()?;
-            if self.context.now() < started_at + plan.load {
+            tests.require_success()?;
+            if tests.is_running() || self.context.now() < started_at + plan.load {
                 continue;
             }
             // The only sample of a rare probe would be from before the load.

@@ -148,7 +148,10 @@ impl PlanError {
             Self::LoadTooShort { end, .. } => {
                 &format!("set `duration` to at least {end} plus time to recover, or leave it out")
             }
-            Self::PeriodTooShort => "the pause and the fault must end before `until`",
+            Self::PeriodTooShort => {
+                "the pause and the fault must end before `until`, or without it, within `duration` \
+                 or the `timeout` of a test"
+            }
             Self::TooManyInjections { .. } => "increase `every`",
             Self::RollingRestartTooLong { needed, .. } => {
                 &format!("set `for` to at least {needed}")

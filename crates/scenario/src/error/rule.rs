@@ -169,7 +169,7 @@ pub enum RuleError {
     OnNoDataWithoutProbe,
 
     // Drills without a workload
-    #[error("expected a `workload`, or `probes` that observe the system, found none")]
+    #[error("expected a `workload`, `tests`, or `probes` that observe the system, found none")]
     NothingObserved,
     #[error("another fault on demand has the name `{0}`")]
     DuplicateOnDemand(String),
@@ -177,6 +177,22 @@ pub enum RuleError {
     OneActionPerStep,
     #[error("`{0}` has no effect without {1}; remove it")]
     UnusedInStep(&'static str, &'static str),
+    #[error("{list} takes no `{field}`; its fields are {known}")]
+    MisplacedField { field: &'static str, list: &'static str, known: String },
+    #[error("missing field `run`")]
+    MissingRun,
+    #[error("`{0}` cannot be the name of an environment variable; use letters, digits and `_`")]
+    InvalidVariable(String),
+    #[error("`in` selects the nodes, too; remove `nodes`")]
+    BothNodesAndIn,
+    #[error("another test has the name `{0}`; give each its own `name`")]
+    DuplicateTest(String),
+    #[error("missing field `until`, required by `every`")]
+    MissingUntil,
+    #[error("a test has `repeat`, so the plan needs an end; add `until` here, or set `duration`")]
+    RepeatWithoutEnd,
+    #[error("the previous faults have no end; give them `until`, or use `at` here")]
+    AfterEndless,
     #[error("a `context` has its own address; remove either it or `engine`")]
     BothEngineAndContext,
     #[error("nothing would show its effect; add `moves: GROUP/leader`, or `until` to a step")]
@@ -272,7 +288,7 @@ impl RuleError {
             }
             Self::InvalidAlertReceiver(_) => "for example 0.0.0.0:9099",
             Self::NothingObserved => {
-                "with a `workload`, clients generate the load; without one, the users do"
+                "with a `workload`, clients generate the load; without one, your `tests` or the users do"
             }
             Self::CheckWithoutWorkload(_) => {
                 "add a `workload`, or judge a probe: `probe: {name: NAME}`"

@@ -69,8 +69,6 @@ pub enum ValueError {
     BothAtAndEvery,
     #[error("`until` and `from` require `every`, not `at`")]
     PeriodWithoutEvery,
-    #[error("missing field `until`, required by `every`")]
-    MissingUntil,
     #[error("expected `until` after `from`, found `until` {until} and `from` {from}")]
     EmptyPeriod { from: Span, until: Span },
     #[error("expected `every` of at least 10ms")]

@@ -12,12 +12,13 @@ use super::selection::Selector;
 use super::{Effect, names};
 use crate::error::FaultError;
 use crate::values::argv::Argv;
+use crate::values::braces::replace_placeholders;
 use firedrill_core::condition::{Condition, UserCommand};
 use firedrill_core::secret::scrub;
 use firedrill_record::quantity::Span;
 
 /// Run your own commands as a fault. Each is a program with its arguments. It has the placeholders of a restore;
-/// those of a node, such as `{name}` and `{zone}`, need `nodes`.
+/// those of a node, such as `{name}` and `{zone}`, need `nodes` or `in`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Command {
@@ -30,20 +31,32 @@ pub struct Command {
     /// Run the commands once for each of these nodes. Default: run them once in total.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Nodes>,
+    /// Like `nodes`, but run the commands in the container or pod of each, which needs `sh` there.
+    #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
+    pub inside: Option<Nodes>,
     /// The time limit of `inject`, and of `heal`. Default: 10m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
 }
 
 impl Command {
+    /// The nodes of `nodes` or of `in`.
+    pub(super) fn selection(&self) -> &Option<Nodes> {
+        if self.inside.is_some() { &self.inside } else { &self.nodes }
+    }
+
     pub(super) fn describe(&self, nodes: Option<String>) -> String {
         let line = self.inject.join(" ");
         let line = scrub(&line);
-        nodes.map_or_else(|| format!("run {line}"), |nodes| format!("run {line} for {nodes}"))
+        let preposition = if self.inside.is_some() { "in" } else { "for" };
+        nodes.map_or_else(
+            || format!("run {line}"),
+            |nodes| format!("run {line} {preposition} {nodes}"),
+        )
     }
 
     pub(super) fn effect(&self, selector: &mut Selector) -> Result<Effect, FaultError> {
-        let Some(nodes) = &self.nodes else {
+        let Some(nodes) = self.selection() else {
             // The condition is stored with the first node, but no node counts as affected.
             let first = selector.inventory.nodes().first();
             let node = first.ok_or(FaultError::NoNodes)?;
@@ -61,17 +74,13 @@ impl Command {
     }
 
     fn condition(&self, name: &str, zone: &str) -> Condition {
-        let fill = |argv: &[String]| -> Vec<String> {
-            let expand = |arg: &String| match name.is_empty() {
-                true => arg.clone(),
-                false => arg.replace("{name}", name).replace("{zone}", zone),
-            };
-            argv.iter().map(expand).collect()
-        };
+        let values = if name.is_empty() { vec![] } else { vec![("name", name), ("zone", zone)] };
+        let fill = |argv: &[String]| replace_placeholders(argv, &values);
         let command = UserCommand {
             inject: fill(&self.inject),
             prove: fill(&self.prove),
             heal: fill(&self.heal),
+            inside: self.inside.is_some().then(|| name.into()),
             timeout: self.timeout.map(|timeout| timeout.0),
         };
         Condition { commands: BTreeSet::from([command]), ..Condition::default() }

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
-use super::{Argv, At, Effect, Nodes, Restore, Selector, names};
+use super::{Argv, At, Effect, Nodes, Restore, RestorePhase, Selector, names};
 use crate::error::{DeployError, FaultError};
 use firedrill_core::condition::{Condition, Release, Version};
 use firedrill_record::quantity::Span;
@@ -57,11 +57,11 @@ fn yes() -> bool {
 
 fn migration<'de, D: Deserializer<'de>>(d: D) -> Result<Option<Restore>, D::Error> {
     let mut migration = Restore::deserialize(d)?;
-    if migration.0.iter().any(|step| step.when != Default::default()) {
+    if migration.0.iter().any(|step| step.when == Some(RestorePhase::AfterStart)) {
         return Err(D::Error::custom(DeployError::LateMigration));
     }
-    for step in migration.0.iter_mut().filter(|step| step.name == super::restore::name_default()) {
-        step.name = "migration".into();
+    for step in migration.0.iter_mut().filter(|step| step.name() == super::restore::DEFAULT_NAME) {
+        step.value.name = Some("migration".into());
     }
     Ok(Some(migration))
 }

@@ -19,6 +19,7 @@
 mod clients;
 mod clock_dns;
 mod command;
+pub(crate) mod command_step;
 mod datacenter;
 mod dependency;
 mod deploy;
@@ -50,6 +51,7 @@ pub use crate::error::place::{At, Place};
 pub use crate::values::argv::Argv;
 pub use clock_dns::{ClockFault, DnsFault};
 pub use command::Command;
+pub use command_step::{CommandStep, RestorePhase, StepCommand, StepKind};
 pub use datacenter::{Clients, DatacenterLoss, DatacenterPartition, Loss};
 pub use dependency::{DependencyFault, GrpcStatus, Lost};
 pub use deploy::Deploy;
@@ -65,9 +67,9 @@ pub use process::{Eviction, Kill, NodeRestart, Process, Restart, RollingRestart}
 pub use resources::{
     CpuLimit, CpuStress, DiskFull, IoThrottle, MemoryLimit, MemoryStress, ProcessLimit,
 };
-pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy, RestorePhase, RestoreStep};
+pub use restore::{CopyTarget, Disaster, Restore, RestoreCopy};
 pub use rng::SeededRng;
-pub use runbook::{Runbook, RunbookStep, RunbookSteps, Switchover};
+pub use runbook::{Runbook, RunbookSteps, Switchover};
 pub use selection::{Leader, Leaders, Selector};
 pub use surge::Surge;
 
@@ -346,8 +348,8 @@ impl Spec {
                 })
             }
             Spec::Command(c) => {
-                let description = c.describe(c.nodes.as_ref().map(Nodes::to_string));
-                Parts::new("command", c.nodes.as_slice(), description, |s| c.effect(s))
+                let description = c.describe(c.selection().as_ref().map(Nodes::to_string));
+                Parts::new("command", c.selection().as_slice(), description, |s| c.effect(s))
             }
         }
     }

@@ -8,9 +8,8 @@ use std::fmt;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{Argv, At, Effect, Nodes, Spec, step_list};
+use super::{Argv, At, CommandStep, Effect, Nodes, Spec, step_list};
 use crate::values::bounds;
-use firedrill_record::quantity::Span;
 
 /// Kill nodes, destroy their data, restore it, and start them again. `for` delays the restore, and is optional.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -83,62 +82,33 @@ impl Serialize for CopyTarget {
 }
 
 /// The steps of a restore. Never empty.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Restore(pub Vec<RestoreStep>);
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore(pub Vec<At<CommandStep>>);
 
-/// A command of a restore.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RestoreStep {
-    /// Its name in the report. Default: restore.
-    #[serde(default = "name_default")]
-    pub name: String,
-    /// The program with its arguments; not a shell command line. With a placeholder of a node, such as `{data}` or
-    /// `{name}`, it runs for each node. A relative path starts in the current folder, or else in that of the scenario.
-    pub run: At<Argv>,
-    /// Run it in the container or pod of each of these nodes. For a node that is down, a new container has its image,
-    /// user, environment and volumes. Default, and for local nodes: on this machine.
-    #[serde(rename = "in", default, skip_serializing_if = "Option::is_none")]
-    pub nodes: Option<At<Nodes>>,
-    /// `before-start` or `after-start` of the nodes. Clients use the nodes as soon as they start, but `recovery` counts
-    /// until the last step has ended. Default: `before-start`.
-    #[serde(default)]
-    pub when: RestorePhase,
-    /// Repeat it every second until it succeeds. Default: false.
-    #[serde(default)]
-    pub retry: bool,
-    /// The time limit, including all attempts. Default: 1h.
-    #[serde(default = "timeout_default", deserialize_with = "bounds::positive_duration")]
-    pub timeout: Span,
-}
-
-/// When a step of a restore runs.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum RestorePhase {
-    /// While the nodes are down.
-    #[default]
-    BeforeStart,
-    /// When they accept connections again.
-    AfterStart,
-}
-
-pub(super) fn name_default() -> String {
-    "restore".into()
-}
-
-pub(crate) fn timeout_default() -> Span {
-    Span::secs(3_600)
-}
+/// The name of a step that has none.
+pub(super) const DEFAULT_NAME: &str = "restore";
 
 impl<'de> Deserialize<'de> for Restore {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Restore, D::Error> {
-        let steps = step_list::read(deserializer, false, |run| {
-            let (name, when, timeout) =
-                (name_default(), RestorePhase::default(), timeout_default());
-            RestoreStep { name, run, nodes: None, when, retry: false, timeout }
-        })?;
-        Ok(Restore(steps.into_iter().map(|step| step.value).collect()))
+        let mut steps = step_list::read(deserializer, false)?;
+        for step in &mut steps {
+            step.value.name.get_or_insert(DEFAULT_NAME.into());
+            step.value.when.get_or_insert_default();
+        }
+        Ok(Restore(steps))
+    }
+}
+
+/// Leaves out the fields without a value, as the digests of released plans do.
+impl Serialize for Restore {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(|step| {
+            let mut step = serde_json::json!(step);
+            if let Some(fields) = step.as_object_mut() {
+                fields.retain(|_, value| !value.is_null());
+            }
+            step
+        }))
     }
 }
 
@@ -147,7 +117,7 @@ impl JsonSchema for Restore {
         "Restore".into()
     }
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        step_list::schema::<RestoreStep>(generator, 1)
+        step_list::schema(generator, 1)
     }
 }
 
@@ -160,7 +130,7 @@ impl RestoreCopy {
 
 impl Spec {
     /// The steps of its restore. Empty if it has none.
-    pub fn restore_steps(&self) -> &[RestoreStep] {
+    pub fn restore_steps(&self) -> &[At<CommandStep>] {
         match self {
             Spec::Disaster(disaster) => &disaster.restore.0,
             Spec::RestoreCopy(copy) => &copy.run.0,
@@ -169,7 +139,7 @@ impl Spec {
     }
 
     /// The steps of its migration. Empty if it has none.
-    pub fn migration_steps(&self) -> &[RestoreStep] {
+    pub fn migration_steps(&self) -> &[At<CommandStep>] {
         match self {
             Spec::Deploy(deploy) => deploy.before.as_ref().map_or(&[], |before| &before.0),
             _ => &[],
@@ -186,21 +156,5 @@ impl Spec {
     /// Whether it restores a backup.
     pub fn is_restore(&self) -> bool {
         !self.restore_steps().is_empty()
-    }
-
-    /// The commands of its steps that run on this machine, to change them. `is_local`: so do the nodes.
-    pub fn restore_commands(&mut self, is_local: bool) -> Vec<&mut At<Argv>> {
-        let (restore, cleanup) = match self {
-            Spec::Disaster(disaster) => (&mut disaster.restore, None),
-            Spec::RestoreCopy(copy) => (&mut copy.run, copy.cleanup.as_mut()),
-            Spec::Deploy(deploy) => match &mut deploy.before {
-                Some(before) => (before, None),
-                None => return vec![],
-            },
-            Spec::Switchover(switchover) => return switchover.steps.local_commands(is_local),
-            _ => return vec![],
-        };
-        let steps = restore.0.iter_mut().filter(|step| is_local || step.nodes.is_none());
-        steps.map(|step| &mut step.run).chain(cleanup).collect()
     }
 }

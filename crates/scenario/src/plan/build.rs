@@ -7,7 +7,9 @@ use super::blast::{Footprint, excess};
 use super::footprint::footprint;
 use super::groups;
 use super::possible::{all_leaders, sample_effects};
-use super::{BIND, Binding, Gate, Omitted, Plan, PlannedFault, StoredSpec, UnsupportedReason};
+use super::{
+    BIND, Binding, Gate, Omitted, OpenEnd, Plan, PlannedFault, StoredSpec, UnsupportedReason,
+};
 use crate::error::PlanError;
 use crate::fault::{At, Effect, FaultError, Leaders, Place, Procedure, SeededRng, Spec};
 use crate::{Diagnostic, Scenario, Step, When};
@@ -70,6 +72,7 @@ pub fn build(
     for (id, p) in (0..).zip(&mut planned).filter(|(_, p)| p.is_rolling_restart) {
         p.fault.after = restarts.insert(p.order, id);
     }
+    let open_end = scenario.ends_with_tests().then(|| open_end(scenario, &planned));
     let numbered = planned.into_iter().enumerate();
     let mut plan = Plan {
         scenario: scenario.name.clone(),
@@ -80,10 +83,29 @@ pub fn build(
         load,
         omitted: builder.omitted,
         links: scenario.links.iter().map(|link| link.value.clone()).collect(),
+        open_end,
         watched,
     };
     super::watches::add_proxies(&mut plan);
     Ok(plan)
+}
+
+/// `planned`: all faults, in their order.
+fn open_end(scenario: &Scenario, planned: &[Planned]) -> OpenEnd {
+    let is_fixed = |one: &Planned| !matches!(scenario.faults[one.order.0].when, When::Every { .. });
+    let faults = planned.iter().rposition(is_fixed).map_or(0, |last| last + 1);
+    let recover = recovery_time(scenario);
+    let last_heal = planned[..faults].iter().map(|one| one.fault.end()).max().unwrap_or_default();
+    let of_rate = scenario.workload.as_ref().map_or(Duration::ZERO, |load| load.rate.length());
+    OpenEnd { faults, load: of_rate.max(last_heal + recover), recover }
+}
+
+/// How long a drill with `tests` goes on after the last heal. Only clients, probes and checks of them need that time.
+fn recovery_time(scenario: &Scenario) -> Duration {
+    let is_observed = scenario.workload.is_some()
+        || !scenario.probes.is_empty()
+        || scenario.checks.len() > scenario.invariants.len();
+    if is_observed { scenario.recover.0 } else { Duration::ZERO }
 }
 
 /// Plans one more fault, which has no line in the scenario, next to `others`.
@@ -219,6 +241,19 @@ impl<'a> Builder<'a> {
         }
     }
 
+    /// The number of injections so far.
+    fn count(&self) -> usize {
+        self.planned.len() + self.omitted.len()
+    }
+
+    /// The time by which faults without `until` are healed.
+    fn horizon(&self) -> Duration {
+        match self.scenario.duration {
+            Some(duration) => duration.0.saturating_sub(recovery_time(self.scenario)),
+            None => self.scenario.longest_test().0,
+        }
+    }
+
     fn step(&mut self, index: usize, step: &'a At<Step>) {
         step.faults.iter().for_each(|spec| self.check_fault(spec));
         let times = self.times(index, step);
@@ -227,8 +262,13 @@ impl<'a> Builder<'a> {
         if times.is_empty() {
             self.refuse(step.place, PlanError::PeriodTooShort);
         }
+        // The user has not asked for a number of endless faults, so they stop at their share of the limit.
+        let share_end = FAULTS_MAX.min(self.count() + FAULTS_MAX / self.scenario.faults.len());
         for (turn, (at, length)) in times.into_iter().enumerate() {
-            if self.planned.len() + self.omitted.len() >= FAULTS_MAX {
+            if step.is_endless() && self.count() >= share_end {
+                break;
+            }
+            if self.count() >= FAULTS_MAX {
                 self.refuse(step.place, PlanError::TooManyInjections { max: FAULTS_MAX });
                 return;
             }
@@ -294,12 +334,13 @@ impl<'a> Builder<'a> {
                 vec![(end.unwrap_or(self.scenario.steady_state.window.0), span(step.length))]
             }
             When::Every { every, from, until } => {
+                let until = until.map_or_else(|| self.horizon(), |until| until.0);
                 let mut times = vec![];
                 let mut previous_end = from.0;
                 while times.len() <= FAULTS_MAX {
                     let at = previous_end + span(every);
                     let length = span(step.length);
-                    if at + length > until.0 {
+                    if at + length > until {
                         break;
                     }
                     times.push((at, length));

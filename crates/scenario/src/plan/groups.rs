@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::possible::sample_leaders;
 use crate::error::{GroupError, PlanError};
 use crate::error::{RuleError, SiteError};
-use crate::fault::{Argv, At, Nodes, Place, SeededRng};
+use crate::fault::{At, Nodes, Place, SeededRng, Spec};
 use crate::{LeaderQuery, NodeReference, ReferencedNode, Scenario};
 use firedrill_judge::Scope;
 use firedrill_record::abilities::kind_of;
@@ -51,7 +51,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
             named.push((name.clone(), scope.place));
         }
     }
-    let mut leaders_in = |argv: &Argv, place| match NodeReference::find_all(argv, inventory) {
+    let mut leaders_in = |argv: &[String], place| match NodeReference::find_all(argv, inventory) {
         Ok(all) => {
             let leaders = all.into_iter().filter_map(|(_, reference)| match reference.node {
                 ReferencedNode::Leader(group) => Some((Some(group), place)),
@@ -71,7 +71,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let circular: Vec<_> = queries.flat_map(|(argv, place)| leaders_in(argv, place)).collect();
     let commands = scenario.all_commands();
     let mut leaders: Vec<_> =
-        commands.iter().flat_map(|c| leaders_in(&c.run, c.run.place)).collect();
+        commands.iter().flat_map(|c| leaders_in(&c.texts(), c.run.place)).collect();
     errors.extend(circular.into_iter().map(|(_, place)| (place, GroupError::LeaderInLeaderQuery)));
     named.extend(leaders.iter().filter_map(|(group, place)| Some((group.clone()?, *place))));
     let fences =
@@ -85,6 +85,7 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
         let mut own = scenario
             .initialize
             .iter()
+            .flat_map(|step| step.commands())
             .flat_map(|c| [Some(c.run.place), c.nodes.as_ref().map(|n| n.place)]);
         let user = if own.any(|own| own == Some(place)) { "initialize" } else { "run" };
         let error = missing_leader_query(scenario, user, group.as_deref());
@@ -99,7 +100,12 @@ pub(super) fn check(scenario: &Scenario, inventory: &Inventory) -> Vec<(Place, P
     let probes = scenario.probes.iter().filter_map(|probe| probe.value.tls.as_ref());
     let probed = probes.map(|probe| At { value: probe.nodes.clone(), place: probe.place });
     let selections = selections().cloned().chain(probed);
-    let steered = fences().chain(commands.iter().filter_map(|one| one.nodes.as_ref()));
+    let of_faults = Vec::from_iter(scenario.all_faults().filter_map(|(place, fault)| {
+        let Spec::Command(command) = &fault.value else { return None };
+        Some(At { value: command.inside.clone()?, place })
+    }));
+    let steered =
+        fences().chain(commands.iter().filter_map(|one| one.nodes.as_ref())).chain(&of_faults);
     errors
         .chain(steered.filter_map(|nodes| out_of_reach(scenario, inventory, nodes)))
         .chain(super::scaling::check(scenario))

@@ -34,7 +34,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::ZoneLink;
-use crate::fault::{At, Effect, Leaders, Runbook, RunbookStep, SeededRng, Selector, Spec, runbook};
+use crate::fault::{At, CommandStep, Effect, Leaders, Runbook, SeededRng, Selector, Spec, runbook};
 use firedrill_core::condition::Condition;
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Groups, Inventory, NodeId};
@@ -72,9 +72,23 @@ pub struct Plan {
     /// The distances between zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<ZoneLink>,
+    /// Set if the programs of `tests` decide how far the drill gets. `load` is then the time of all faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_end: Option<OpenEnd>,
     /// The conditions that lead the calls of nodes through a proxy during the whole drill.
     #[serde(skip)]
     pub watched: BTreeMap<NodeId, Condition>,
+}
+
+/// The part of a plan that runs however soon the programs of `tests` end.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct OpenEnd {
+    /// The number of faults up to the last one that is not random. Later ones start only while a program runs.
+    pub faults: usize,
+    /// The least duration of the load.
+    pub load: Duration,
+    /// How long the load continues after a heal.
+    pub recover: Duration,
 }
 
 /// A single injection of a fault.
@@ -236,7 +250,7 @@ impl PlannedFault {
     }
 
     /// The steps of its switchover, failover and failback, each with its list and its number there.
-    pub fn steps(&self) -> impl Iterator<Item = (Phase, usize, &At<RunbookStep>)> {
+    pub fn steps(&self) -> impl Iterator<Item = (Phase, usize, &At<CommandStep>)> {
         runbook::numbered(
             self.by_runner.as_deref(),
             [&self.runbook.failover, &self.runbook.failback],
@@ -268,6 +282,16 @@ impl Runbook {
 const BIND: &str = "bind";
 
 impl Plan {
+    /// The faults that start however soon the programs of `tests` end.
+    pub fn certain_faults(&self) -> &[PlannedFault] {
+        self.open_end.and_then(|end| self.faults.get(..end.faults)).unwrap_or(&self.faults)
+    }
+
+    /// The least duration of the load.
+    pub fn certain_load(&self) -> Duration {
+        self.open_end.map_or(self.load, |end| end.load)
+    }
+
     /// The planned condition of a node, `at` after the beginning of the load. Combines all faults that are active at
     /// that time, except those that depend on the leader.
     pub fn condition(&self, node: &NodeId, at: Duration) -> Condition {
@@ -301,7 +325,7 @@ impl Plan {
                 .filter_map(|(.., step)| Some(step.wait?.0))
                 .fold(Duration::ZERO, Duration::saturating_add),
             steps()
-                .map(|(.., step)| step.wait.unwrap_or(step.timeout).0)
+                .map(|(.., step)| step.wait.unwrap_or(step.timeout()).0)
                 .fold(Duration::ZERO, Duration::saturating_add),
         ]
     }

@@ -78,9 +78,8 @@ impl Scenario {
 
     /// Gives each group of one site that needs settings, and has none, those of the whole group.
     pub(crate) fn inherit_group_settings(&mut self) {
-        let steps = self.runbook_steps().flat_map(|(.., step)| step.selections());
-        let selections =
-            steps.chain(self.initialize_and_invariants().filter_map(|one| one.nodes.as_ref()));
+        let steps = self.steps().into_iter().flat_map(|(_, step)| step.selections());
+        let selections = steps.chain(self.invariants.iter().flat_map(|one| &one.command.nodes));
         let leaders = self.all_faults().flat_map(|(_, fault)| fault.leaders());
         let leaders = leaders.chain(selections.flat_map(|nodes| nodes.leaders())).flatten();
         let checked = self.checks.iter().filter_map(|check| match check.scope() {

@@ -1,7 +1,7 @@
 //! The commands of the checks `invariant`.
 
 use crate::Scenario;
-use crate::sections::initialize::Initialize;
+use crate::fault::StepCommand;
 use crate::source::diagnostic::Diagnostic;
 use crate::source::recover;
 use crate::yaml::tree::{Node, Value};
@@ -14,7 +14,7 @@ pub struct Invariant {
     /// The name of its result.
     pub name: String,
     /// One attempt.
-    pub command: Initialize,
+    pub command: StepCommand,
     /// How long attempts are repeated.
     pub within: Span,
 }
@@ -55,14 +55,9 @@ impl Scenario {
                 return Err(vec![self.sources.diagnose(place, message, Some(help.into()))]);
             }
             let command =
-                Initialize { timeout: check.timeout, ..recover::decode(node, &self.sources)? };
+                StepCommand { timeout: check.timeout, ..recover::decode(node, &self.sources)? };
             self.invariants.push(Invariant { name, command, within: check.within });
         }
         Ok(())
-    }
-
-    /// The commands of `initialize` and of the invariants, which have the same placeholders.
-    pub fn initialize_and_invariants(&self) -> impl Iterator<Item = &Initialize> + Clone {
-        self.initialize.iter().chain(self.invariants.iter().map(|invariant| &invariant.command))
     }
 }

@@ -1,29 +1,14 @@
-//! Limits of a drill: guards, blast radius and steady state. Also the commands before and after it.
+//! Limits of a drill: guards, blast radius and steady state.
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::fault::{Argv, At};
+use crate::fault::At;
 use crate::sections::probes::SteadyProbe;
 use crate::values::bounds;
 use firedrill_record::quantity::{Level, Ratio, Span};
-
-/// A command to run before or after the drill.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Hook {
-    /// The program with its arguments; not a shell command line.
-    pub run: At<Argv>,
-    /// Kill the command after this time, and treat it as failed. Default: 1m.
-    #[serde(default = "hook_timeout", deserialize_with = "bounds::positive_duration")]
-    pub timeout: Span,
-}
-
-pub(crate) fn hook_timeout() -> Span {
-    Span::secs(60)
-}
 
 /// A condition that aborts the drill.
 #[derive(Debug, Clone, PartialEq, Deserialize, JsonSchema)]

@@ -5,9 +5,9 @@
 pub mod calendar;
 pub(crate) mod calls;
 pub(crate) mod check;
+pub(crate) mod commands;
 pub(crate) mod explore;
 pub(crate) mod group;
-pub(crate) mod initialize;
 pub(crate) mod invariant;
 pub(crate) mod letter_case;
 pub(crate) mod limits;

@@ -1,13 +1,13 @@
-//! The `backup` section of a scenario, and what a drill must know of all commands of backups and restores.
+//! The `backup` section of a scenario, and what a drill must know of the protection of data.
 
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::fault::restore::timeout_default;
-use crate::fault::{Argv, At, Nodes, RestoreStep, Spec};
+use crate::fault::command_step::LONG_TIMEOUT;
+use crate::fault::{Argv, At, Nodes, Spec, StepCommand};
 use crate::values::bounds;
 use crate::values::placeholders::Variable;
-use crate::{Initialize, Scenario, Target};
+use crate::{Scenario, Target};
 use firedrill_judge::RunCheck;
 use firedrill_judge::protection::ProtectionCheck;
 use firedrill_record::history::protection::Place;
@@ -40,61 +40,16 @@ impl Backup {
     }
 
     /// Its command.
-    pub fn command(&self) -> Initialize {
-        Initialize {
-            run: self.run.clone(),
+    pub fn command(&self) -> StepCommand {
+        StepCommand {
             nodes: self.nodes.clone(),
-            retry: false,
-            timeout: self.timeout,
+            ..StepCommand::new(self.run.clone(), self.timeout)
         }
     }
 }
 
-impl Initialize {
-    /// Whether a command of `initialize` has the placeholders of a node. Without `{data}`, they are text there.
-    pub fn uses_data(&self) -> bool {
-        placeholders_in(&self.run).contains(&Variable::Data)
-    }
-}
-
-impl RestoreStep {
-    /// Its command.
-    pub fn command(&self) -> Initialize {
-        let RestoreStep { run, nodes, retry, timeout, .. } = self.clone();
-        Initialize { run, nodes, retry, timeout }
-    }
-}
-
-/// Replaces `{backups}` and the placeholders of a node in an argument, unless `value` has none. Other braces are text,
-/// also those of a shell's `${name}`.
-pub fn replace_placeholders(
-    text: &str,
-    mut value: impl FnMut(&Variable) -> Option<String>,
-) -> String {
-    let (mut replaced, mut done) = (String::new(), 0);
-    for (start, _) in text.match_indices('{').filter(|(at, _)| !text[..*at].ends_with('$')) {
-        let Some((name, _)) = text[start + 1..].split_once('}') else { break };
-        let variable = name.parse().ok().filter(|v| !matches!(v, Variable::NodeAddress { .. }));
-        if let Some(value) =
-            variable.filter(|_| start >= done).and_then(|variable| value(&variable))
-        {
-            replaced = replaced + &text[done..start] + &value;
-            done = start + name.len() + 2;
-        }
-    }
-    replaced + &text[done..]
-}
-
-/// The placeholders of a command that [`replace_placeholders`] knows.
-pub fn placeholders_in(argv: &[String]) -> Vec<Variable> {
-    let mut all = vec![];
-    for argument in argv {
-        replace_placeholders(argument, |variable| {
-            all.push(variable.clone());
-            None
-        });
-    }
-    all
+fn timeout_default() -> Span {
+    LONG_TIMEOUT
 }
 
 impl Target {
@@ -109,45 +64,6 @@ impl Target {
 }
 
 impl Scenario {
-    /// The commands of `backup`, and of all restores, migrations and runbooks.
-    pub fn recovery_commands(&self) -> Vec<Initialize> {
-        let faults = self.all_faults().map(|(_, fault)| &fault.value);
-        let steps =
-            faults.flat_map(|fault| fault.restore_steps().iter().chain(fault.migration_steps()));
-        let backup = self.backup.iter().map(|backup| backup.command());
-        let runbooks = self.runbook_steps().flat_map(|(.., step)| step.commands()).flatten();
-        backup.chain(steps.map(RestoreStep::command)).chain(runbooks).collect()
-    }
-
-    /// The same, and those of `initialize` and of the invariants.
-    pub fn all_commands(&self) -> Vec<Initialize> {
-        self.initialize_and_invariants().cloned().chain(self.recovery_commands()).collect()
-    }
-
-    /// The recovery commands and those of invariants that run on this machine, to change them.
-    pub fn local_recovery_commands(&mut self) -> Vec<&mut At<Argv>> {
-        let is_local = !self.target.abilities().has_containers;
-        let planned = self.faults.iter_mut().map(|At { value: step, .. }| {
-            (&mut step.faults[..], [&mut step.runbook.failover, &mut step.runbook.failback])
-        });
-        let on_demand = self.on_demand.iter_mut().map(|At { value: entry, .. }| {
-            (std::slice::from_mut(&mut entry.inject), [&mut entry.failover, &mut entry.failback])
-        });
-        let backup = self.backup.iter_mut().filter(|backup| is_local || backup.nodes.is_none());
-        let mut all = Vec::from_iter(backup.map(|backup| &mut backup.value.run));
-        let invariants = self.invariants.iter_mut().map(|invariant| &mut invariant.command);
-        all.extend(
-            invariants
-                .filter(|command| is_local || command.nodes.is_none())
-                .map(|command| &mut command.run),
-        );
-        for (faults, lists) in planned.chain(on_demand) {
-            all.extend(faults.iter_mut().flat_map(|fault| fault.value.restore_commands(is_local)));
-            all.extend(lists.into_iter().flat_map(|steps| steps.local_commands(is_local)));
-        }
-        all
-    }
-
     /// Whether a fault destroys data.
     pub fn has_disaster(&self) -> bool {
         self.all_faults().any(|(_, fault)| matches!(fault.value, Spec::Disaster(_)))
@@ -185,7 +101,7 @@ impl Scenario {
     /// Whether the drill needs a backup folder.
     pub fn has_backups(&self) -> bool {
         let commands = self.all_commands();
-        let mut used = commands.iter().flat_map(|command| placeholders_in(&command.run));
+        let mut used = commands.iter().flat_map(StepCommand::variables);
         self.backup.is_some()
             || self.all_faults().any(|(_, fault)| fault.is_restore())
             || self.searches(Place::Backups)
@@ -196,7 +112,7 @@ impl Scenario {
     pub fn has_backups_in_nodes(&self) -> bool {
         let commands = self.all_commands();
         let inside = commands.iter().filter(|command| command.nodes.is_some());
-        inside.flat_map(|command| placeholders_in(&command.run)).any(|v| v == Variable::Backups)
+        inside.flat_map(StepCommand::variables).any(|v| v == Variable::Backups)
     }
 
     /// A scenario that only connects the workload's client to a target.
@@ -212,6 +128,7 @@ impl Scenario {
             invariants: vec![],
             probes: vec![],
             initialize: vec![],
+            tests: vec![],
             backup: None,
             blast_radius: Default::default(),
             ..self.clone()

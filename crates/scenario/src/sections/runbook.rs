@@ -1,30 +1,16 @@
-//! What the runbooks of a scenario need: their commands, their people, and their cold standbys.
+//! What the runbooks of a scenario need: their steps, their people, and their cold standbys.
 
 use std::collections::BTreeSet;
 
 use crate::fault::runbook::numbered;
-use crate::fault::{At, Leaders, Nodes, RunbookStep, SeededRng, Spec};
-use crate::{After, Initialize, Scenario, When};
+use crate::fault::{At, CommandStep, Leaders, Nodes, SeededRng, Spec};
+use crate::{After, Scenario, When};
 use firedrill_record::history::runbook::Phase;
 use firedrill_record::inventory::{Inventory, NodeId};
 
-impl RunbookStep {
-    /// The commands of `run` and of `until`.
-    pub fn commands(&self) -> [Option<Initialize>; 2] {
-        [(&self.run, self.retry), (&self.until, true)].map(|(run, retry)| {
-            Some(Initialize {
-                run: run.clone()?,
-                nodes: self.nodes.clone(),
-                retry,
-                timeout: self.timeout,
-            })
-        })
-    }
-}
-
 impl Scenario {
     /// The steps of all runbooks in their order, each with its fault and its list.
-    pub fn runbook_steps(&self) -> impl Iterator<Item = (&Spec, Phase, &At<RunbookStep>)> {
+    pub fn runbook_steps(&self) -> impl Iterator<Item = (&Spec, Phase, &At<CommandStep>)> {
         let planned = self.faults.iter().flat_map(|step| {
             step.faults
                 .iter()

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use super::commands::lists_of_faults;
 use crate::error::SecretError;
 use crate::fault::{At, Place};
 use crate::values::bounds::{is_websocket, validate_url};
@@ -122,6 +123,19 @@ impl Scenario {
         for (n, question) in self.preflight.iter_mut().enumerate() {
             let secrets = question.value.secrets().into_iter();
             found.extend(secrets.map(|(path, secret)| (format!("preflight.{n}.{path}"), secret)));
+        }
+        let mut lists = vec![
+            ("setup".to_string(), &mut self.setup[..]),
+            ("initialize".into(), &mut self.initialize),
+            ("tests".into(), &mut self.tests),
+            ("teardown".into(), &mut self.teardown),
+        ];
+        let of_faults = lists_of_faults(&mut self.faults, &mut self.on_demand);
+        lists.extend(of_faults.into_iter().map(|list| (list.path, list.steps)));
+        for (path, steps) in lists {
+            for (n, step) in steps.iter_mut().enumerate() {
+                collect_fields(&mut step.value.env, &format!("{path}.{n}.env"), &mut found);
+            }
         }
         let fields = found.into_iter();
         fields

@@ -28,6 +28,13 @@ pub struct Step {
     pub runbook: Runbook,
 }
 
+impl Step {
+    /// Whether it has `every` without `until`.
+    pub(crate) fn is_endless(&self) -> bool {
+        matches!(self.when, When::Every { until: None, .. })
+    }
+}
+
 impl JsonSchema for Step {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         RawStep::schema_name()
@@ -55,8 +62,8 @@ pub enum When {
         every: SpanRange,
         /// Earliest time.
         from: Span,
-        /// Time by which all faults are healed.
-        until: Span,
+        /// Time by which all faults are healed. `None`: they go on until the drill ends.
+        until: Option<Span>,
     },
 }
 
@@ -77,7 +84,7 @@ struct RawStep {
     /// Pause before each injection, counted from the end of the previous fault, or from `from`. A range gives a
     /// random pause each time.
     every: Option<SpanRange>,
-    /// Time by which all faults are healed. Required with `every`.
+    /// Time by which all faults are healed. Required with `every`, unless the scenario has `tests`.
     until: Option<Span>,
     /// Time before which no fault is injected. Only with `every`. Default: 0s.
     from: Option<Span>,
@@ -124,14 +131,16 @@ impl TryFrom<RawStep> for Step {
             _ if timeout.is_some() => return Err(ValueError::TimeoutWithoutAfter),
             (Some(at), None, None, None) => When::At(at),
             (Some(_), None, ..) => return Err(ValueError::PeriodWithoutEvery),
-            (None, Some(every), Some(until), from) => {
+            (None, Some(every), until, from) => {
                 let from = from.unwrap_or_default();
-                if from >= until {
+                if let Some(until) = until
+                    && from >= until
+                {
                     return Err(ValueError::EmptyPeriod { from, until });
                 }
                 When::Every { every, from, until }
             }
-            (None, Some(_), None, _) => return Err(ValueError::MissingUntil),
+
             (Some(_), Some(_), ..) => return Err(ValueError::BothAtAndEvery),
             (None, None, ..) => return Err(ValueError::MissingTime),
         };

@@ -6,6 +6,7 @@ use serde::Deserialize;
 
 use crate::error::ValueError;
 use crate::values::argv::Argv;
+use crate::values::braces::names_in;
 
 /// Commands to control Kubernetes nodes. Each is a program with its arguments, in which `{machine}` is replaced with
 /// the Kubernetes node's name and `{zone}` with its zone. Each has a command that reverts it, which must also succeed
@@ -57,12 +58,10 @@ impl TryFrom<Raw> for NodeCommands {
 
 /// The first unknown placeholder: a name in braces other than `machine` and `zone`.
 fn unknown_placeholder(args: &[String]) -> Option<&str> {
-    let names = args.iter().flat_map(|arg| arg.split('{').skip(1));
-    let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));
     let is_name = |name: &&str| {
         !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
     };
-    names.filter(is_name).find(|name| !matches!(*name, "machine" | "zone"))
+    names_in(args).filter(is_name).find(|name| !matches!(*name, "machine" | "zone"))
 }
 
 #[cfg(test)]

@@ -25,8 +25,9 @@ impl Rules<'_> {
 
     fn deploy(&mut self, place: Place, deploy: &Deploy) -> Option<Invalid> {
         let target = &self.scenario.target.value;
-        for step in deploy.before.iter().flat_map(|before| &before.0) {
-            self.placeholders(&step.command(), Some(target), false);
+        let steps = deploy.before.iter().flat_map(|before| &before.0);
+        for command in steps.flat_map(|step| step.commands()) {
+            self.placeholders(&command, Some(target), false);
         }
         let is_word = |text: &str| !text.is_empty() && !text.contains(char::is_whitespace);
         let image = deploy.image.as_ref().filter(|image| !is_word(image));

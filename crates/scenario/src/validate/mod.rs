@@ -15,6 +15,7 @@ mod protection;
 mod runbooks;
 mod sites;
 mod steering;
+mod steps;
 mod traffic;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,8 @@ pub fn validate(scenario: &Scenario) -> Vec<Diagnostic> {
     rules.steering();
     rules.protection();
     rules.deploys();
+    rules.steps();
+    rules.tests();
     rules.runbooks();
     rules.dependencies();
     rules.surges();

@@ -2,9 +2,9 @@
 
 use super::Rules;
 use crate::error::{ProtectionError as Invalid, RuleError};
-use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec};
+use crate::fault::{At, CopyTarget, Place, RestoreCopy, Spec, StepCommand};
 use crate::values::placeholders::Variable;
-use crate::{ClientSpec, EnvValue, Initialize, Target, TlsProtocol, placeholders_in};
+use crate::{ClientSpec, EnvValue, Target, TlsProtocol};
 use firedrill_core::model::Model;
 use firedrill_judge::Spec as Check;
 use firedrill_judge::protection::ProtectionCheck;
@@ -38,23 +38,25 @@ impl Rules<'_> {
             .backup
             .iter()
             .for_each(|backup| self.placeholders(&backup.command(), Some(own), false));
-        let in_nodes =
-            scenario.initialize_and_invariants().filter(|command| command.nodes.is_some());
-        for command in in_nodes.filter(|c| placeholders_in(&c.run).contains(&Variable::Backups)) {
-            if !own.is_created() {
+        for command in scenario.initialize_and_invariants() {
+            let has_backups = command.variables().contains(&Variable::Backups);
+            if has_backups && command.nodes.is_some() && !own.is_created() {
                 self.refuse_protection(command.run.place, Invalid::Placeholder("backups".into()));
             }
-        }
-        for command in scenario.initialize_and_invariants().filter(|command| command.uses_data()) {
-            self.placeholders(command, Some(own), false);
+            if command.uses_data() {
+                self.placeholders(&command, Some(own), false);
+            }
         }
         for (entry, fault) in scenario.all_faults() {
             let place = fault.place.or(entry);
             match &fault.value {
                 Spec::Disaster(disaster) => {
                     self.disaster(place, !disaster.keep.is_empty());
-                    let steps = disaster.restore.0.iter().filter(|_| own.is_created());
-                    steps.for_each(|step| self.placeholders(&step.command(), Some(own), true));
+                    if own.is_created() {
+                        for command in disaster.restore.0.iter().flat_map(|step| step.commands()) {
+                            self.placeholders(&command, Some(own), true);
+                        }
+                    }
                 }
                 Spec::RestoreCopy(copy) => self.copy(place, copy),
                 other if !other.drive().is_healthy() => self.disk_fault(place),
@@ -79,7 +81,7 @@ impl Rules<'_> {
     /// `target`: that of the nodes for which the command runs.
     pub(super) fn placeholders(
         &mut self,
-        command: &Initialize,
+        command: &StepCommand,
         target: Option<&Target>,
         is_disaster: bool,
     ) {
@@ -100,7 +102,7 @@ impl Rules<'_> {
             }
             _ => false,
         };
-        if let Some(variable) = placeholders_in(&command.run).into_iter().find(|v| !has_value(v)) {
+        if let Some(variable) = command.variables().into_iter().find(|v| !has_value(v)) {
             self.refuse_protection(command.run.place, Invalid::Placeholder(variable.to_string()));
         }
     }
@@ -149,16 +151,12 @@ impl Rules<'_> {
             self.refuse_protection(place, Invalid::CopyWithUrl);
         }
         let local = target.as_ref().filter(|target| matches!(target, Target::Local(_)));
-        for command in copy.run.0.iter().map(|step| step.command()) {
+        for command in copy.run.0.iter().flat_map(|step| step.commands()) {
             let nodes = command.nodes.as_ref().map(|_| &scenario.target.value);
             self.placeholders(&command, nodes.or(local), false);
         }
         if let Some(run) = copy.cleanup.clone() {
-            self.placeholders(
-                &Initialize { run, nodes: None, retry: false, timeout: scenario.lease },
-                None,
-                false,
-            );
+            self.placeholders(&StepCommand::new(run, scenario.lease), None, false);
         }
         if matches!(&copy.into.value, CopyTarget::Docker(docker) if docker.compose.is_some()) {
             self.refuse_protection(copy.into.place, Invalid::ComposeCopy);

@@ -2,17 +2,16 @@
 
 use super::Rules;
 use crate::error::RuleError;
-use crate::fault::{RunbookStep, Spec};
+use crate::fault::Spec;
 use firedrill_record::history::runbook::Phase;
 
 impl Rules<'_> {
     pub(super) fn runbooks(&mut self) {
         let (scenario, target) = (self.scenario, &self.scenario.target.value);
         for (_, phase, step) in scenario.runbook_steps() {
-            error_of_step(step).into_iter().for_each(|error| self.refuse(step.place, error));
             let has_nodes = phase != Phase::Switchover || step.nodes.is_some();
-            for command in step.commands().iter().flatten() {
-                self.placeholders(command, has_nodes.then_some(target), false);
+            for command in step.commands() {
+                self.placeholders(&command, has_nodes.then_some(target), false);
             }
         }
         for (entry, fault) in scenario.all_faults() {
@@ -23,19 +22,11 @@ impl Rules<'_> {
     }
 }
 
-fn error_of_step(step: &RunbookStep) -> Option<RuleError> {
-    match (step.actions().len(), &step.run, &step.until) {
-        (0, _, None) | (2.., ..) => Some(RuleError::OneActionPerStep),
-        (_, None, None) if step.nodes.is_some() => {
-            Some(RuleError::UnusedInStep("in", "`run` or `until`"))
-        }
-        (_, None, _) if step.retry => Some(RuleError::UnusedInStep("retry", "`run`")),
-        _ => None,
-    }
-}
-
 fn error_of_fault(fault: &Spec) -> Option<RuleError> {
     match fault {
+        Spec::Command(command) if command.nodes.is_some() && command.inside.is_some() => {
+            Some(RuleError::BothNodesAndIn)
+        }
         Spec::Command(command) => command.timeout?.0.is_zero().then_some(RuleError::ZeroTimeout),
         Spec::Switchover(switchover) => match (&switchover.steps.0[..], &switchover.moves) {
             ([], _) => Some(RuleError::SwitchoverWithoutSteps),

@@ -13,7 +13,11 @@ impl Rules<'_> {
             return;
         }
         let has_alert = scenario.record_checks().any(|check| matches!(check.value, Spec::Alert(_)));
-        if scenario.probes.is_empty() && !has_alert && !scenario.inject_only {
+        if scenario.probes.is_empty()
+            && scenario.tests.is_empty()
+            && !has_alert
+            && !scenario.inject_only
+        {
             return self.refuse(Place::default(), RuleError::NothingObserved);
         }
         for check in scenario.workload_checks().filter(|check| check.needs_clients()) {

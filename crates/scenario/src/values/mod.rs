@@ -5,8 +5,10 @@
 pub(crate) mod address;
 pub(crate) mod argv;
 pub(crate) mod bounds;
+pub(crate) mod braces;
 pub(crate) mod host;
 pub(crate) mod json;
+pub(crate) mod node_references;
 pub(crate) mod placeholders;
 pub(crate) mod status;
 pub(crate) mod tls;

@@ -23,8 +23,8 @@ use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Variable;
 use firedrill_target::versions::{RolloutError, RunningVersion};
 use firedrill_target::{
-    ClientNotice, Containers, Network, Orchestrator, Storage, Target, TargetError, Versions,
-    ZoneLoss,
+    ClientNotice, Containers, Network, NodeCommand, Orchestrator, Storage, Target, TargetError,
+    Versions, ZoneLoss,
 };
 
 impl Sites {
@@ -106,12 +106,11 @@ impl Containers for Sites {
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> BoxFuture<'a, Result<Output, TargetError>> {
         Box::pin(async move {
             let (containers, site, name) = self.ability(node, Target::containers)?;
-            site.ask(containers.execute(&name, argv, limit)).await
+            site.ask(containers.execute(&name, command)).await
         })
     }
 
@@ -229,13 +228,12 @@ impl Storage for Sites {
     fn execute_stopped<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
         let (storage, site, name) = self.ability(node, Target::storage).ok()?;
         Some(Box::pin(async move {
             let refused = || TargetError::of_node(node, "it does not run");
-            site.ask(storage.execute_stopped(&name, argv, limit).ok_or_else(refused)?).await
+            site.ask(storage.execute_stopped(&name, command).ok_or_else(refused)?).await
         }))
     }
 }

@@ -123,6 +123,16 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
             Span(fault.length)
         )
     };
+    let mut victims = Vec::from_iter(plan.certain_faults().iter().map(planned));
+    let later = std::collections::BTreeSet::from_iter(
+        plan.faults[victims.len()..].iter().map(PlannedFault::what),
+    );
+    victims.extend(
+        later.into_iter().map(|what| format!("{what}: again and again while the tests run")),
+    );
+    victims.extend(on_demand(scenario));
+    let tests = format!("the tests have ended, which may take {}", scenario.longest_test());
+    let until = until.or(scenario.ends_with_tests().then_some(&tests));
     let has_gates = plan.faults.iter().any(|fault| fault.gate.is_some());
     let waits = if has_gates { ", and the waits" } else { "" };
     let steps = if scenario.has_runbook() { ", and the steps" } else { "" };
@@ -134,7 +144,7 @@ fn summary(prepared: &Prepared, until: Option<&str>) -> Impact {
         place: prepared.platform.describe(),
         nodes: prepared.plan.inventory.nodes().iter().map(|node| node.id.to_string()).collect(),
         faults: BTreeMap::new(),
-        victims: plan.faults.iter().map(planned).chain(on_demand(scenario)).collect(),
+        victims,
         duration: until.map_or(duration, |until| format!("until {until}")),
         guards: scenario.guards.iter().map(describe_guard).collect(),
         notes: prepared.notes.clone(),

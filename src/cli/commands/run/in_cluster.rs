@@ -126,7 +126,10 @@ fn run_job(
     let account = args.service_account.clone();
     let account = account.unwrap_or_else(|| provider::object_name(&prepared.scenario.name));
     let [_, runbooks] = prepared.plan.runbook_time();
-    let load = prepared.plan.load + runbooks + prepared.scenario.steady_state.wait.0;
+    let load = prepared.plan.load
+        + prepared.scenario.longest_test().0
+        + runbooks
+        + prepared.scenario.steady_state.wait.0;
     let limit =
         (load + EXTRA_TIME).saturating_mul(args.repeat * (args.retries + 1)) + JOB_RETENTION;
     let lease = prepared.scenario.lease.0.max(LEASE_MIN);

@@ -82,7 +82,11 @@ pub fn run(args: RunArgs, verbosity: Verbosity, logs: &Logs) -> Result<Exit, Cli
     };
     outputs.write(&done, exit(&done)).map_err(report_all)?;
     let is_open_ended = args.ui.is_some()
-        && drills.iter().all(|d| d.plan.faults.is_empty() && d.scenario.duration.is_none());
+        && drills.iter().all(|d| {
+            d.plan.faults.is_empty()
+                && d.scenario.duration.is_none()
+                && !d.scenario.ends_with_tests()
+        });
     let until = is_open_ended.then_some("somebody finishes it");
     if !confirm::to_drill(&possible, until, args.yes, verbosity, write_declined)
         .map_err(report_all)?

@@ -48,7 +48,7 @@ fn estimate_length(scenario: &Scenario) -> Duration {
         *end = match step.when {
             When::At(at) => at.0 + step.length.low.0,
             When::After { .. } => *end + step.length.low.0,
-            When::Every { until, .. } => until.0,
+            When::Every { until, .. } => until.unwrap_or_default().0,
         };
         Some(*end)
     });

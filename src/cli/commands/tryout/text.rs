@@ -17,6 +17,7 @@ pub fn progress(verbosity: Verbosity) -> Subscriber {
             EventKind::CleanedUp { kept: Some(_), .. }
             | EventKind::Node(NodeEvent { kind: NodeEventKind::Died(_), .. }) => true,
             EventKind::Step(_)
+            | EventKind::Test(_)
             | EventKind::NodesReady(_)
             | EventKind::NotSteadyYet { .. }
             | EventKind::Postponed { .. }

@@ -26,8 +26,12 @@ pub(super) fn scenario(name: &str, args: &NodeArgs, faults: Option<&str>) -> (Pa
     let mut overrides =
         Overrides { set: args.set.clone(), config: args.config.clone(), ..Overrides::default() };
     if let Some(file) = &args.scenario {
-        let set =
-            [("faults", faults.unwrap_or("[]")), ("duration", "null"), ("inject_only", "true")];
+        let set = [
+            ("faults", faults.unwrap_or("[]")),
+            ("duration", "null"),
+            ("inject_only", "true"),
+            ("tests", "[]"),
+        ];
         overrides.set.splice(0..0, set.map(|(path, value)| (path.into(), value.into())));
         return (file.clone(), overrides);
     }

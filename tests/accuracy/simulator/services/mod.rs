@@ -1,6 +1,6 @@
 //! Systems around a simple service: an application, a message broker, monitoring, an autoscaler, backups, disks,
-//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, and shops. They share their
-//! platform. Most also share their faults, which never overlap.
+//! dependencies, deploys, devices, gateways, outages, regions, releases, runbooks, shops, and test suites. They share
+//! their platform. Most also share their faults, which never overlap.
 
 pub mod application;
 pub mod autoscaler;
@@ -18,6 +18,7 @@ pub mod regions;
 pub mod releases;
 pub mod runbooks;
 pub mod shops;
+mod suites;
 
 use firedrill::history::run::Run;
 

@@ -29,7 +29,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::simulator::{Millis, NEVER, duration};
 use firedrill_agent::command::Output;
-use firedrill_target::{Containers, Network, Versions};
+use firedrill_target::{Containers, Network, NodeCommand, Versions};
 use firedrill_workload::client::{Leadership, Subscriptions};
 
 /// The time that an order needs to reach a node.
@@ -289,10 +289,13 @@ impl Containers for Platform {
     fn execute<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        _: Duration,
+        command: NodeCommand,
     ) -> BoxFuture<'a, Result<Output, TargetError>> {
-        Box::pin(async {
+        Box::pin(async move {
+            let NodeCommand { argv, input, .. } = command;
+            if input.is_some() {
+                return Err(TargetError::of_node(node, "it has no shell"));
+            }
             let started_at = self.now();
             self.behavior.start_command(&argv[1], started_at);
             sleep(duration(self.behavior.command_time())).await;
@@ -352,10 +355,9 @@ impl Storage for Platform {
     fn execute_stopped<'a>(
         &'a self,
         node: &'a NodeId,
-        argv: &'a [String],
-        limit: Duration,
+        command: NodeCommand,
     ) -> Option<BoxFuture<'a, Result<Output, TargetError>>> {
-        Some(Containers::execute(self, node, argv, limit))
+        Some(Containers::execute(self, node, command))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::compose::address_changes::AddressChanges;
 use crate::error::{AddressError, ScenarioConflict};
 use firedrill_core::secret::Secret;
 use firedrill_judge::{RunCheck, ScopedCheck, Spec};
-use firedrill_scenario::fault::{Argv, Place};
+use firedrill_scenario::fault::{Argv, Place, StepKind};
 use firedrill_scenario::{ClientSpec, Diagnostic, LeaderQuery, Scenario, Target, clients_mut};
 use firedrill_target::provider::Prepared;
 
@@ -39,7 +39,8 @@ fn runs_programs(prepared: &Prepared) -> bool {
             .groups
             .values()
             .any(|g| matches!(g.leader.as_deref(), Some(LeaderQuery::Command(_))))
-        || scenario.initialize_and_invariants().any(|command| command.nodes.is_none())
+        || scenario.initialize_and_invariants().iter().any(|command| command.nodes.is_none())
+        || scenario.tests.iter().any(|test| test.nodes.is_none())
         || scenario.probes.iter().any(|probe| probe.command.is_some())
         || scenario.record_checks().any(|check| matches!(check.value, Spec::Exec(_)))
         || prepared.plan.faults.iter().any(|fault| fault.fault == "command")
@@ -92,9 +93,18 @@ fn check_monitoring(scenario: &Scenario, changes: &AddressChanges) -> Result<(),
 }
 
 fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> Result<(), Located> {
+    let mut others = scenario.steps();
+    others.retain(|(kind, step)| {
+        step.nodes.is_some() || !matches!(kind, StepKind::Initialize | StepKind::Test)
+    });
+    let values = others.into_iter().flat_map(|(_, step)| step.env.values());
+    let unchanged = Vec::from_iter(values.map(|value| value.place));
     for located in
         scenario.secrets().into_iter().filter(|located| !located.path.starts_with("notify."))
     {
+        if unchanged.contains(&located.place) {
+            continue;
+        }
         let path = &located.path;
         let is_address =
             path.ends_with(".url") || path.ends_with(".proxy") || path.contains(".env.");
@@ -107,10 +117,11 @@ fn rewrite_addresses(scenario: &mut Scenario, changes: &mut AddressChanges) -> R
         }
     }
     let invariants = scenario.invariants.iter_mut().map(|invariant| &mut invariant.command);
-    for command in
-        scenario.initialize.iter_mut().chain(invariants).filter(|command| command.nodes.is_none())
-    {
-        let run = &mut command.run;
+    let invariants = invariants.filter(|one| one.nodes.is_none()).map(|one| &mut one.run);
+    let steps = scenario.initialize.iter_mut().chain(&mut scenario.tests);
+    let steps = steps.filter(|step| step.nodes.is_none());
+    let of_steps = steps.flat_map(|step| step.value.run.iter_mut().chain(&mut step.value.until));
+    for run in of_steps.chain(invariants) {
         rewrite_command(&mut run.value, changes).map_err(at(run.place, "this command"))?;
     }
     for query in scenario.groups.values_mut().filter_map(|group| group.value.leader.as_mut()) {
@@ -196,6 +207,8 @@ fn command_lines(value: &Value) -> Vec<String> {
             vec![items.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")]
         }
         Value::Array(items) => items.iter().flat_map(command_lines).collect(),
+        // Addresses have another meaning in a container.
+        Value::Object(map) if map.contains_key("inside") || map.contains_key("in") => vec![],
         Value::Object(map) => map.values().flat_map(command_lines).collect(),
         _ => vec![],
     }

@@ -10,7 +10,7 @@ use crate::claims::requirement::{Drill, Subject};
 use crate::data::protection::{ProtectionCheck, restores};
 use crate::drill::actions;
 use crate::drill::doubts::decide;
-use crate::drill::validity;
+use crate::drill::{test_programs, validity};
 use crate::faults::deploys;
 use crate::faults::disks;
 use crate::faults::runbooks;
@@ -37,12 +37,13 @@ pub fn judge_all(
         Drill { has_data_loss_check, budget, ..Drill::of(whole.as_ref().unwrap_or(run)) },
     );
     let hypotheses = actions::hypothesis_cases(run);
-    let mut cases = cases_of_drill(run, checks, !checks.is_empty() || !hypotheses.is_empty());
+    let has_checks = !checks.is_empty() || !hypotheses.is_empty() || !run.tests.is_empty();
+    let mut cases = cases_of_drill(run, checks, has_checks);
     let first_check = cases.len();
     let requirements = || checks.iter().map(RunCheck::requirement_and_line);
     // A drill without faults passes if its other checks do.
-    let skips_fault_checks =
-        record.faults.is_empty() && requirements().any(|(check, _)| !check.needs_fault());
+    let skips_fault_checks = record.faults.is_empty()
+        && (!run.tests.is_empty() || requirements().any(|(check, _)| !check.needs_fault()));
     let has_peak = Demand::find(record.planned_rate().as_ref(), [].iter()).is_some();
     let mut name_counts: BTreeMap<String, usize> = BTreeMap::new();
     for ((check, line), written) in requirements().zip(checks) {
@@ -67,6 +68,7 @@ pub fn judge_all(
         cases.push(Case { name, kind: CaseKind::Check, line, finding, seconds });
     }
     cases.extend(hypotheses);
+    cases.extend(test_programs::cases(run));
     for (index, (check, _)) in (first_check..).zip(requirements()) {
         if check.subject() == Subject::Results {
             let figures = KeyFigures::of_run(run, checks, &cases);
@@ -92,7 +94,9 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
     }
     cases.extend(traffic::judge(run, has_checks).map(|finding| drill_case("traffic", finding)));
     cases.extend(guards::coverage(record).map(|finding| drill_case("guards", finding)));
-    if record.faults.is_empty() {
+    if let Some(doubt) = test_programs::missing_fault(run) {
+        cases.push(drill_case("faults", doubt));
+    } else if record.faults.is_empty() && !run.tests.iter().any(|test| test.expects_faults) {
         let doubt = actions::finished_without_fault(run).filter(|_| has_checks);
         let (code, summary) = doubt.unwrap_or((Code::NotApplicable, text::BASELINE.into()));
         cases.push(drill_case("faults", Finding::new(code, summary)));
@@ -108,7 +112,7 @@ fn cases_of_drill(run: &Run, checks: &[RunCheck], has_checks: bool) -> Vec<Case>
                 Subject::Data(_) | Subject::Effects
             )
     };
-    cases.extend(disks::cases(run, checks.iter().any(is_of_data)));
+    cases.extend(disks::cases(run, checks.iter().any(is_of_data) || !run.tests.is_empty()));
     cases.extend(crate::faults::calls::cases(run));
     cases
 }

@@ -18,6 +18,7 @@ use serde::Deserialize;
 use crate::data::entries;
 use crate::data::protection::ProtectionCheck;
 use crate::delivery::{DeliveryGuarantee, MessageCheck};
+use crate::drill::test_programs;
 use crate::faults::deploys;
 use crate::faults::disks;
 use crate::service_levels::timeline::Timeline;
@@ -81,6 +82,8 @@ pub enum NotTestedCode {
     SilentLoss,
     /// A fault with a failover has neither hit nor moved a leader.
     UnmovedLeader,
+    /// A program of `tests` has met no fault.
+    TestWithoutFault,
 }
 
 impl NotTestedCode {
@@ -110,6 +113,7 @@ impl NotTestedCode {
             NotTestedCode::NoList => "no-list",
             NotTestedCode::SilentLoss => "silent-loss",
             NotTestedCode::UnmovedLeader => "unmoved-leader",
+            NotTestedCode::TestWithoutFault => "test-without-fault",
         }
     }
 }
@@ -151,6 +155,7 @@ pub fn list(run: &Run, checks: &[RunCheck], judgement: &Judgement) -> Vec<NotTes
         (NotTestedCode::SameVersion, same_version(run)),
         (NotTestedCode::SilentLoss, silent_loss(run)),
         (NotTestedCode::UnmovedLeader, unmoved_leader(run)),
+        (NotTestedCode::TestWithoutFault, test_programs::not_tested(run)),
         (
             NotTestedCode::NoList,
             passed

@@ -119,7 +119,8 @@ impl<'a> Outages<'a> {
     /// The percentage of the operations of an interval that succeeded in it. `None`: hardly any client was served.
     pub fn served_percent(&self, from: Time, to: Time) -> Option<u8> {
         let due = self.load.between(from, to);
-        let count = due.iter().filter(|point| point.is_ok() && point.returned() <= to).count();
+        let answered = due.iter().filter(|point| point.is_ok() && point.returned() <= to);
+        let count = answered.filter(|point| point.duration() <= self.rule.longest_wait).count();
         let unserved: Duration = self.gaps.iter().map(|gap| gap.within(from, to)).sum();
         let percent = (100 * count / due.len().max(1)).min(99);
         let is_partial =

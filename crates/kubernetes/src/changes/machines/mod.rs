@@ -56,9 +56,8 @@ pub struct CommandPair {
 impl CommandPair {
     /// The commands for one Kubernetes node.
     pub(crate) fn for_machine(&self, machine: &str, zone: &str) -> CommandPair {
-        let fill = |argv: &[String]| {
-            argv.iter().map(|w| w.replace("{machine}", machine).replace("{zone}", zone)).collect()
-        };
+        let values = [("machine", machine), ("zone", zone)];
+        let fill = |argv| firedrill_scenario::replace_placeholders(argv, &values);
         CommandPair { inject: fill(&self.inject), heal: fill(&self.heal) }
     }
 }

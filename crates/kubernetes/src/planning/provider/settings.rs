@@ -49,7 +49,7 @@ pub(super) fn needs(scenario: &Scenario, spec: &Kubernetes, ports: &Ports) -> Ne
         },
         ports: ports.all().map(|(_, port)| port).collect(),
         entry_point: entry_point(scenario, spec),
-        executes: scenario.all_commands().iter().any(|command| command.nodes.is_some()),
+        executes: scenario.runs_commands_in_nodes(),
         uses_relays: spec.service.is_some() && spec.agent_image.is_some(),
         judges_scaling: scenario.has_check("scaling"),
         controller_groups: scenario.controller_groups().map(|(_, group)| group).collect(),

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::Group;
 use crate::error::GroupError;
-use firedrill_record::inventory::{AddressBook, Inventory};
+use firedrill_record::inventory::{AddressBook, Inventory, NodeId};
 use firedrill_scenario::fault::Leaders;
-use firedrill_scenario::{NodeReference, Part, ReferencedNode};
+use firedrill_scenario::{NodeReference, Part, ReferencedNode, replace_placeholders};
 use firedrill_target::Target;
 
 /// The values of placeholders.
@@ -33,15 +33,34 @@ impl Placeholders {
     }
 
     pub fn fill(&self, argv: &[String], leaders: &Leaders) -> Result<Vec<String>, GroupError> {
-        let mut filled = argv.to_vec();
-        for (text, reference) in self.references(argv) {
-            let value = self.value(reference, leaders)?;
-            filled.iter_mut().for_each(|argument| *argument = argument.replace(&text, &value));
-        }
-        Ok(filled)
+        self.fill_with(argv, leaders, |node, port| {
+            // The command may pass the address to another node, as `redis-cli replicaof` does.
+            let peer = self.target.network().and_then(|all| all.peer_address(node, port));
+            peer.or_else(|| self.book.endpoint(node, port))
+        })
     }
 
-    fn value(&self, reference: NodeReference, leaders: &Leaders) -> Result<String, GroupError> {
+    /// Like [`Placeholders::fill`]. `find` returns the address of a node's port.
+    pub fn fill_with(
+        &self,
+        argv: &[String],
+        leaders: &Leaders,
+        find: impl Fn(&NodeId, &str) -> Option<String>,
+    ) -> Result<Vec<String>, GroupError> {
+        let mut values = vec![];
+        for (name, reference) in self.references(argv) {
+            values.push((name, self.value(reference, leaders, &find)?));
+        }
+        Ok(replace_placeholders(argv, &values))
+    }
+
+    /// The value of one placeholder.
+    pub fn value(
+        &self,
+        reference: NodeReference,
+        leaders: &Leaders,
+        find: impl Fn(&NodeId, &str) -> Option<String>,
+    ) -> Result<String, GroupError> {
         let node = match reference.node {
             ReferencedNode::Named(node) => node,
             ReferencedNode::Leader(group) => {
@@ -52,12 +71,7 @@ impl Placeholders {
         // `client` is also the name of a group's port.
         let groups = self.groups.iter().filter(|group| group.nodes.contains(&node));
         let mut names = groups.map(|group| &group.port).filter(|_| port == "client").chain([&port]);
-        // The command may pass the address to another node, as `redis-cli replicaof` does.
-        let find = |name: &String| {
-            let peer = self.target.network().and_then(|all| all.peer_address(&node, name));
-            peer.or_else(|| self.book.endpoint(&node, name))
-        };
-        let Some(address) = names.find_map(find) else {
+        let Some(address) = names.find_map(|name| find(&node, name)) else {
             let known = self.book.view(None, "client").endpoints(&node).into_keys().collect();
             return Err(GroupError::NoPort { node, port: port.clone(), known });
         };

@@ -35,8 +35,8 @@ use firedrill_record::history::run::Stage;
 use firedrill_record::history::{Call, Reply};
 use firedrill_record::inventory::{AddressBook, NodeId};
 use firedrill_record::quantity::Span;
-use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec};
-use firedrill_scenario::{Initialize, Variable, replace_placeholders};
+use firedrill_scenario::fault::{CopyTarget, RestoreCopy, RestorePhase, Spec, StepCommand};
+use firedrill_scenario::replace_placeholders;
 use firedrill_target::Target;
 use firedrill_target::provider::{RunPaths, backups_in};
 use firedrill_workload::ledger::Reader;
@@ -326,10 +326,8 @@ impl<'a> Restored<'a> {
             .all_faults()
             .position(|(_, fault)| is_this(fault))
             .unwrap_or_default();
-        let backups = |variable: &Variable| {
-            (*variable == Variable::Backups).then(|| backups_in(&paths.data).display().to_string())
-        };
-        let argv = argv.iter().map(|text| replace_placeholders(text, backups)).collect();
+        let backups = backups_in(&paths.data).display().to_string();
+        let argv = replace_placeholders(argv, &[("backups", backups)]);
         let entry =
             Leftover::Copy(position, argv).save(&format!("copy-{}", self.id + 1), prepared, paths);
         Ok(self.context.journal([entry.map_err(Abort::failed)?]).await?.pop())
@@ -346,8 +344,7 @@ impl<'a> Restored<'a> {
         }
         let mut cleaned = Ok(());
         if let Some(run) = self.spec.cleanup.clone() {
-            let command =
-                Initialize { run, nodes: None, retry: false, timeout: Span(leftovers::LIMIT) };
+            let command = StepCommand::new(run, Span(leftovers::LIMIT));
             let commands = self.backups.commands;
             let (purpose, end) =
                 (commands.purpose(Stage::Cleanup, &[]), context.stop.hard.cancelled());

@@ -192,7 +192,7 @@ impl<'a> Restores<'a> {
         let (purpose, stop) = (steps.commands.purpose(Stage::Recovery, nodes), &self.context.stop);
         let mut is_restored =
             steps.run(RestorePhase::BeforeStart, Purpose { are_down: true, ..purpose }).await;
-        let is_complete = steps.all.iter().all(|step| step.when == RestorePhase::BeforeStart);
+        let is_complete = steps.all.iter().all(|step| step.when == Some(RestorePhase::BeforeStart));
         if is_restored && is_complete && !had_writes && self.are_empty(nodes).await {
             self.record(Observation::NothingLoaded { fault });
         }

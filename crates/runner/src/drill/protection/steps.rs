@@ -6,23 +6,24 @@ use crate::drill::commands::{CommandRunner, Purpose};
 use firedrill_core::event::EventKind;
 use firedrill_record::history::Time;
 use firedrill_record::history::protection::Observation;
-use firedrill_scenario::fault::{RestorePhase, RestoreStep};
+use firedrill_scenario::fault::{At, CommandStep, RestorePhase};
 
 /// The restore of one fault.
 #[derive(Clone, Copy)]
 pub(super) struct Steps<'a> {
     pub commands: &'a CommandRunner<'a>,
     pub fault: u32,
-    pub all: &'a [RestoreStep],
+    pub all: &'a [At<CommandStep>],
 }
 
 impl Steps<'_> {
     /// Runs the steps of a phase in order. Returns whether all have succeeded.
     pub async fn run(&self, phase: RestorePhase, purpose: Purpose<'_>) -> bool {
         let context = self.commands.context;
-        for step in self.all.iter().filter(|step| step.when == phase) {
-            let (from, end) = (context.now(), context.stop.soft.cancelled());
-            let Some(mut result) = self.commands.run(&step.command(), purpose, end).await else {
+        for step in self.all.iter().filter(|step| step.when == Some(phase)) {
+            let from = context.now();
+            let Some(mut result) = self.commands.run_step(step, purpose, &context.stop.soft).await
+            else {
                 return false;
             };
             if let Some(storage) =
@@ -32,7 +33,7 @@ impl Steps<'_> {
                     join_all(purpose.nodes.iter().map(|node| storage.load_data(node))).await;
                 result = loaded.into_iter().collect::<Result<(), _>>().map_err(Into::into);
             }
-            if !self.record(&step.name, from, result.err().map(|error| error.to_string())) {
+            if !self.record(&step.name(), from, result.err().map(|error| error.to_string())) {
                 return false;
             }
         }

@@ -40,6 +40,7 @@ async fn custom_fault_that_ends_before_its_heal_is_reported() {
         line.split(' ').map(String::from).chain([file.display().to_string()]).collect()
     };
     let command = UserCommand {
+        inside: None,
         inject: argv("touch"),
         prove: argv("test -e"),
         heal: argv("rm -f"),

@@ -28,7 +28,7 @@ use firedrill_record::history::Change;
 use firedrill_record::history::runbook::{Phase, Primaries, RunbookFact, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
 use firedrill_scenario::Scenario;
-use firedrill_scenario::fault::{At, Effect, Procedure, RunbookStep};
+use firedrill_scenario::fault::{At, CommandStep, Effect, Procedure};
 use firedrill_scenario::plan::PlannedFault;
 use firedrill_target::provider::Prepared;
 use lost_zones::LostZones;
@@ -66,7 +66,7 @@ pub(super) fn announce(context: &Context, fault: &PlannedFault) {
     fault.steps().for_each(|step| record(context, &planned(fault.id, step)));
 }
 
-fn planned(fault: u32, (phase, number, step): (Phase, usize, &At<RunbookStep>)) -> StepRecord {
+fn planned(fault: u32, (phase, number, step): (Phase, usize, &At<CommandStep>)) -> StepRecord {
     let mut record = StepRecord::new(fault, phase, number, step.name());
     (record.what, record.line) = (step.describe(), step.place.file_line());
     record

@@ -7,6 +7,7 @@ use super::Runbooks;
 use crate::error::Abort;
 use crate::programs::is_installed;
 use firedrill_scenario::fault::Nodes;
+use firedrill_target::NodeCommand;
 
 const LOOKUP_LIMIT: Duration = Duration::from_secs(10);
 const LOOKUP: &str = r#"command -v "$0" >/dev/null || echo missing"#;
@@ -16,7 +17,7 @@ impl Runbooks<'_> {
     pub async fn find_programs(&self) -> Result<(), Abort> {
         let steps = Vec::from_iter(self.scenario().into_iter().flat_map(|all| all.runbook_steps()));
         for (_, phase, step) in steps {
-            for command in step.commands().into_iter().flatten() {
+            for command in step.commands() {
                 let program = &command.run[0];
                 if !program.contains('{')
                     && let Some(place) = self.place_without(program, step.nodes.as_deref()).await
@@ -36,7 +37,7 @@ impl Runbooks<'_> {
         };
         let argv = ["sh", "-c", LOOKUP, program].map(String::from);
         for node in self.select(nodes, None, &[]).await.ok()? {
-            let output = containers.execute(&node, &argv, LOOKUP_LIMIT).await;
+            let output = containers.execute(&node, NodeCommand::new(&argv, LOOKUP_LIMIT)).await;
             if output.is_ok_and(|output| output.text().trim() == "missing") {
                 return Some(format!("in {node}"));
             }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::future::pending;
-use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
@@ -10,17 +9,13 @@ use tokio::time::{Instant, sleep, timeout};
 use super::lost_zones::LOST_SERVER;
 use super::{Failure, Runbooks, record};
 use crate::drill::commands::Purpose;
+use crate::drill::execution::before;
 use crate::error::GroupError;
 use firedrill_record::history::Time;
 use firedrill_record::history::run::Stage;
 use firedrill_record::history::runbook::{Phase, StepRecord, StepState};
 use firedrill_record::inventory::NodeId;
-use firedrill_record::quantity::Span;
-use firedrill_scenario::Initialize;
-use firedrill_scenario::fault::{At, Nodes, RunbookStep};
-
-/// The time for an attempt of `until` that starts just before the limit.
-const LAST_ATTEMPT: Duration = Duration::from_secs(1);
+use firedrill_scenario::fault::{At, CommandStep, Nodes, StepCommand};
 
 impl From<GroupError> for Failure {
     fn from(error: GroupError) -> Failure {
@@ -31,15 +26,15 @@ impl From<GroupError> for Failure {
 impl Runbooks<'_> {
     pub(super) async fn run_step(
         &self,
-        step: &RunbookStep,
+        step: &CommandStep,
         own: &mut StepRecord,
     ) -> Result<(), Failure> {
-        let deadline = Instant::now() + step.timeout.0 + step.wait.unwrap_or_default().0;
+        let deadline = Instant::now() + step.timeout().0 + step.wait.unwrap_or_default().0;
         if step.run.is_some() || step.ask.is_some() {
             self.reconciler.states.runbook_commands.lock().insert(own.fault, Time(u64::MAX));
         }
         if let Some(text) = &step.ask {
-            let answer = timeout(step.timeout.0, self.questions.ask(own.fault));
+            let answer = timeout(step.timeout().0, self.questions.ask(own.fault));
             own.state = StepState::Asking(text.clone());
             record(self.context, own);
             own.by = self.wait(answer).await?.map_err(|_| Failure::Unconfirmed)?.ok();
@@ -58,16 +53,16 @@ impl Runbooks<'_> {
             Some(nodes) => Some(self.select_survivors(nodes, own.phase, deadline).await?),
             None => None,
         };
-        let [run, until] = step.commands();
-        if let Some(run) = run {
+
+        if let Some(run) = step.command() {
             self.execute(own, run, inside.as_deref(), pending::<()>()).await?;
         }
-        let Some(mut until) = until else { return Ok(()) };
-        until.timeout = Span(deadline.saturating_duration_since(Instant::now()) + LAST_ATTEMPT);
+        let Some(until) = step.condition() else { return Ok(()) };
+        let until = before(deadline, until);
         match self.execute(own, until, inside.as_deref(), self.commands.ending.cancelled()).await {
             Err(Failure::Failed(why)) => Err(Failure::Failed(format!(
                 "`until` has not succeeded within {}: {why}",
-                step.timeout
+                step.timeout()
             ))),
             result => result,
         }
@@ -122,7 +117,7 @@ impl Runbooks<'_> {
     async fn execute(
         &self,
         own: &mut StepRecord,
-        mut command: Initialize,
+        mut command: StepCommand,
         inside: Option<&[NodeId]>,
         end: impl Future,
     ) -> Result<(), Failure> {

@@ -67,6 +67,8 @@ pub(super) struct Blocked {
 pub(super) struct Timeline {
     /// The faults of the plan, with their planned times. Higher IDs are those of unplanned faults.
     planned: Vec<PlannedFault>,
+    /// How many of them the record has. The others start only while a program of `tests` runs.
+    recorded: usize,
     entries: BTreeMap<u32, Entry>,
     origin: Time,
     counts_from: Time,
@@ -92,6 +94,7 @@ impl Timeline {
         let last = plan.faults.iter().map(PlannedFault::end).max().unwrap_or_default();
         Timeline {
             planned: plan.faults.clone(),
+            recorded: plan.certain_faults().len(),
             entries: plan.faults.iter().map(|f| (f.id, Entry::new(f.clone(), None))).collect(),
             origin,
             counts_from: origin,
@@ -99,10 +102,10 @@ impl Timeline {
             blocked: None,
             held_since: None,
             is_steered: false,
-            end: origin + plan.load,
+            end: origin + plan.certain_load(),
             ending: Ending::WithPlan,
             end_of_plan: None,
-            rest: plan.load.saturating_sub(last),
+            rest: plan.open_end.map_or(plan.load.saturating_sub(last), |end| end.recover),
             max_hold: Duration::ZERO,
             recover: Duration::ZERO,
         }
@@ -268,7 +271,10 @@ impl Timeline {
 
     /// The records of all faults, in the order of their IDs.
     pub fn all_spans(&self) -> Vec<&FaultSpan> {
-        self.entries.values().map(|entry| &entry.span).collect()
+        let spans = self.entries.values().map(|entry| &entry.span);
+        spans
+            .filter(|span| !(self.recorded..self.planned.len()).contains(&(span.id as usize)))
+            .collect()
     }
 
     /// When the last injection or heal took effect.
@@ -381,6 +387,26 @@ impl Timeline {
             self.end = self.end.max(due + fault.length + self.rest);
         }
         self.entries.insert(fault.id, Entry::new(fault, Some(due)));
+    }
+
+    /// Returns the planned faults up to this one that the record does not have yet.
+    pub fn reach(&mut self, id: u32) -> &[PlannedFault] {
+        let first = self.recorded;
+        if self.is_planned(id) {
+            self.recorded = first.max(id as usize + 1);
+        }
+        &self.planned[first..self.recorded]
+    }
+
+    /// Leaves out the planned faults that the drill has not reached, because the tests have ended.
+    pub fn drop_unreached(&mut self) {
+        // A rolling restart goes on to its end.
+        if self.planned.get(self.recorded).is_some_and(|next| next.after.is_some()) {
+            return;
+        }
+        for id in self.recorded..self.planned.len() {
+            self.apply(id as u32, Transition::Skip);
+        }
     }
 
     /// Moves a fault to its [`Timeline::turn`], or lets it wait for the heal that it follows.

@@ -329,6 +329,8 @@ impl Draft {
     }
 
     fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
+        self.text += "\n# Your own tests can run under the faults, too:\n\
+            # tests: [{run: [pytest], repeat: true}]\n";
         self.text += "\n# See `firedrill list faults`. With `silent: true`, a node dies like a \
             machine, and closes no connection.\nfaults:\n";
         let mut groups =

@@ -1,36 +1,8 @@
-//! The `initialize` section of a scenario, and the placeholders for addresses in commands.
-//!
-//! Commands often contain braces of their own, as in `rs.initiate({_id: "rs0"})`. So only `{nodes.…}` and
-//! `{GROUP/leader…}` are placeholders, and all other text stays as it is.
+//! The placeholders for the names and addresses of nodes in commands: `{nodes.…}` and `{GROUP/leader…}`.
 
-use schemars::JsonSchema;
-use serde::Deserialize;
-
-use crate::fault::{Argv, At, Nodes};
-use crate::values::bounds;
+use crate::values::braces::names_in;
 use crate::values::placeholders::Part;
 use firedrill_record::inventory::{Inventory, NodeId};
-use firedrill_record::quantity::Span;
-
-/// A command to run after the nodes have started, and before the load.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Initialize {
-    /// The program with its arguments; not a shell command line. `{nodes.NODE.PORT}` and `{GROUP/leader.PORT}` are
-    /// replaced with the address for clients, or with `.host` or `.port` at the end, with a part of it.
-    pub run: At<Argv>,
-    /// Run it in the container of each of these nodes, such as `db/leader`. firedrill cannot end such a command after
-    /// its `timeout`. Default, and for local nodes: on this machine.
-    #[serde(rename = "in")]
-    pub nodes: Option<At<Nodes>>,
-    /// Repeat it every second until it succeeds. Default: false.
-    #[serde(default)]
-    pub retry: bool,
-    /// The time limit, including all attempts. Default: 1m.
-    #[serde(default = "crate::sections::limits::hook_timeout")]
-    #[serde(deserialize_with = "bounds::positive_duration")]
-    pub timeout: Span,
-}
 
 /// A placeholder in a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,15 +47,13 @@ impl NodeReference {
         Some(found.ok_or(text))
     }
 
-    /// The placeholders of a command, each with its text including the braces. `Err`: the text of an invalid one.
+    /// The placeholders of a command, each with the text between its braces. `Err`: the text of an invalid one.
     pub fn find_all<'a>(
         argv: &'a [String],
         inventory: &Inventory,
     ) -> Result<Vec<(String, NodeReference)>, &'a str> {
-        let starts = argv.iter().flat_map(|argument| argument.split('{').skip(1));
-        let texts = starts.filter_map(|rest| Some(rest.split_once('}')?.0));
-        let found = texts.filter_map(|text| {
-            Some(NodeReference::parse(text, inventory)?.map(|found| (format!("{{{text}}}"), found)))
+        let found = names_in(argv).filter_map(|name| {
+            Some(NodeReference::parse(name, inventory)?.map(|found| (name.into(), found)))
         });
         found.collect()
     }

@@ -1,0 +1,60 @@
+//! Finds and replaces the placeholders in commands.
+//!
+//! Commands often have braces of their own, as in `rs.initiate({_id: "rs0"})`. So a name in braces is a placeholder
+//! only if the caller knows it, and a shell's `${name}` never is one. The commands of local nodes are stricter: see
+//! [`Template`](crate::Template).
+
+use crate::values::placeholders::Variable;
+
+/// The texts between braces, each with the position of its opening brace.
+fn candidates(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.match_indices('{').filter_map(|(start, _)| {
+        let rest = &text[start + 1..];
+        let end = rest.find(['{', '}'])?;
+        let is_candidate = rest[end..].starts_with('}') && !text[..start].ends_with('$');
+        is_candidate.then(|| (start, &rest[..end]))
+    })
+}
+
+/// The names in braces that may be placeholders.
+pub(crate) fn names_in(texts: &[String]) -> impl Iterator<Item = &str> {
+    texts.iter().flat_map(|text| candidates(text)).map(|(_, name)| name)
+}
+
+/// Replaces the placeholders that have a value. Braces in a value stay text.
+pub fn replace_placeholders(
+    texts: &[String],
+    values: &[(impl AsRef<str>, impl AsRef<str>)],
+) -> Vec<String> {
+    let replace = |text: &String| {
+        let mut replaced = String::new();
+        let mut done = 0;
+        for (start, name) in candidates(text) {
+            if let Some((_, value)) = values.iter().find(|(known, _)| known.as_ref() == name) {
+                replaced += &text[done..start];
+                replaced += value.as_ref();
+                done = start + name.len() + 2;
+            }
+        }
+        replaced + &text[done..]
+    };
+    texts.iter().map(replace).collect()
+}
+
+/// Each `{backups}` and each placeholder of the command's own node.
+pub fn placeholders_in(texts: &[String]) -> Vec<Variable> {
+    let variables = names_in(texts).filter_map(|name| name.parse().ok());
+    variables.filter(|variable| !matches!(variable, Variable::NodeAddress { .. })).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_known_names_are_replaced() {
+        let text = [r#"{"a": "{name}"} ${name} ${PID_{name}} {other} {zone} {"#.to_string()];
+        let replaced = replace_placeholders(&text, &[("zone", "{name}"), ("name", "n1")]);
+        assert_eq!(replaced, [r#"{"a": "n1"} ${name} ${PID_n1} {other} {name} {"#]);
+    }
+}

@@ -1,0 +1,117 @@
+//! Programs of `tests` on local nodes, and the fields that all steps share.
+
+use firedrill_testkit::{Home, RunningProcess, eventually, exists};
+use rustix::process::Signal;
+
+const SYSTEM: &str = "name: own\ntarget: {local: {zones: {dc1: 1}}}\n";
+const KILLS: &str = "faults: [{every: 1s, for: 1s, inject: {kill: {nodes: n1}}}]\n";
+const SECRET: &str = "x7Kq-9fLm-2Zpw";
+
+/// Ends with the exit code in its argument after it has seen the node down and up again.
+const WATCH: &str = r#"
+up() { (: <>/dev/tcp/$FIREDRILL_N1_CLIENT_HOST/$FIREDRILL_N1_CLIENT_PORT) 2>/dev/null; }
+while up; do sleep 0.05; done; echo "<b>down</b> $KEY"; until up; do sleep 0.05; done; echo again >&2; exit $1
+"#;
+
+fn home_with(rest: &str) -> Home {
+    let home = Home::new();
+    home.write("s.yaml", &format!("{SYSTEM}{rest}"));
+    home.write("watch", WATCH);
+    home.write("key", SECRET);
+    home
+}
+
+#[test]
+fn program_on_the_command_line_meets_the_faults() {
+    let home = home_with(&format!("{KILLS}checks: [{{invariant: {{run: ['true']}}}}]"));
+    home.run("run s.yaml").expect(2, &["missing field `until`"]);
+    home.run("plan s.yaml -- bash watch 0").expect(0, &["until the tests have ended"]);
+    let passed = ["test bash: exit code 0", "outage not measured", "invariant true"];
+    home.run("run s.yaml -- bash watch 0").expect(0, &passed);
+    home.run(&format!("check {}", home.run_folder().display())).expect(0, &passed);
+    home.run("run s.yaml -- ./missing").expect(3, &["test-not-started"]);
+    home.run("try s.yaml -- true").expect(0, &["READY"]);
+    home.run("try s.yaml -- cat missing").expect(3, &["even without a fault", "| cat: missing"]);
+    home.assert_nothing_left();
+}
+
+#[test]
+fn failure_shows_the_output_and_the_fault_but_no_secret() {
+    let home = home_with(&format!(
+        "{KILLS}tests: [{{run: [bash, watch, 3], env: {{KEY: {{file: key}}}}}}]"
+    ));
+    let shown = ["exit code 3", "kill n1", "| <b>down</b> <redacted>", "| again"];
+    home.run("run s.yaml").expect(1, &shown);
+    let read = |name| std::fs::read_to_string(home.run_folder().join(name)).unwrap();
+    for text in ["tests/1-bash.log", "run.jsonl", "report.html"].map(read) {
+        assert!(text.contains("again") && !text.contains(SECRET));
+    }
+    assert!(!read("report.html").contains("<b>down"));
+}
+
+#[test]
+fn endless_output_is_limited_and_a_timeout_fails() {
+    let home = home_with(
+        "tests: [{name: lines, run: [bash, flood]}, {run: [cat, /dev/zero], timeout: 1s}]",
+    );
+    home.write("flood", "yes $(seq 1000) | head -c 30000000; echo last");
+    home.run("run s.yaml")
+        .expect(1, &["test cat: still running at its `timeout`", "ok    test lines"]);
+    let log = std::fs::read(home.run_folder().join("tests/1-lines.log")).unwrap();
+    assert!(log.len() < 10_001_000 && log.ends_with(b"last\n"));
+}
+
+#[test]
+fn children_end_with_the_drill_however_that_ends() {
+    let ends: [fn(&Home, RunningProcess); 2] =
+        [|_, drill| drop(drill.interrupt()), |_, mut drill| _ = drill.signal(Signal::KILL)];
+    for end in ends {
+        let home = home_with(
+            "tests: [{run: [sh, -c, 'setsid sleep 600 & touch started; sleep 600']}]
+teardown: [{run: [sh, -c, 'echo $KEY $WORD >>torn'], env: {KEY: {file: key}, WORD: plain}}]",
+        );
+        let drill = home.start("run s.yaml");
+        eventually("the program runs", || exists(&home.path("started")));
+        end(&home, drill);
+        home.assert_nothing_left();
+        assert_eq!(home.read("torn"), format!("{SECRET} plain\n"));
+    }
+}
+
+#[test]
+fn each_list_of_steps_has_env_and_until() {
+    let step = |list: &str| {
+        format!(
+            "[{{run: [sh, log, run], until: [sh, log, until], env: {{KEY: {{file: key}}, LIST: '{list}'}}}}]"
+        )
+    };
+    let home = home_with(&format!(
+        "inject_only: true\nrecover: 0s\nsetup: {}\ninitialize: {}
+faults: [{{at: 0s, inject: {{disaster: {{nodes: n1, restore: {}}}}}, failback: {}}}]",
+        step("setup"),
+        step("{nodes.n1}"),
+        step("restore-{name}"),
+        step("failback-{zone}"),
+    ));
+    // `until` succeeds at its second attempt.
+    home.write("log", "echo $LIST $1 $KEY >>steps; [ $(grep -c ^$LIST steps) != 2 ]");
+    let output = home.run("run s.yaml");
+    let lists = ["setup", "n1", "restore-n1", "failback-dc1"];
+    let lines =
+        lists.map(|list| ["run", "until", "until"].map(|it| format!("{list} {it} {SECRET}\n")));
+    assert_eq!(home.read("steps"), lines.concat().concat(), "{}", output.out);
+}
+
+#[test]
+fn each_list_refuses_the_fields_of_others() {
+    for (rest, error) in [
+        ("tests: [{run: [a], retry: true}]", "a test takes no `retry`"),
+        ("tests: [{name: a}]", "missing field `run`"),
+        ("tests: [{run: [a]}, {run: [a, b]}]", "another test has the name `a`"),
+        ("tests: [{run: [a], repeat: true}]", "the plan needs an end"),
+        ("tests: [{run: [a], env: {A: '{nodes.n9.client}'}}]", "nodes.n9.client"),
+        ("tests: [{run: [a]}]\nsetup: [{run: [a], in: n1}]", "setup takes no `in`"),
+    ] {
+        home_with(&format!("{KILLS}{rest}")).run("plan s.yaml").expect(2, &[error]);
+    }
+}
