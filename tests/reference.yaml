@@ -108,7 +108,7 @@ sites/engines:
     healthy: {}
     both-write:
       set: ["faults.0.inject={datacenter-partition: {zone: east}}", "faults.0.failover.0={wait: 1s}",
-            "faults.0.failback.0={stop: east-db, in: east-db, until: [ops, follow, 198.19.0.12]}"]
+            "faults.0.failback.0={stop: [east-api, east-db], in: east-db, until: [ops, follow, 198.19.0.12]}"]
       fails: [data-loss-too-high]
 applications/ioredis/partition:
   drills:
