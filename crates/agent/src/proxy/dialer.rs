@@ -37,7 +37,9 @@ impl Dialers {
     pub async fn identify(&self, dialer: SocketAddr, front: SocketAddr) -> Peer {
         let mut search = self.0.clone().lock_owned().await;
         let holder = tokio::task::spawn_blocking(move || search.holder(dialer, front)).await;
-        holder.ok().flatten().map_or(Peer::Clients, Peer::Node)
+        // Client programs and commands belong to the run, but to no node.
+        let node = holder.ok().flatten().filter(|node| !node.as_str().is_empty());
+        node.map_or(Peer::Clients, Peer::Node)
     }
 }
 

@@ -210,6 +210,15 @@ impl Search {
         later.map_or(start.clone(), |found| format!("{start} {found} ..."))
     }
 
+    /// Like [`Search::shown`], for a line that stands for its pattern.
+    fn title(&self, line: &[u8]) -> String {
+        let text = String::from_utf8_lossy(&line[..line.len().min(LINE_READ)]);
+        match pattern::java_title(&plain(&text)) {
+            Some(title) if self.find(line).is_none() => self.shown(title.as_bytes()),
+            _ => self.shown(line),
+        }
+    }
+
     fn excerpt(&self, node: &str, entry: &Entry, severity: Option<Severity>) -> Excerpt {
         let (first, rest) = entry.lines.split_at(entry.lines.len().min(TRACE_MAX));
         let mut lines = Vec::from_iter(first.iter().map(|line| self.shown(line.text)));
@@ -249,7 +258,7 @@ impl Logs {
                     self.patterns.push(NewPattern {
                         hash,
                         first: search.excerpt(node, &entry, Some(severity)),
-                        title: search.shown(&title),
+                        title: search.title(&title),
                         count: 0,
                         has_value: false,
                         is_from_start: seen.is_some(),
@@ -269,7 +278,7 @@ impl Logs {
             };
             let shown = || {
                 let title = pattern::json_title(title).map_or(title.into(), String::into_bytes);
-                Some((at, search.shown(&title)))
+                Some((at, search.title(&title)))
             };
             if let Some(new) = &mut new {
                 new.count += 1;

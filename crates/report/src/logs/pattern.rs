@@ -10,6 +10,7 @@ const DATE_WORDS: &str =
 const LEVEL_FIELDS: [&str; 5] = ["level", "severity", "lvl", "log.level", "s"];
 const MESSAGE_FIELDS: [&str; 4] = ["msg", "message", "event", "@message"];
 const ERROR_FIELDS: [&str; 3] = ["error", "err", "exception"];
+const JAVA_LEVELS: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 /// Beginnings of words, in lower case.
 const ERROR_WORDS: [&str; 7] = ["err", "fatal", "panic", "critical", "emerg", "alert", "severe"];
 const WARNING_WORDS: [&str; 14] = [
@@ -172,4 +173,43 @@ pub(super) fn without_timestamp(line: &str) -> &str {
     Some(&line[length..])
         .filter(|rest| !rest.is_empty() && line[..length].contains(':'))
         .unwrap_or(line)
+}
+
+/// Whether a word is the name of a Java class with its package, which may be abbreviated: `o.a.k.NetworkClient`.
+fn is_logger(word: &str) -> bool {
+    let name = word.trim_matches(['[', ']', ':']);
+    let Some((package, class)) = name.split_once('.') else { return false };
+    let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "._$:".contains(c));
+    let is_error = name.ends_with("Exception") || name.ends_with("Error");
+    let has_class = name.split('.').any(|part| part.starts_with(char::is_uppercase));
+    let has_parts = !package.is_empty() && !class.is_empty();
+    is_name && has_parts && !is_error && (has_class || name.ends_with(".logger"))
+}
+
+/// The level and the message of a line of log4j, Logback or Spring. The thread, the class and the context before the
+/// message would fill a line of the summary. `None`: the line has another format.
+pub(super) fn java_title(line: &str) -> Option<String> {
+    let (mut level, mut has_logger, mut rest) = (None, false, line.trim());
+    // Kafka's own format has the class at the end.
+    if let Some((start, end)) = rest.rsplit_once(" (")
+        && end.strip_suffix(')').is_some_and(is_logger)
+    {
+        (rest, has_logger) = (start, true);
+    }
+    loop {
+        let is_bracket = rest.starts_with('[');
+        let end = if is_bracket { rest.find(']')? + 1 } else { rest.find(' ').unwrap_or(rest.len()) };
+        let word = rest[..end].trim_matches(['[', ']', ' ']);
+        let has_text = word.chars().filter(|c| c.is_alphabetic()).count() > 2;
+        if level.is_none() && JAVA_LEVELS.contains(&word) {
+            level = Some(word);
+        } else if !has_logger && is_logger(word) {
+            has_logger = true;
+        } else if end == 0 {
+            return None;
+        } else if !is_bracket && !["-", ":"].contains(&word) && (has_text || has_logger && level.is_some()) {
+            return level.filter(|_| has_logger).map(|level| format!("{level} {rest}"));
+        }
+        rest = rest[end..].trim_start();
+    }
 }

@@ -138,3 +138,19 @@ fn lines_from_the_time_of_the_failure_are_shown_with_a_promotion_first() {
     let shown = Vec::from_iter(logs.most_telling().map(|(new, ..)| new.shown().1));
     assert_eq!(shown, ["INFO: promoted self to leader", "ERROR no route to pg3"]);
 }
+
+#[test]
+fn line_of_java_is_shown_from_its_message() {
+    for line in [
+        "38193 [kafka-2-raft-io-thread] WARN org.apache.kafka.raft.KafkaRaftClient - [RaftManager id=2] No leader",
+        "[2027-01-01 06:00:24,120] WARN [ReplicaFetcher replicaId=2, leaderId=1] No leader (kafka.server.ReplicaFetcherThread)",
+        "2027-01-01T06:00:24.120Z  WARN 1 --- [chat] [nio-8080-exec-1] c.z.hikari.pool.PoolBase        : No leader",
+        "[2027-01-01T06:00:24,120][WARN ][o.e.c.c.Coordinator      ] [es1] No leader",
+        "WARN  [GossipStage:1] 2027-01-01 06:00:24,120 Gossiper.java:1334 - No leader",
+    ] {
+        assert_eq!(pattern::java_title(line).as_deref(), Some("WARN No leader"), "{line}");
+    }
+    for line in ["", "WARN [db1] is down", "ERROR java.net.ConnectException: refused", "INFO a.B", "[é"] {
+        assert_eq!(pattern::java_title(line), None, "{line}");
+    }
+}

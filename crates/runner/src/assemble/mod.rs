@@ -399,7 +399,7 @@ fn pace(workload: &scenario::Workload, has_surge: bool) -> Option<drill::pace::O
 }
 
 fn mix(workload: &scenario::Workload) -> Mix {
-    let mut mix = Mix::for_model(workload.model);
+    let mut mix = Mix { backlog: workload.backlog(), ..Mix::for_model(workload.model) };
     if let Some(client) = workload.http() {
         let (takes_amount, takes_offset) = (client.sends_amount(), client.reads_from_offset());
         mix.application =

@@ -130,9 +130,10 @@ impl System {
         Some(group.client.as_ref()?.key)
     }
 
-    /// Whether the drill writes data with its client.
+    /// Whether the drill writes data with its client. A program may do so in `prepare`.
     pub fn is_written(&self) -> bool {
-        self.group.is_none() || self.marker_key().is_some()
+        let Some(group) = &self.group else { return true };
+        group.client.as_ref().is_some_and(|client| group.convergence || client.name == "exec")
     }
 
     /// The pause between two queries for its leader. `None`: another system's queries find it.

@@ -79,7 +79,7 @@ pub(super) struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    /// Connects the generators and the subscribers, and creates the clients.
+    /// Connects the generators and the subscribers, fills the queues, and creates the clients.
     pub async fn prepare(
         context: &'a Context,
         options: &'a Options,
@@ -92,6 +92,10 @@ impl<'a> Load<'a> {
         let generators = context.unless_stopped(OptionFuture::from(generators)).await?;
         let generators = generators.transpose().map_err(Abort::failed)?;
         let driver = audience.subscribe(driver, generators.clone(), monitor.clone(), reach).await?;
+if let Some(workload) = &options.workload {
+            let fill = engine::fill_queues(workload, driver.clone(), &**monitor, context.clock);
+            context.unless_stopped(fill).await?;
+        }
         let (mut source, mut workers) = (Source::Local(Arc::default()), vec![]);
         // Publishers stay in the runner.
         match (generators.clone().filter(|_| options.messaging.is_none()), &options.workload) {

@@ -80,7 +80,8 @@ impl MessageError {
     /// How to fix the error.
     pub fn help(&self) -> Option<String> {
         let help = match self {
-            Self::OtherModel { model: Model::Messages, .. } | Self::AckWithoutFrame => {
+            Self::OtherModel { field: "backlog", .. } => "leave it out, or set `model: queue`",
+Self::OtherModel { model: Model::Messages, .. } | Self::AckWithoutFrame => {
                 "leave it out"
             }
             Self::ResendWithModel(_) | Self::ResendWithoutIds(_) => "leave out `resend`",

@@ -109,6 +109,15 @@ pub fn is_websocket(url: &str) -> bool {
     url.strip_prefix("ws").is_some_and(|rest| is_http(&format!("http{rest}")))
 }
 
+/// The number of elements that wait in queues.
+pub fn backlog<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
+    let (count, high) = (At::<u32>::deserialize(d)?, 10_000);
+    if count.value > high {
+        return Err(Error::custom(ValueError::NumberOutOfRange { low: 0, high, found: count.value }));
+    }
+    Ok(Some(count))
+}
+
 /// The number of subscribers of a channel.
 pub fn subscribers<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
     let (count, high) = (At::<u32>::deserialize(d)?, MAX_SUBSCRIBERS);

@@ -55,6 +55,11 @@ pub struct Workload {
     #[serde(default = "keys_default", deserialize_with = "bounds::keys")]
     #[schemars(range(min = 1, max = 1000000))]
     pub keys: At<u32>,
+    /// For the model `queue`: the number of elements that wait in all queues together. They are enqueued before the
+    /// load begins. 0 to 10000. Default: 50.
+    #[serde(default, deserialize_with = "bounds::backlog")]
+    #[schemars(range(max = 10000))]
+    pub backlog: Option<At<u32>>,
     /// For the model `messages`: whether each key is a room, or the recipient of direct messages. Default: `rooms`.
     pub conversations: Option<At<Conversations>>,
     /// For the model `messages`: the number of subscribers of each room, or of devices of each recipient. At most
@@ -149,6 +154,12 @@ fn timeout_default() -> Span {
 }
 
 impl Workload {
+    /// The number of elements that wait in its queues.
+    pub fn backlog(&self) -> u32 {
+        let default = if self.model == Model::Queue { 50 } else { 0 };
+        self.backlog.map_or(default, |backlog| backlog.value)
+    }
+
     /// The options of the client, if it is `http` or `websocket`.
     pub fn http(&self) -> Option<&HttpClient> {
         self.client.http()

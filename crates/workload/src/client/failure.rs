@@ -26,6 +26,8 @@ pub(super) enum Cause {
     Settings,
     /// The client's TLS options do not fit the server.
     Tls,
+    /// The client itself is broken.
+    Client,
 }
 
 impl Failure {
@@ -34,6 +36,9 @@ impl Failure {
     }
     pub(super) fn tls(error: impl Into<Error>) -> Failure {
         Failure { error: error.into(), cause: Cause::Tls }
+    }
+pub(super) fn permanent(error: impl Into<Error>) -> Failure {
+        Failure { error: error.into(), cause: Cause::Client }
     }
     /// Adds the name of the server.
     pub(super) fn at_server(self, server: impl ToString) -> Failure {
@@ -60,7 +65,7 @@ pub(super) async fn retry<F: Future<Output = Result<(), Failure>>>(
         let Err(Failure { error, cause }) = attempt().await else { return Ok(()) };
         rejected_since =
             rejected_since.or(Some(Instant::now())).filter(|_| cause == Cause::Settings);
-        if cause == Cause::Tls || rejected_since.is_some_and(|since| since.elapsed() >= SETUP_GRACE)
+        if cause >= Cause::Tls || rejected_since.is_some_and(|since| since.elapsed() >= SETUP_GRACE)
         {
             return Err(error);
         }

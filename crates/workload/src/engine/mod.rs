@@ -23,6 +23,7 @@
 //! A write that is sent again stays one operation, so no check knows of its attempts. Its `{id}` is a hash of its
 //! value, and so is the same in each load generator.
 
+mod backlog;
 mod pace;
 mod reserve;
 mod saturation;
@@ -52,6 +53,7 @@ use firedrill_record::history::{Call, Outcome, Process, Stage, Time};
 use firedrill_record::quantity::Rate;
 use schedule::{Claim, Schedule};
 
+pub use backlog::fill_queues;
 pub use pace::{Pace, Retries};
 pub use reserve::Reserve;
 pub use workers::Workers;

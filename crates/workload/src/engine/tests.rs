@@ -362,3 +362,22 @@ async fn drops_for_lack_of_started_clients_are_marked_as_the_runners() {
         |due: &Time| events.saturated.iter().any(|(from, to)| (from..to).contains(&due));
     assert!(events.dropped.iter().all(is_marked), "{:?}", events.saturated);
 }
+
+#[tokio::test(start_paused = true)]
+async fn queues_keep_their_backlog_and_dequeues_their_rate() {
+    let mix = Mix { backlog: 50, ..Mix::for_model(Model::Queue) };
+    let options = Options { model: Model::Queue, mix, ..options("100/s", 4, ms(100_000)) };
+    let filled = Recorder::default();
+    fill_queues(&options, Arc::new(Scripted::new(|_| after(1))), &filled, Clock::start()).await;
+    let (_, load) = drill(options, |_| after(1), None).await;
+    let (mut elements, mut taken) = (HashSet::new(), 0);
+    for start in filled.0.lock().started.iter().chain(&load.started) {
+        if let Call::Enqueue { element, .. } = start.call {
+            assert!(elements.insert(element));
+        } else {
+            taken += 1;
+            assert!((49..=50).contains(&(elements.len() - taken)));
+        }
+    }
+    assert_eq!(taken, 5_000);
+}

@@ -181,6 +181,8 @@ pub enum Unready {
     Sql,
     #[error("Redis was not ready")]
     Redis,
+    #[error("the system was not ready")]
+    Program,
 }
 
 impl Error {

@@ -46,6 +46,9 @@ pub struct Mix {
     pub cas: Ratio,
     /// Set if the objects are those of an application, such as rooms. The calls then use exactly the given keys.
     pub application: Option<Application>,
+/// The number of elements that are in the queues when the load begins.
+#[serde(default)]
+pub backlog: u32,
 }
 
 /// The arguments that an application's API takes.
@@ -69,7 +72,7 @@ impl Mix {
             Model::Log | Model::Bank => 0.3,
             _ => 0.5,
         };
-        Mix { reads: Ratio::new(reads), cas: Ratio::new(0.3), application: None }
+        Mix { reads: Ratio::new(reads), cas: Ratio::new(0.3), application: None, backlog: 0 }
     }
 }
 
@@ -178,7 +181,7 @@ impl Generator {
             Model::Register => Box::new(register::Registers::new(keys)),
             Model::Counter => Box::new(counter::Counters { keys }),
             Model::Set => Box::new(set::Sets::new(keys)),
-            Model::Queue => Box::new(queue::Queues { keys, next: 0 }),
+            Model::Queue => Box::new(queue::Queues::new(keys, mix.backlog)),
             Model::Log => Box::new(log::Logs::new(keys)),
             Model::Bank => Box::new(bank::Bank { keys }),
             Model::ListAppend => Box::new(list_append::Lists::new(keys)),

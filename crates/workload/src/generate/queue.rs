@@ -1,19 +1,40 @@
-//! Queues: as many enqueues as dequeues, so that queues stay short. Each element is unique within the drill.
+//! Queues: as many enqueues as dequeues. Each element is unique within the drill.
+//!
+//! With a backlog, calls come in pairs of an enqueue and a dequeue, in random order, so that each queue keeps its length.
 
 use super::{ModelGenerator, Random, for_each_key};
-use firedrill_record::history::{Call, Process};
+use firedrill_record::history::{Call, Key, Process};
 use firedrill_record::quantity::Ratio;
 
 pub(super) struct Queues {
-    pub(super) keys: u32,
+    keys: u32,
     /// The last element that was enqueued in any queue.
-    pub(super) next: i64,
+    next: i64,
+    /// The queue of the second call of a pair, and whether that is the dequeue.
+    second: Option<(Key, bool)>,
+}
+
+impl Queues {
+    pub(super) fn new(keys: u32, backlog: u32) -> Queues {
+        Queues { keys, next: backlog.into(), second: None }
+    }
+
+    fn draw(&mut self, random: &mut Random) -> (Key, bool) {
+        if let Some(second) = self.second.take() {
+            return second;
+        }
+        let (key, is_dequeue) = (random.below(self.keys), random.with_probability(Ratio::new(0.5)));
+        if random.mix.backlog > 0 {
+            self.second = Some((key, !is_dequeue));
+        }
+        (key, is_dequeue)
+    }
 }
 
 impl ModelGenerator for Queues {
     fn next(&mut self, random: &mut Random, _: Process) -> Call {
-        let key = random.below(self.keys);
-        if random.with_probability(Ratio::new(0.5)) {
+        let (key, is_dequeue) = self.draw(random);
+        if is_dequeue {
             return Call::Dequeue { key: random.unreserved(key, self.keys) };
         }
         self.next += 1;

@@ -23,11 +23,12 @@ use futures::future::{BoxFuture, OptionFuture};
 use tokio::sync::Mutex;
 
 use super::access::Credential;
+use super::failure::{Failure, retry};
 use super::subscriber::{History, Route, Server, Subscriber, Texts};
 use super::{Client, ClientError, Driver};
 use crate::Model;
 use crate::client::{Leadership, Replicas, RunState, Subscriptions, Users};
-use crate::error::{Error, ExecError};
+use crate::error::{Error, ExecError, Unready};
 use child::{AddressUpdates, Child, NoResponse};
 use firedrill_core::secret::Secret;
 use firedrill_core::wait;
@@ -43,6 +44,9 @@ const NAME: &str = "exec";
 
 /// How long a child may take to prepare the system.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long `prepare` is repeated, as for the client `http`.
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for a child to report the state of all members.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -184,6 +188,42 @@ impl Exec {
         Ok(Arc::new(copy))
     }
 
+    /// Asks the child to prepare. Only if it answers with an error can another attempt succeed.
+    async fn try_to_prepare(&self) -> Result<(), Failure> {
+        let command = self.options.command.join(" ");
+        let request = Request::Prepare { prepare: true };
+        let error = match self.send(&request, wait::ready_timeout(PREPARE_TIMEOUT)).await {
+            Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => return Ok(()),
+            Ok(Response::Prepared(prepared)) => {
+                return self.accept(prepared).await.map_err(Failure::permanent);
+            }
+            Ok(Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason))) => {
+                return Err(ExecError::NotPrepared { command, reason: reason.to_string() }.into());
+            }
+            Ok(other) => {
+                ExecError::UnexpectedPrepareResponse { command, response: format!("{other:?}") }
+            }
+            Err(NoResponse { error, was_sent: true }) => {
+                let child = self.control.lock().await.take();
+                let output = OptionFuture::from(child.map(Child::last_error_line)).await.flatten();
+                ExecError::Prepare { command, error: error.into(), output }
+            }
+            Err(failure) => failure.error,
+        };
+        Err(Failure::permanent(error))
+    }
+
+    /// Keeps the child's answer to `prepare`.
+    async fn accept(&self, prepared: Prepared) -> Result<(), ExecError> {
+        let nodes = self.options.book.nodes();
+        if let Some(member) = prepared.members.iter().flatten().find(|node| !nodes.contains(node)) {
+            let command = self.options.command.join(" ");
+            return Err(ExecError::UnknownMember { command, member: member.clone() });
+        }
+        let version = self.prepared.get_or_init(|| prepared).version;
+        self.use_version(version.unwrap_or(SEQUENTIAL)).await
+    }
+
     /// Switches to the version that the child has chosen.
     async fn use_version(&self, version: u32) -> Result<(), ExecError> {
         if ![SEQUENTIAL, MULTIPLEXED].contains(&version) {
@@ -240,47 +280,8 @@ impl Driver for Exec {
     }
 
     fn prepare(&self) -> BoxFuture<'_, Result<(), ClientError>> {
-        Box::pin(async {
-            let command = self.options.command.join(" ");
-            match self
-                .send(&Request::Prepare { prepare: true }, wait::ready_timeout(PREPARE_TIMEOUT))
-                .await
-            {
-                Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => Ok(()),
-                Ok(Response::Prepared(prepared)) => {
-                    let nodes = self.options.book.nodes();
-                    match prepared.members.iter().flatten().find(|node| !nodes.contains(node)) {
-                        Some(member) => Err(client_error(ExecError::UnknownMember {
-                            command,
-                            member: member.clone(),
-                        })),
-                        None => {
-                            let version = self.prepared.get_or_init(|| prepared).version;
-                            self.use_version(version.unwrap_or(SEQUENTIAL))
-                                .await
-                                .map_err(client_error)
-                        }
-                    }
-                }
-                Ok(Response::Outcome(Outcome::Fail(reason) | Outcome::Unknown(reason))) => {
-                    Err(client_error(ExecError::NotPrepared {
-                        command,
-                        reason: reason.to_string(),
-                    }))
-                }
-                Ok(other) => {
-                    let response = format!("{other:?}");
-                    Err(client_error(ExecError::UnexpectedPrepareResponse { command, response }))
-                }
-                Err(NoResponse { error, was_sent: true }) => {
-                    let child = self.control.lock().await.take();
-                    let output =
-                        OptionFuture::from(child.map(Child::last_error_line)).await.flatten();
-                    Err(client_error(ExecError::Prepare { command, error: error.into(), output }))
-                }
-                Err(failure) => Err(client_error(failure.error)),
-            }
-        })
+        let ready = retry(READY_TIMEOUT, Unready::Program, || self.try_to_prepare());
+        Box::pin(async { ready.await.map_err(client_error) })
     }
 
     fn read_at<'a>(&'a self, server: &'a NodeId, call: &'a Call) -> BoxFuture<'a, Option<Outcome>> {
