@@ -488,24 +488,30 @@ pub struct NewArgs {
     /// Take the requests from this OpenAPI 3 or Swagger 2 description, in JSON or YAML, and check for lost writes
     #[arg(long, value_name = "FILE_OR_URL", conflicts_with_all = ["target", "client"])]
     pub api: Option<String>,
-    /// Write to this path of the description, such as /orders [default: the one that needs the fewest changes]
+    /// Write to this path of the description, such as /orders [default: the best of the candidates that it prints]
     #[arg(long, value_name = "PATH", requires = "api")]
     pub resource: Option<String>,
-    /// Write a client program in this language too, with its package and a chat server to try it on
-    #[arg(long, value_enum, value_name = "LANGUAGE", conflicts_with_all = ["target", "from"])]
-    pub client: Option<Language>,
+    /// Write a client program too, with its package and a server to try it on
+    #[arg(long, value_enum, value_name = "KIND", conflicts_with_all = ["target", "from"])]
+    pub client: Option<ClientKind>,
     /// The namespace of the sources that name none [default: default]
     #[arg(short, long, requires = "from")]
     pub namespace: Option<String>,
 }
 
-/// The language of a client program.
+/// The client program that `new` writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Language {
-    /// Python 3.11 or later
+pub enum ClientKind {
+    /// A chat client in Python 3.11 or later
     Python,
-    /// JavaScript on Node.js 18 or later
+    /// A chat client in JavaScript, on Node.js 18 or later
     Node,
+    /// A client for Kafka, in Python
+    Kafka,
+    /// A client for MongoDB, in Python
+    Mongodb,
+    /// A client for RabbitMQ, in Python
+    Rabbitmq,
 }
 
 /// Arguments of `completions`.

@@ -4,15 +4,25 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 
-use crate::cli::args::{Language, NewArgs, TargetKind};
+use crate::cli::args::{ClientKind, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
 use firedrill_record::shell::quote_path;
-use firedrill_scenario as scenario;
+use firedrill_core::secret::files;
+use firedrill_scenario::draft::{Draft, Product};
+use firedrill_scenario::{self as scenario, Language};
 
 pub fn new(args: NewArgs) -> Result<Exit, CliError> {
-    if let Some(language) = args.client {
-        return new_client(&args.file, language);
+    if let Some(kind) = args.client {
+        let product = match kind {
+            ClientKind::Python => return new_client(&args.file, Language::Python),
+            ClientKind::Node => return new_client(&args.file, Language::Node),
+            ClientKind::Kafka => Product::Kafka,
+            ClientKind::Mongodb => Product::MongoDb,
+            ClientKind::Rabbitmq => Product::RabbitMq,
+        };
+        let draft = Draft::of_product(&args.file, product).map_err(CliError::invalid)?;
+        return write_draft(&args.file, &draft, &[]);
     }
     let starter = scenario::starter(args.target.into());
     let path = quote_path(&args.file);
@@ -41,13 +51,10 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
     Ok(Exit::Pass)
 }
 
-/// Writes a scenario, its client program and a server for it. Keeps a package that is already there.
+/// Writes a scenario, its client program and a server for it.
 fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
-    let starter = scenario::ClientStarter::of(match language {
-        Language::Python => scenario::Language::Python,
-        Language::Node => scenario::Language::Node,
-    });
-    let [client, server] = ["client", "server"].map(|role| {
+    let starter = scenario::ClientStarter::of(language);
+let [client, server] = ["client", "server"].map(|role| {
         let mut name = file.file_stem().unwrap_or_default().to_os_string();
         name.push(format!("-{role}.{}", starter.extension));
         file.with_file_name(name)
@@ -58,17 +65,62 @@ fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
         return Err(UsageError::FileExists(path.to_path_buf()).into());
     }
     files.iter().try_for_each(|(path, text)| write_new(path, text))?;
-    for (name, text) in starter.package {
-        let path = file.with_file_name(name);
+    write_package(file, starter.package)?;
+let [file, client, server] = [file, &client, &server].map(quote_path);
+    terminal::say(&format!(
+        "wrote {file}, {client} with its package, and {server}; to see the client work, run \
+         `firedrill try {file}`"
+    ));
+    Ok(Exit::Pass)
+}
+
+/// Writes a package next to a scenario. Keeps the files that are already there.
+fn write_package(scenario: &Path, package: &[(&str, &str)]) -> Result<(), CliError> {
+    for (name, text) in package {
+        let path = scenario.with_file_name(name);
         if let Some(folder) = path.parent().filter(|_| !path.exists()) {
             fs::create_dir_all(folder).map_err(|source| CliError::write(folder, source))?;
             write_new(&path, text)?;
         }
     }
-    let [file, client, server] = [file, &client, &server].map(quote_path);
+    Ok(())
+}
+
+/// Writes a scenario with its files, and says what to do next.
+pub(super) fn write_draft(file: &Path, draft: &Draft, advice: &[String]) -> Result<Exit, CliError> {
+    for (name, _) in draft.files.iter().chain(&draft.password_files) {
+        let path = file.with_file_name(name);
+        if path.symlink_metadata().is_ok() {
+            return Err(UsageError::FileExists(path).into());
+        }
+    }
+    write_new(file, &draft.text)?;
+    write_package(file, draft.package)?;
+    for (name, text) in &draft.files {
+        let path = file.with_file_name(name);
+        write_new(&path, text)?;
+        let task = match draft.skeleton.as_ref() == Some(name) {
+            true => "; firedrill knows no client for this system, so complete this one",
+            false => "",
+        };
+        terminal::say(&format!("wrote {}{task}", quote_path(&path)));
+    }
+    for (name, password) in &draft.password_files {
+        let path = file.with_file_name(name);
+        files::write(&path, password).map_err(|source| CliError::write(&path, source))?;
+        let path = path.display();
+        terminal::say(&format!("wrote a database's password to {path}; do not commit it"));
+    }
+    for variable in &draft.variables {
+        terminal::say(&format!("set {variable} to the database's password"));
+    }
+    for line in advice {
+        terminal::say(line);
+    }
+    let path = quote_path(file);
     terminal::say(&format!(
-        "wrote {file}, {client} with its package, and {server}; to see the client work, run \
-         `firedrill try {file}`"
+        "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \
+         requests, `firedrill try {path}`"
     ));
     Ok(Exit::Pass)
 }

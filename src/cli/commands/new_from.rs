@@ -3,12 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::new::write_new;
+use super::new::write_draft;
 use crate::cli::args::NewArgs;
 use crate::cli::exit::Exit;
-use crate::cli::{CliError, UsageError, terminal};
-use firedrill_core::secret::files;
-use firedrill_record::shell::quote_path;
+use crate::cli::{CliError, UsageError};
 use firedrill_scenario::draft::{Component, Draft, Origin};
 use firedrill_target::restore_kubernetes::Kind;
 
@@ -29,32 +27,9 @@ pub fn new_from(args: &NewArgs) -> Result<Exit, CliError> {
             return Err(UsageError::Expected(expected).into());
         }
     };
-    let stem = args.file.file_stem().unwrap_or_default().to_string_lossy();
-    let draft = Draft::new(&stem, &origin, &components, api.as_ref()).map_err(CliError::invalid)?;
-    let passwords =
-        draft.password_files.iter().map(|(name, text)| (args.file.with_file_name(name), text));
-    let passwords: Vec<_> = passwords.collect();
-    if let Some((path, _)) = passwords.iter().find(|(path, _)| path.symlink_metadata().is_ok()) {
-        return Err(UsageError::FileExists(path.clone()).into());
-    }
-    write_new(&args.file, &draft.text)?;
-    for (path, password) in passwords {
-        files::write(&path, password).map_err(|source| CliError::write(&path, source))?;
-        terminal::say(&format!(
-            "wrote a database's password to {}; do not commit it",
-            path.display()
-        ));
-    }
-    for variable in &draft.variables {
-        terminal::say(&format!("set {variable} to the database's password"));
-    }
-    api.iter().flat_map(|api| &api.advice).for_each(|line| terminal::say(line));
-    let path = quote_path(&args.file);
-    terminal::say(&format!(
-        "wrote {path}; to see its plan, run `firedrill plan {path}`, and to test its \
-         requests, `firedrill try {path}`"
-    ));
-    Ok(Exit::Pass)
+    let draft = Draft::new(&args.file, &origin, &components, api.as_ref());
+    let advice = api.map(|api| api.advice).unwrap_or_default();
+    write_draft(&args.file, &draft.map_err(CliError::invalid)?, &advice)
 }
 
 /// An object of a cluster: its namespace if it is named, its kind (`None`: a Service), and its name.

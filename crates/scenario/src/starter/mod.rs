@@ -115,6 +115,7 @@ macro_rules! shipped {
         ($path, include_str!(concat!("../../../../scenarios/exec/", $path)))
     };
 }
+use shipped;
 
 impl ClientStarter {
     /// Returns the starter for a language.

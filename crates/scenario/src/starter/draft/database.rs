@@ -66,8 +66,8 @@ const KINDS: [Kind; 4] = [
 const TOOLS: &str = "exporter commander sentinel haproxy nginx pgbouncer pgpool pgcat proxysql \
     proxy router backup";
 /// Words in the names of programs that are no database servers.
-const OTHER_PROGRAMS: &str = "python python3 py node js npm ruby bundle java php gunicorn uvicorn \
-    flask celery sleep tail psql cli dump";
+pub(super) const OTHER_PROGRAMS: &str = "python python3 py node js npm ruby bundle java php \
+    gunicorn uvicorn flask celery sleep tail psql cli dump";
 
 /// Whether clients of a database use this port.
 pub(super) fn is_database_port(port: u16) -> bool {
@@ -141,15 +141,19 @@ impl Component {
             "redis" => ([None, None], &["REDIS_PASSWORD", "VALKEY_PASSWORD"]),
             _ => ([None, None], &[]),
         };
-        let password = match (self.variable(passwords), self.option("--requirepass")) {
+        let password = self.password(passwords);
+        Some(Database { client, port, fields: fields.into_iter().flatten().collect(), password })
+    }
+
+    /// The password in one of these variables, or in its command.
+    pub(super) fn password(&self, passwords: &[&'static str]) -> Option<Password> {
+        match (self.variable(passwords), self.option("--requirepass")) {
             (_, Some(text)) if !text.starts_with('$') => Some(Password::Text(text.into())),
             (Some((_, Some(text))), _) => (!text.is_empty()).then_some(Password::Text(text)),
             (Some((name, None)), _) => Some(Password::Elsewhere(name)),
             (None, _) => {
                 let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
                 passwords.iter().copied().find(is_in_file).map(Password::Elsewhere)
-            }
-        };
-        Some(Database { client, port, fields: fields.into_iter().flatten().collect(), password })
+}}
     }
 }

@@ -6,16 +6,21 @@ mod database;
 mod dependencies;
 mod evidence;
 mod jobs;
+mod products;
+mod program;
 mod recognize;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::api::ApiWorkload;
 use super::{name_of, quote};
 use database::Password;
 use recognize::{DraftGroup, Importance};
+
+pub use products::Product;
 
 /// A Compose service, a container, or the pods of a controller or of a Kubernetes Service.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,7 +74,7 @@ pub enum Origin {
     Namespace(String),
 }
 
-/// A scenario, and the passwords that it needs.
+/// A scenario, and the files that it needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Draft {
     /// The text of the scenario.
@@ -78,6 +83,12 @@ pub struct Draft {
     pub password_files: Vec<(String, String)>,
     /// The environment variables from which it reads passwords.
     pub variables: Vec<String>,
+    /// The other files next to the scenario, each with its content.
+    pub files: Vec<(String, String)>,
+    /// The one of these that the user has to complete.
+    pub skeleton: Option<String>,
+    /// The files of the package that its client imports, with their paths from the scenario's folder.
+    pub package: &'static [(&'static str, &'static str)],
 }
 
 /// No component has a port for the clients.
@@ -91,29 +102,14 @@ pub enum NoEntryPoint {
         if .0.is_empty() { "this system".into() } else { .0.join(", ") }
     )]
     NoPorts(Vec<String>),
-    /// These ports are declared.
-    #[error(
-        "firedrill cannot tell which client fits {}; start from `firedrill new --target docker`, \
-         and choose one of `firedrill list clients`",
-        .0.join(", ")
-    )]
-    OtherProtocols(Vec<String>),
     /// Only databases have ports.
     #[error("found no HTTP port for --api; declare it with `ports`, `expose` or `containerPort`")]
     NoApi,
 }
 
-impl NoEntryPoint {
-    fn of(all: &[Component]) -> NoEntryPoint {
-        let ports =
-            all.iter().flat_map(|one| one.ports.iter().map(|port| format!("{}:{port}", one.name)));
-        match Vec::from_iter(ports) {
-            ports if ports.is_empty() => {
-                NoEntryPoint::NoPorts(all.iter().map(|one| one.name.clone()).collect())
-            }
-            ports => NoEntryPoint::OtherProtocols(ports),
-        }
-    }
+/// The name of a file without its extension.
+fn stem_of(file: &Path) -> String {
+    file.file_stem().unwrap_or_default().to_string_lossy().into()
 }
 
 /// How many groups get a fault. Each takes 25 s.
@@ -131,6 +127,15 @@ const HEAD: &str = "\
 #   firedrill run FILE      runs the drill, checks the results, and writes a report
 ";
 
+const FAULTS_HEAD: &str = "
+# Your own tests can run under the faults, too:
+# tests: [{run: [pytest], repeat: true}]
+
+# See `firedrill list faults`. With `silent: true`, a node dies like a machine, and closes no \
+connection.
+faults:
+";
+
 const HTTP_WORKLOAD: &str = r#"  model: requests
   client:
     http:
@@ -146,10 +151,10 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
 "#;
 
 impl Draft {
-    /// Writes the scenario. `stem` is the name of its file, without the extension. `api` replaces the first request.
+    /// Writes the scenario. `file` is its path. `api` replaces the first request.
     pub fn new(
-        stem: &str,
-        origin: &Origin,
+file: &Path,
+origin: &Origin,
         components: &[Component],
         api: Option<&ApiWorkload>,
     ) -> Result<Draft, NoEntryPoint> {
@@ -158,19 +163,31 @@ impl Draft {
         let (jobs, services): (Vec<_>, Vec<_>) =
             components.iter().cloned().partition(|one| is_compose && one.may_end(components));
         let groups = recognize::groups(&services, is_compose);
-        let names = || NoEntryPoint::of(components);
+        
         let http = recognize::entry_point(&groups);
         let databases = || groups.iter().filter(|group| group.database.is_some());
-        let entry = http.map(|(group, _)| group).or(databases().next()).ok_or_else(names)?;
+        let with_client = http.map(|(group, _)| group).or(databases().next());
+        let Some(entry) = with_client.or_else(|| recognize::program_group(&groups)) else {
+            return Err(NoEntryPoint::NoPorts(components.iter().map(|one| one.name.clone()).collect()));
+        };
         if api.is_some() && http.is_none() {
             return Err(NoEntryPoint::NoApi);
         }
-        let name = name_of(stem);
+        let stem = &stem_of(file);
+let name = name_of(stem);
         let mut draft =
-            Draft { text: format!("{HEAD}name: {name}\n\ntarget:\n"), ..Draft::default() };
+            Draft { text: format!("{HEAD}name: {name}\n\n"), ..Draft::default() };
+        if with_client.is_none() {
+            draft.program_workload(file, entry);
+        }
+        draft.text += "target:\n";
         match origin {
             Origin::Compose(files) => draft.compose_target(files, &groups, &services, &jobs),
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
+        }
+if with_client.is_none() {
+            draft.program_drill(entry);
+            return Ok(draft);
         }
         if let Some((group, port)) = http {
             draft.text += "    # The port to which the users connect.\n";
@@ -290,9 +307,27 @@ impl Draft {
             (!fields.is_empty()).then(|| format!("  {}: {{{fields}}}\n", quote(&group.name)))
         };
         let lines = String::from_iter(groups.iter().filter_map(line));
-        if !lines.is_empty() {
-            self.text += "\n# A group's client finds its leader and its replicas.\ngroups:\n";
-            self.text += &lines;
+let comments = String::from_iter(groups.iter().filter_map(program::group_comment));
+        if lines.is_empty() && comments.is_empty() {
+            return;
+        }
+        let mark = if lines.is_empty() { "# " } else { "" };
+        self.text += "\n# A group's client finds its leader and its replicas.\n";
+        self.text += &format!("{mark}groups:\n{lines}{comments}");
+    }
+
+    /// Returns the reference to a group's password, and remembers where that must be.
+    fn reference(&mut self, password: Password, stem: &str, group: &str) -> String {
+        match password {
+            Password::Text(text) => {
+                let file = format!("{stem}-{group}.password");
+                self.password_files.push((file.clone(), text));
+                format!("{{file: {}}}", quote(&file))
+            }
+            Password::Elsewhere(variable) => {
+                self.variables.push(variable.into());
+                format!("{{env: {variable}}}")
+            }
         }
     }
 
@@ -310,18 +345,9 @@ impl Draft {
         let Some(database) = &group.database else { return Default::default() };
         let fields =
             database.fields.iter().map(|(name, value)| format!("{name}: {}", quote(value)));
-        let password = database.password.clone().map(|password| match password {
-            Password::Text(text) => {
-                let file = format!("{stem}-{}.password", group.name);
-                self.password_files.push((file.clone(), text));
-                format!("password: {{file: {}}}", quote(&file))
-            }
-            Password::Elsewhere(variable) => {
-                self.variables.push(variable.into());
-                format!("password: {{env: {variable}}}")
-            }
-        });
-        let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).join(", "));
+        let password = database.password.clone().map(|one| self.reference(one, stem, &group.name));
+let password = password.map(|reference| format!("password: {reference}"));
+let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).join(", "));
         (
             database.port,
             if fields.is_empty() { name.into() } else { format!("{{{name}: {{{fields}}}}}") },
@@ -329,11 +355,8 @@ impl Draft {
     }
 
     fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
-        self.text += "\n# Your own tests can run under the faults, too:\n\
-            # tests: [{run: [pytest], repeat: true}]\n";
-        self.text += "\n# See `firedrill list faults`. With `silent: true`, a node dies like a \
-            machine, and closes no connection.\nfaults:\n";
-        let mut groups =
+        self.text += FAULTS_HEAD;
+let mut groups =
             Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
         groups.sort_by_key(|(importance, _)| *importance);
         let count = groups

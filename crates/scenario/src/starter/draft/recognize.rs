@@ -3,6 +3,7 @@
 use super::Component;
 use super::database::{Database, is_database_port};
 use super::evidence::{PROXIES, has_word, is_listed};
+use super::products::Product;
 use crate::fault::NODE_KEYWORDS;
 
 /// Components that are replicas of each other.
@@ -30,7 +31,7 @@ const FRONTS: &str = "nginx haproxy traefik caddy envoy pgpool pgbouncer proxysq
 /// Words in the names of services that serve the files of a page.
 const STATIC_SITES: &str = "frontend front client static assets spa www site docs landing vite";
 /// The usual ports of HTTP, the most likely first.
-const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
+pub(super) const HTTP_PORTS: [u16; 5] = [80, 8080, 8000, 3000, 5000];
 /// Words that tell the members of one group apart.
 const ROLES: &[&str] =
     &["primary", "master", "replica", "slave", "standby", "secondary", "leader", "follower"];
@@ -50,7 +51,7 @@ impl Component {
     }
 
     fn is_for_operators(&self) -> bool {
-        self.is(OPERATIONS) || self.image_name() == "mongo-express"
+        self.is(OPERATIONS) || self.is_product_tool()
     }
 
     /// Whether it answers `GET /` with a file. `None`: its configuration does not show that.
@@ -151,7 +152,16 @@ impl DraftGroup<'_> {
 
     /// Whether it is a database with several members.
     pub fn is_cluster(&self) -> bool {
-        self.database.is_some() && self.components.iter().map(|c| c.replicas).sum::<u32>() > 1
+        self.database.is_some() && self.size() > 1
+    }
+
+    /// The number of its containers or pods.
+    pub fn size(&self) -> u32 {
+        self.components.iter().map(|one| one.replicas).sum()
+    }
+
+    pub fn product(&self) -> Option<Product> {
+        self.components.first()?.product()
     }
 }
 
@@ -213,8 +223,9 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
         // A project without anything else may be the monitoring itself. One that is built is not a standard tool.
         let is_tool = one.is_for_operators()
             && !one.image.is_empty()
-            && groups.iter().any(|group| group.database.is_some());
-        if is_tool || one.is_server(BACKGROUND) || one.has_database_image() {
+            && groups.iter().any(|group| group.database.is_some() || group.product().is_some());
+        let is_store = one.has_database_image() || one.product().is_some();
+if is_tool || is_store || one.is_server(BACKGROUND) {
             return None;
         }
         let (port, is_proxy) = (one.http_port()?, one.is(PROXIES));
@@ -239,6 +250,13 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
         Some((rank, group, port))
     });
     candidates.rev().max_by(|a, b| a.0.cmp(&b.0)).map(|(_, group, port)| (group, port))
+}
+
+/// The group for a client program: the largest one of a known product, or else one with a port.
+pub(super) fn program_group<'a>(groups: &'a [DraftGroup]) -> Option<&'a DraftGroup<'a>> {
+    let has_port = |group: &&DraftGroup| group.components.iter().any(|one| one.program_port().is_some());
+    let candidates = groups.iter().filter(has_port).rev();
+    candidates.max_by_key(|group| (group.product().is_some(), group.is_database(), group.size()))
 }
 
 /// The databases that requests to `entry` should use. If the application names none, its code may call any that does

@@ -10,7 +10,7 @@ fn service(name: &str, image: &str, ports: &[u16]) -> Component {
 
 fn draft(components: &[Component]) -> Draft {
     let draft =
-        Draft::new("my drill", &Origin::Compose(vec!["a: b.yaml".into()]), components, None);
+        Draft::new(Path::new("my drill"), &Origin::Compose(vec!["a: b.yaml".into()]), components, None);
     let draft = draft.unwrap();
     if let Err(errors) = Scenario::parse("s.yaml", &draft.text, &[]) {
         panic!("{}\n{}", errors[0].render(), draft.text);
@@ -76,7 +76,7 @@ fn port_and_login_come_from_the_variables() {
         with("mariadb", 3306, &[("MARIADB_RANDOM_ROOT_PASSWORD", "1"), ("MARIADB_USER", "u")]);
     assert!(text.contains("{mysql: {user: u}}"), "{text}");
     let unknown_port = [service("db", "postgres", &[5433])];
-    assert!(Draft::new("s", &Origin::Namespace("n".into()), &unknown_port, None).is_err());
+    assert!(Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &unknown_port, None).is_err());
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn separate_databases_with_one_image_are_no_cluster() {
 #[test]
 fn system_without_a_port_is_refused() {
     let error =
-        Draft::new("s", &Origin::Namespace("n".into()), &[service("worker", "x", &[])], None);
+        Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &[service("worker", "x", &[])], None);
     assert!(error.unwrap_err().to_string().contains("known database in worker"));
 }
 
@@ -126,9 +126,9 @@ fn declared_port_is_used_or_named() {
     let monitoring =
         [service("a", "grafana/grafana", &[3000]), service("b", "prom/prometheus", &[9090])];
     assert!(draft(&monitoring).text.contains("ports: {client: {a: 3000}}"));
-    let error =
-        Draft::new("s", &Origin::Namespace("n".into()), &[service("log", "kafka", &[9092])], None);
-    assert!(error.unwrap_err().to_string().contains("which client fits log:9092"));
+    let unknown = draft(&[service("bus", "nats", &[4222])]);
+    assert!(unknown.text.contains("client: {bus: 4222}"), "{}", unknown.text);
+    assert_eq!(unknown.skeleton.as_deref(), Some("my drill-client.py"));
 }
 
 #[test]
@@ -282,4 +282,65 @@ fn published_proxy_with_the_name_of_a_static_site_is_the_entry() {
         Component { env: env("DB_HOST", "db"), ..service("backend", "frappe/erpnext", &[]) };
     let text = draft(&[backend, service("db", "mariadb", &[]), frontend]).text;
     assert!(text.contains("ports: {client: {frontend: 8080}}"), "{text}");
+}
+
+fn with_env(component: Component, env: &[(&str, &str)]) -> Component {
+    let env = env.iter().map(|(name, value)| (name.to_string(), Some(value.to_string())));
+    Component { env: env.collect(), accepts_agent: true, ..component }
+}
+
+#[test]
+fn kafka_is_drilled_at_its_inner_listeners_and_not_through_its_tools() {
+    let broker = |n: u16| {
+        let listeners = format!("HOST://localhost:909{n},INNER://broker-{n}:1909{n}");
+        let broker = service(&format!("broker-{n}"), "confluentinc/cp-server", &[9090 + n]);
+        with_env(broker, &[("KAFKA_ADVERTISED_LISTENERS", &listeners)])
+    };
+    let controller = Component { replicas: 3, ..service("controller", "apache/kafka", &[]) };
+    let all = [
+        with_env(controller, &[("KAFKA_PROCESS_ROLES", "controller")]),
+        broker(1),
+        broker(2),
+        service("console", "provectuslabs/kafka-ui", &[8080]),
+        service("schemas", "confluentinc/cp-schema-registry", &[8081]),
+    ];
+    let ports = "client: {broker-1: 19091, broker-2: 19092}";
+    assert_has(&all, &[ports, "KAFKA_REPLICATION: \"2\"", "{isolate: broker/leader}"]);
+    let [(_, client), (_, requirements)] = &draft(&all).files[..] else { panic!() };
+    assert!(client.contains("class Kafka") && requirements.contains("\naiokafka=="));
+    assert_eq!(requirements.lines().count(), 2);
+}
+
+#[test]
+fn product_is_known_by_its_port_and_gets_its_login() {
+    let login = [("MONGO_INITDB_ROOT_USERNAME", "chat"), ("MONGO_INITDB_ROOT_PASSWORD", "s3cret")];
+    let all = [with_env(service("db", "", &[27017]), &login)];
+    assert_has(&all, &["  MONGODB_USER: chat", "  MONGODB_PASSWORD: {file: ", "{nodes: db/one"]);
+    assert_eq!(draft(&all).password_files, [("my drill-db.password".into(), "s3cret".into())]);
+}
+
+#[test]
+fn rabbitmq_has_a_leader_only_with_the_management_plugin() {
+    let cluster = |image| [Component { replicas: 3, ..service("mq", image, &[]) }];
+    assert_has(&cluster("rabbitmq:4-management"), &["  management: {mq: 15672}", "mq/leader"]);
+    assert_has(&cluster("rabbitmq:4"), &["# management: {mq: 15672}", "mq/one"]);
+}
+
+#[test]
+fn application_needs_no_library() {
+    for image in ["", "acme/kafka-orders", "acme/rest-api"] {
+        let all = [service("api", image, &[4000]), service("log", "apache/kafka", &[9092])];
+        assert_has(&all, &["{client: {api: 4000}}", "# log: {port: 9092, client: {exec:"]);
+        assert_eq!(draft(&all).files, []);
+    }
+}
+
+#[test]
+fn each_product_has_a_starter() {
+    for product in [Product::Kafka, Product::MongoDb, Product::RabbitMq] {
+        let draft = Draft::of_product(Path::new("drills/a.yaml"), product).unwrap();
+        assert!(Scenario::parse("a.yaml", &draft.text, &[]).is_ok(), "{}", draft.text);
+        assert!(draft.text.contains("[python3, drills/a-client.py]"), "{}", draft.text);
+        assert_eq!((draft.files.len(), draft.skeleton), (3, None));
+    }
 }

@@ -1,0 +1,160 @@
+//! Writes a scenario whose client is a program: that of a [`Product`], or a skeleton.
+
+use std::path::Path;
+
+use super::products::Product;
+use super::recognize::DraftGroup;
+use super::{Component, Draft, Origin, stem_of};
+use crate::starter::{quote, shipped};
+
+const PACKAGE: &[(&str, &str)] = &[
+    shipped!("firedrill_exec/__init__.py"),
+    shipped!("firedrill_exec/cluster.py"),
+    shipped!("firedrill_exec/installed.py"),
+    ("firedrill_exec/py.typed", ""),
+];
+
+/// The path of a file next to the scenario, as a command needs it.
+fn beside(scenario: &Path, name: &str) -> String {
+    quote(&scenario.with_file_name(name).to_string_lossy())
+}
+
+/// Formats `SERVICE: PORT` for the members that have such a port. They may differ.
+fn ports(group: &DraftGroup, port: fn(&Component) -> Option<u16>) -> String {
+    let mut entries = vec![];
+    for member in &group.components {
+        entries.extend(port(member).map(|port| format!("{}: {port}", quote(&member.name))));
+    }
+    entries.join(", ")
+}
+
+/// A group's client as a comment, because it needs a library.
+pub(super) fn group_comment(group: &DraftGroup) -> Option<String> {
+    let (product, name) = (group.product()?.profile().name, quote(&group.name));
+    let port = group.components.first()?.program_port()?;
+    Some(format!(
+        "  # `firedrill new {product}.yaml --client {product}` writes this one. See \
+         docs/kafka-mongodb-rabbitmq.md.\n  \
+         # {name}: {{port: {port}, client: {{exec: {{command: [python3, {product}-client.py]}}}}}}\n"
+    ))
+}
+
+impl Draft {
+    /// A scenario for one server of a product, with its Compose file and its client.
+    pub fn of_product(file: &Path, product: Product) -> Result<Draft, super::NoEntryPoint> {
+        let profile = product.profile();
+        let (name, image) = (profile.name, profile.image);
+        let mut server =
+            Component { name: name.into(), image: image.into(), ..Component::default() };
+        (server.replicas, server.accepts_agent) = (1, true);
+        let ports = [profile.port].into_iter().chain(server.management_port());
+        let ports = Vec::from_iter(ports.map(|port| format!("\"127.0.0.1::{port}\""))).join(", ");
+        let compose = format!("{}-compose.yaml", stem_of(file));
+        let mut draft = Draft::new(file, &Origin::Compose(vec![compose.clone()]), &[server], None)?;
+        let text = format!(
+            "# One server to start with. For your own system, use `firedrill new --from FILE`.\n\
+             services:\n  {name}:\n    image: {image}\n    ports: [{ports}]\n"
+        );
+        draft.files.push((compose, text));
+        Ok(draft)
+    }
+
+    /// Writes the workload, and adds the client's files.
+    pub(super) fn program_workload(&mut self, file: &Path, group: &DraftGroup) {
+        let (stem, product) = (stem_of(file), group.product());
+        let client = format!("{stem}-client.py");
+        self.text += &format!(
+            "workload:\n  client:\n    exec:\n      command: [python3, {}]\n",
+            beside(file, &client)
+        );
+        if let Some(product) = product {
+            self.program_settings(&stem, group, product);
+        }
+        self.text += match product {
+            Some(Product::Kafka) => "  model: log\n  keys: 1                       # partitions\n",
+            Some(Product::RabbitMq) => "  model: queue\n  keys: 1                       # queues\n",
+            Some(Product::MongoDb) | None => "  model: set\n",
+        };
+        self.text += &format!("  group: {}\n  rate: 20/s\n", quote(&group.name));
+        self.text += "  timeout: 5s                   # also that of the client's library\n\n";
+
+        let requirements = format!("{stem}-requirements.txt");
+        self.text += &format!(
+            "# Checks that the library is installed.\nsetup:\n  - run: [python3, {}, {}]\n\n",
+            beside(file, "firedrill_exec/installed.py"),
+            beside(file, &requirements)
+        );
+        let mut libraries = format!("# The libraries of {client}.\n");
+        let mut program = shipped!("starter/skeleton.py").1;
+        if let Some(profile) = product.map(Product::profile) {
+            let pins = shipped!("requirements.txt").1.split_inclusive('\n');
+            libraries.extend(pins.filter(|pin| pin.starts_with(profile.library)));
+            program = profile.client;
+        }
+        self.skeleton = product.is_none().then(|| client.clone());
+        self.files = vec![(client, program.into()), (requirements, libraries)];
+        self.package = PACKAGE;
+    }
+
+    fn program_settings(&mut self, stem: &str, group: &DraftGroup, product: Product) {
+        let profile = product.profile();
+        let prefix = profile.name.to_uppercase();
+        // Often only the first member has the variables for the login.
+        let with_login = group.components.iter().find(|one| one.password(profile.passwords).is_some());
+        let Some(server) = with_login.or(group.components.first()) else { return };
+        self.text += "      # Set these as your application does. docs/kafka-mongodb-rabbitmq.md has \
+                      all settings.\n      env:\n";
+        for (name, value, comment) in product.settings(server, group.size()) {
+            let setting = format!("{prefix}_{name}: {}", quote(&value));
+            self.text += &format!("        {setting:<33} # {comment}\n");
+        }
+        let (mark, password) = match server.password(profile.passwords) {
+            Some(password) => ("", self.reference(password, stem, &group.name)),
+            None => ("# ", format!("{{env: {prefix}_PASSWORD}}")),
+        };
+        let user = server.variable(profile.users).and_then(|(_, value)| value);
+        let default = if product == Product::MongoDb { "root" } else { "user" };
+        let user = quote(user.as_deref().unwrap_or(default));
+        self.text += &format!("        {mark}{prefix}_USER: {user}\n");
+        self.text += &format!("        {mark}{prefix}_PASSWORD: {password}\n");
+        self.text += &format!("        # {prefix}_TLS_CA: {{file: ca.pem}}\n");
+    }
+
+    /// Completes the target, and writes the faults and the checks.
+    pub(super) fn program_drill(&mut self, group: &DraftGroup) {
+        let (product, management) = (group.product(), ports(group, Component::management_port));
+        let clients = ports(group, Component::program_port);
+        self.text += &format!("    ports:\n      client: {{{clients}}}\n");
+        let is_rabbitmq = product == Some(Product::RabbitMq);
+        let lacks_plugin = is_rabbitmq && management.is_empty();
+        if lacks_plugin {
+            self.text += "      # With the management plugin, the client also finds the leader.\n";
+            self.text += &format!("      # management: {{{}: 15672}}\n", quote(&group.name));
+        } else if is_rabbitmq {
+            self.text += &format!("      management: {{{management}}}\n");
+        }
+        self.text += "    ready: {timeout: 3m}\n";
+
+        let has_leader = product.is_some() && group.size() > 1 && !lacks_plugin;
+        let nodes = quote(&format!("{}/{}", group.name, if has_leader { "leader" } else { "one" }));
+        let has_agents = group.components.iter().all(|one| one.accepts_agent);
+        let silent = if has_agents { ", silent: true" } else { "" };
+        self.text += super::FAULTS_HEAD;
+        self.text += &format!("  - {{at: 10s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n");
+        if has_leader && has_agents {
+            self.text += "  # A leader that is cut off may acknowledge writes, and lose them later.\n";
+            self.text += &format!(
+                "  - {{after: previous, for: 30s, inject: {{partition: {{isolate: {nodes}}}}}}}\n"
+            );
+        }
+        self.text += "\nblast_radius: {nodes: 1}\n\n# See `firedrill list checks`.\nchecks:\n  \
+                      - recovery: {within: 90s, from: heal}   # without `from`: during the fault\n  \
+                      - lost-writes\n";
+        if has_leader {
+            self.text += "  - redundancy: {within: 2m}\n";
+        }
+        if has_leader && !is_rabbitmq {
+            self.text += "  - convergence\n";
+        }
+    }
+}
