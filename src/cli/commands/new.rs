@@ -7,8 +7,8 @@ use std::path::Path;
 use crate::cli::args::{ClientKind, NewArgs, TargetKind};
 use crate::cli::exit::Exit;
 use crate::cli::{CliError, UsageError, terminal};
-use firedrill_record::shell::quote_path;
 use firedrill_core::secret::files;
+use firedrill_record::shell::quote_path;
 use firedrill_scenario::draft::{Draft, Product};
 use firedrill_scenario::{self as scenario, Language};
 
@@ -54,7 +54,7 @@ pub fn new(args: NewArgs) -> Result<Exit, CliError> {
 /// Writes a scenario, its client program and a server for it.
 fn new_client(file: &Path, language: Language) -> Result<Exit, CliError> {
     let starter = scenario::ClientStarter::of(language);
-let [client, server] = ["client", "server"].map(|role| {
+    let [client, server] = ["client", "server"].map(|role| {
         let mut name = file.file_stem().unwrap_or_default().to_os_string();
         name.push(format!("-{role}.{}", starter.extension));
         file.with_file_name(name)
@@ -66,7 +66,7 @@ let [client, server] = ["client", "server"].map(|role| {
     }
     files.iter().try_for_each(|(path, text)| write_new(path, text))?;
     write_package(file, starter.package)?;
-let [file, client, server] = [file, &client, &server].map(quote_path);
+    let [file, client, server] = [file, &client, &server].map(quote_path);
     terminal::say(&format!(
         "wrote {file}, {client} with its package, and {server}; to see the client work, run \
          `firedrill try {file}`"

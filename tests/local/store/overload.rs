@@ -69,7 +69,12 @@ impl Cluster {
         let clock = Clock::start();
         let options = engine::Options {
             model: Model::Counter,
-            mix: Mix { reads: Ratio::new(0.0), cas: Ratio::new(0.0), application: None, backlog: 0 },
+            mix: Mix {
+                reads: Ratio::new(0.0),
+                cas: Ratio::new(0.0),
+                application: None,
+                backlog: 0,
+            },
             keys: 10,
             seed: 1,
             rate: Rate::per_second_of(rate).unwrap(),

@@ -214,7 +214,7 @@ impl Search {
     fn title(&self, line: &[u8]) -> String {
         let text = String::from_utf8_lossy(&line[..line.len().min(LINE_READ)]);
         match pattern::java_title(&plain(&text)) {
-            Some(title) if self.find(line).is_none() => self.shown(title.as_bytes()),
+            Some(title) if self.find(line).next().is_none() => self.shown(title.as_bytes()),
             _ => self.shown(line),
         }
     }

@@ -198,7 +198,8 @@ pub(super) fn java_title(line: &str) -> Option<String> {
     }
     loop {
         let is_bracket = rest.starts_with('[');
-        let end = if is_bracket { rest.find(']')? + 1 } else { rest.find(' ').unwrap_or(rest.len()) };
+        let end =
+            if is_bracket { rest.find(']')? + 1 } else { rest.find(' ').unwrap_or(rest.len()) };
         let word = rest[..end].trim_matches(['[', ']', ' ']);
         let has_text = word.chars().filter(|c| c.is_alphabetic()).count() > 2;
         if level.is_none() && JAVA_LEVELS.contains(&word) {
@@ -207,7 +208,10 @@ pub(super) fn java_title(line: &str) -> Option<String> {
             has_logger = true;
         } else if end == 0 {
             return None;
-        } else if !is_bracket && !["-", ":"].contains(&word) && (has_text || has_logger && level.is_some()) {
+        } else if !is_bracket
+            && !["-", ":"].contains(&word)
+            && (has_text || has_logger && level.is_some())
+        {
             return level.filter(|_| has_logger).map(|level| format!("{level} {rest}"));
         }
         rest = rest[end..].trim_start();

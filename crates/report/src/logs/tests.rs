@@ -150,7 +150,9 @@ fn line_of_java_is_shown_from_its_message() {
     ] {
         assert_eq!(pattern::java_title(line).as_deref(), Some("WARN No leader"), "{line}");
     }
-    for line in ["", "WARN [db1] is down", "ERROR java.net.ConnectException: refused", "INFO a.B", "[é"] {
+    for line in
+        ["", "WARN [db1] is down", "ERROR java.net.ConnectException: refused", "INFO a.B", "[é"]
+    {
         assert_eq!(pattern::java_title(line), None, "{line}");
     }
 }

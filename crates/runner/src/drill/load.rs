@@ -92,7 +92,7 @@ impl<'a> Load<'a> {
         let generators = context.unless_stopped(OptionFuture::from(generators)).await?;
         let generators = generators.transpose().map_err(Abort::failed)?;
         let driver = audience.subscribe(driver, generators.clone(), monitor.clone(), reach).await?;
-if let Some(workload) = &options.workload {
+        if let Some(workload) = &options.workload {
             let fill = engine::fill_queues(workload, driver.clone(), &**monitor, context.clock);
             context.unless_stopped(fill).await?;
         }

@@ -81,7 +81,7 @@ impl MessageError {
     pub fn help(&self) -> Option<String> {
         let help = match self {
             Self::OtherModel { field: "backlog", .. } => "leave it out, or set `model: queue`",
-Self::OtherModel { model: Model::Messages, .. } | Self::AckWithoutFrame => {
+            Self::OtherModel { model: Model::Messages, .. } | Self::AckWithoutFrame => {
                 "leave it out"
             }
             Self::ResendWithModel(_) | Self::ResendWithoutIds(_) => "leave out `resend`",

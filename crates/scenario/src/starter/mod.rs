@@ -112,7 +112,7 @@ pub struct ClientStarter {
 
 macro_rules! shipped {
     ($path:literal) => {
-        ($path, include_str!(concat!("../../../../scenarios/exec/", $path)))
+        ($path, include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/exec/", $path)))
     };
 }
 use shipped;

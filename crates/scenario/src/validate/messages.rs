@@ -56,7 +56,9 @@ impl Rules<'_> {
         }
         if let Some(workload) = &scenario.workload {
             self.subscribers(workload);
-            if let Some(backlog) = workload.backlog && workload.model != Model::Queue {
+            if let Some(backlog) = workload.backlog
+                && workload.model != Model::Queue
+            {
                 let error = MessageError::OtherModel { field: "backlog", model: workload.model };
                 self.refuse_message(backlog.place, error);
             }

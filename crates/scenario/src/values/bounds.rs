@@ -113,7 +113,11 @@ pub fn is_websocket(url: &str) -> bool {
 pub fn backlog<'de, D: Deserializer<'de>>(d: D) -> Result<Option<At<u32>>, D::Error> {
     let (count, high) = (At::<u32>::deserialize(d)?, 10_000);
     if count.value > high {
-        return Err(Error::custom(ValueError::NumberOutOfRange { low: 0, high, found: count.value }));
+        return Err(Error::custom(ValueError::NumberOutOfRange {
+            low: 0,
+            high,
+            found: count.value,
+        }));
     }
     Ok(Some(count))
 }

@@ -37,7 +37,7 @@ impl Failure {
     pub(super) fn tls(error: impl Into<Error>) -> Failure {
         Failure { error: error.into(), cause: Cause::Tls }
     }
-pub(super) fn permanent(error: impl Into<Error>) -> Failure {
+    pub(super) fn permanent(error: impl Into<Error>) -> Failure {
         Failure { error: error.into(), cause: Cause::Client }
     }
     /// Adds the name of the server.

@@ -15,7 +15,12 @@ use firedrill_record::history::{Call, Process, Stage};
 const PROCESS: Process = 1_000_001;
 
 /// Enqueues the elements from 1 to the backlog of the mix. Stops at the first error, because a queue may be full.
-pub async fn fill_queues(options: &Options, driver: Arc<dyn Driver>, sink: &dyn Sink, clock: Clock) {
+pub async fn fill_queues(
+    options: &Options,
+    driver: Arc<dyn Driver>,
+    sink: &dyn Sink,
+    clock: Clock,
+) {
     if options.mix.backlog == 0 {
         return;
     }

@@ -46,9 +46,9 @@ pub struct Mix {
     pub cas: Ratio,
     /// Set if the objects are those of an application, such as rooms. The calls then use exactly the given keys.
     pub application: Option<Application>,
-/// The number of elements that are in the queues when the load begins.
-#[serde(default)]
-pub backlog: u32,
+    /// The number of elements that are in the queues when the load begins.
+    #[serde(default)]
+    pub backlog: u32,
 }
 
 /// The arguments that an application's API takes.

@@ -216,7 +216,8 @@ fn transfers_use_two_different_existing_accounts() {
 #[test]
 fn mix_sets_the_share_of_reads() {
     for (share, expected) in [(0.0, 0..1), (1.0, 1000..1001), (0.25, 200..300)] {
-        let mix = Mix { reads: Ratio::new(share), cas: Ratio::new(0.0), application: None, backlog: 0 };
+        let mix =
+            Mix { reads: Ratio::new(share), cas: Ratio::new(0.0), application: None, backlog: 0 };
         let mut generator = Generator::new(Model::Counter, 5, 1, mix);
         let reads = (0..1_000).filter(|_| generator.next(0).is_read()).count();
         assert!(expected.contains(&reads), "{reads} of 1000 at {share}");

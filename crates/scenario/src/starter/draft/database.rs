@@ -154,6 +154,7 @@ impl Component {
             (None, _) => {
                 let is_in_file = |name: &&str| self.env.contains_key(&format!("{name}_FILE"));
                 passwords.iter().copied().find(is_in_file).map(Password::Elsewhere)
-}}
+            }
+        }
     }
 }

@@ -153,8 +153,8 @@ const HTTP_WORKLOAD: &str = r#"  model: requests
 impl Draft {
     /// Writes the scenario. `file` is its path. `api` replaces the first request.
     pub fn new(
-file: &Path,
-origin: &Origin,
+        file: &Path,
+        origin: &Origin,
         components: &[Component],
         api: Option<&ApiWorkload>,
     ) -> Result<Draft, NoEntryPoint> {
@@ -163,20 +163,21 @@ origin: &Origin,
         let (jobs, services): (Vec<_>, Vec<_>) =
             components.iter().cloned().partition(|one| is_compose && one.may_end(components));
         let groups = recognize::groups(&services, is_compose);
-        
+
         let http = recognize::entry_point(&groups);
         let databases = || groups.iter().filter(|group| group.database.is_some());
         let with_client = http.map(|(group, _)| group).or(databases().next());
         let Some(entry) = with_client.or_else(|| recognize::program_group(&groups)) else {
-            return Err(NoEntryPoint::NoPorts(components.iter().map(|one| one.name.clone()).collect()));
+            return Err(NoEntryPoint::NoPorts(
+                components.iter().map(|one| one.name.clone()).collect(),
+            ));
         };
         if api.is_some() && http.is_none() {
             return Err(NoEntryPoint::NoApi);
         }
         let stem = &stem_of(file);
-let name = name_of(stem);
-        let mut draft =
-            Draft { text: format!("{HEAD}name: {name}\n\n"), ..Draft::default() };
+        let name = name_of(stem);
+        let mut draft = Draft { text: format!("{HEAD}name: {name}\n\n"), ..Draft::default() };
         if with_client.is_none() {
             draft.program_workload(file, entry);
         }
@@ -185,7 +186,7 @@ let name = name_of(stem);
             Origin::Compose(files) => draft.compose_target(files, &groups, &services, &jobs),
             Origin::Namespace(namespace) => draft.kubernetes_target(namespace, components),
         }
-if with_client.is_none() {
+        if with_client.is_none() {
             draft.program_drill(entry);
             return Ok(draft);
         }
@@ -307,7 +308,7 @@ if with_client.is_none() {
             (!fields.is_empty()).then(|| format!("  {}: {{{fields}}}\n", quote(&group.name)))
         };
         let lines = String::from_iter(groups.iter().filter_map(line));
-let comments = String::from_iter(groups.iter().filter_map(program::group_comment));
+        let comments = String::from_iter(groups.iter().filter_map(program::group_comment));
         if lines.is_empty() && comments.is_empty() {
             return;
         }
@@ -346,8 +347,8 @@ let comments = String::from_iter(groups.iter().filter_map(program::group_comment
         let fields =
             database.fields.iter().map(|(name, value)| format!("{name}: {}", quote(value)));
         let password = database.password.clone().map(|one| self.reference(one, stem, &group.name));
-let password = password.map(|reference| format!("password: {reference}"));
-let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).join(", "));
+        let password = password.map(|reference| format!("password: {reference}"));
+        let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).join(", "));
         (
             database.port,
             if fields.is_empty() { name.into() } else { format!("{{{name}: {{{fields}}}}}") },
@@ -356,7 +357,7 @@ let (name, fields) = (database.client, Vec::from_iter(fields.chain(password)).jo
 
     fn faults_and_checks(&mut self, groups: &[DraftGroup], entry: &DraftGroup, has_data: bool) {
         self.text += FAULTS_HEAD;
-let mut groups =
+        let mut groups =
             Vec::from_iter(groups.iter().map(|group| (group.importance(entry), group)));
         groups.sort_by_key(|(importance, _)| *importance);
         let count = groups

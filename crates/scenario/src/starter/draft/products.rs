@@ -138,7 +138,8 @@ impl Component {
             let Profile { words, port, .. } = product.profile();
             let is_named = is_listed(self.image_name(), words) || is_listed(program, words);
             let is_like = has_word(self.image_name(), words) && self.ports.is_empty();
-            !self.is("zookeeper") && (is_named || is_like || self.ports.contains(&port) && !has_http)
+            !self.is("zookeeper")
+                && (is_named || is_like || self.ports.contains(&port) && !has_http)
         })
     }
 

@@ -100,7 +100,8 @@ impl Draft {
         let profile = product.profile();
         let prefix = profile.name.to_uppercase();
         // Often only the first member has the variables for the login.
-        let with_login = group.components.iter().find(|one| one.password(profile.passwords).is_some());
+        let with_login =
+            group.components.iter().find(|one| one.password(profile.passwords).is_some());
         let Some(server) = with_login.or(group.components.first()) else { return };
         self.text += "      # Set these as your application does. docs/kafka-mongodb-rabbitmq.md has \
                       all settings.\n      env:\n";
@@ -140,9 +141,11 @@ impl Draft {
         let has_agents = group.components.iter().all(|one| one.accepts_agent);
         let silent = if has_agents { ", silent: true" } else { "" };
         self.text += super::FAULTS_HEAD;
-        self.text += &format!("  - {{at: 10s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n");
+        self.text +=
+            &format!("  - {{at: 10s, for: 5s, inject: {{kill: {{nodes: {nodes}{silent}}}}}}}\n");
         if has_leader && has_agents {
-            self.text += "  # A leader that is cut off may acknowledge writes, and lose them later.\n";
+            self.text +=
+                "  # A leader that is cut off may acknowledge writes, and lose them later.\n";
             self.text += &format!(
                 "  - {{after: previous, for: 30s, inject: {{partition: {{isolate: {nodes}}}}}}}\n"
             );

@@ -225,7 +225,7 @@ pub(super) fn entry_point<'a>(groups: &'a [DraftGroup]) -> Option<(&'a DraftGrou
             && !one.image.is_empty()
             && groups.iter().any(|group| group.database.is_some() || group.product().is_some());
         let is_store = one.has_database_image() || one.product().is_some();
-if is_tool || is_store || one.is_server(BACKGROUND) {
+        if is_tool || is_store || one.is_server(BACKGROUND) {
             return None;
         }
         let (port, is_proxy) = (one.http_port()?, one.is(PROXIES));
@@ -254,7 +254,8 @@ if is_tool || is_store || one.is_server(BACKGROUND) {
 
 /// The group for a client program: the largest one of a known product, or else one with a port.
 pub(super) fn program_group<'a>(groups: &'a [DraftGroup]) -> Option<&'a DraftGroup<'a>> {
-    let has_port = |group: &&DraftGroup| group.components.iter().any(|one| one.program_port().is_some());
+    let has_port =
+        |group: &&DraftGroup| group.components.iter().any(|one| one.program_port().is_some());
     let candidates = groups.iter().filter(has_port).rev();
     candidates.max_by_key(|group| (group.product().is_some(), group.is_database(), group.size()))
 }

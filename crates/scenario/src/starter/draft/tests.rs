@@ -9,8 +9,12 @@ fn service(name: &str, image: &str, ports: &[u16]) -> Component {
 }
 
 fn draft(components: &[Component]) -> Draft {
-    let draft =
-        Draft::new(Path::new("my drill"), &Origin::Compose(vec!["a: b.yaml".into()]), components, None);
+    let draft = Draft::new(
+        Path::new("my drill"),
+        &Origin::Compose(vec!["a: b.yaml".into()]),
+        components,
+        None,
+    );
     let draft = draft.unwrap();
     if let Err(errors) = Scenario::parse("s.yaml", &draft.text, &[]) {
         panic!("{}\n{}", errors[0].render(), draft.text);
@@ -76,7 +80,9 @@ fn port_and_login_come_from_the_variables() {
         with("mariadb", 3306, &[("MARIADB_RANDOM_ROOT_PASSWORD", "1"), ("MARIADB_USER", "u")]);
     assert!(text.contains("{mysql: {user: u}}"), "{text}");
     let unknown_port = [service("db", "postgres", &[5433])];
-    assert!(Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &unknown_port, None).is_err());
+    assert!(
+        Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &unknown_port, None).is_err()
+    );
 }
 
 #[test]
@@ -87,8 +93,12 @@ fn separate_databases_with_one_image_are_no_cluster() {
 
 #[test]
 fn system_without_a_port_is_refused() {
-    let error =
-        Draft::new(Path::new("s"), &Origin::Namespace("n".into()), &[service("worker", "x", &[])], None);
+    let error = Draft::new(
+        Path::new("s"),
+        &Origin::Namespace("n".into()),
+        &[service("worker", "x", &[])],
+        None,
+    );
     assert!(error.unwrap_err().to_string().contains("known database in worker"));
 }
 

@@ -193,7 +193,9 @@ impl Exec {
         let command = self.options.command.join(" ");
         let request = Request::Prepare { prepare: true };
         let error = match self.send(&request, wait::ready_timeout(PREPARE_TIMEOUT)).await {
-            Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => return Ok(()),
+            Ok(Response::Unsupported | Response::Outcome(Outcome::Ok(Reply::Done))) => {
+                return Ok(());
+            }
             Ok(Response::Prepared(prepared)) => {
                 return self.accept(prepared).await.map_err(Failure::permanent);
             }
